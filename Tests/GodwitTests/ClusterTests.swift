@@ -139,7 +139,7 @@ struct ClusterTests {
         var headless = Scene.voters
         (headless.leader, headless.answeredBy) = ("", "dunlin")
         let lines = Presentation.reader().consensus(headless)
-        #expect(lines[0].hasSuffix("none") && lines.contains { $0.contains("dunlin, which does not lead") })
+        #expect(lines[0].hasSuffix("none") && lines.contains { $0.contains("dunlin, which is not the leader") })
     }
 
     @Test func eventsAreToldInLines() async throws {
@@ -173,7 +173,7 @@ struct ClusterTests {
             "2100-01-01T01:00+01:00",
             agent: agent
         )
-        #expect(run.output.split(separator: "\n").count == 1 && run.output.contains("on the word of dunlin"))
+        #expect(run.output.split(separator: "\n").count == 1 && run.output.contains("as claimed by dunlin"))
         let request = try #require(agent.requests(WireClusterEventsRequest.self).first)
         #expect(request.sinceUnixSeconds == 86_400 && request.untilUnixSeconds == 4_102_444_800)
         #expect(await execute("cluster", "events", "--since", "yesterday").status == .usage)
@@ -193,7 +193,7 @@ struct ClusterTests {
         let run = await execute("cluster", "events", "--watch", agent: agent)
         #expect(run.status == .forbidden)
         #expect(run.output.split(separator: "\n").count == Scene.events.count)
-        #expect(run.diagnostics.split(separator: "\n").count { $0.contains("looking for it again") } >= 1)
+        #expect(run.diagnostics.split(separator: "\n").count { $0.contains("reconnecting") } >= 1)
     }
 
     @Test func keysAreListedAndRotated() async throws {
@@ -308,7 +308,7 @@ struct ClusterTests {
         #expect(await execute("ca", "revocations").output == "nothing is revoked\n")
         let reply = WireCertificateRevokeReply.with { $0.revocation = Scene.revocations.revocations[1] }
         let run = await execute("ca", "revoke", "spiffe://lab/user/bob", agent: ScriptedAgent().answer(reply))
-        #expect(run.output == "spiffe://lab/user/bob: what was issued until 12:00:00 is refused from now on\n")
+        #expect(run.output == "spiffe://lab/user/bob: certificates issued until 12:00:00 are revoked\n")
     }
 
     @Test func certificatesAreRenewedInTheirPlace() async throws {

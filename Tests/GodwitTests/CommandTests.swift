@@ -251,7 +251,7 @@ struct CommandTests {
         )
         #expect(completed.status == .success)
         #expect(completed.output.hasSuffix("It completed at 12:00:49 (1 s ago), 41 s before its deadline.\n"))
-        #expect(completed.diagnostics == "godwit: the agent closed the connection; looking for it again\n")
+        #expect(completed.diagnostics == "godwit: the agent closed the connection; reconnecting\n")
         let failed = await execute(
             "job",
             "submit",

@@ -56,7 +56,7 @@ struct DayCommandsTests {
 
     @Test func commandsEndAsTheyPromise() async {
         let rows: [Row] = [
-            ("job wait a good", 0, "good completed\na completed\n", "looking for it again"),
+            ("job wait a good", 0, "good completed\na completed\n", "reconnecting"),
             ("job wait bad good", 1, "good completed\n", "job bad failed"),
             ("job list -o name --user ada --sort name", 0, "a\nb\nb[0]\n", ""),
             ("job list -o name --label p=x", 0, "c\na\n", ""),
@@ -73,7 +73,7 @@ struct DayCommandsTests {
             ("job cancel a --all", 2, "", "either name jobs"), ("job cancel", 2, "", "either name jobs"),
             ("job logs a --since 5min", 0, "new", ""),
             ("job logs a bad", 0, "a   | old\na   | new\nbad | old\nbad | new\n", ""),
-            ("run alpine false", 3, "old\nnew", "looking for it again"), ("run -d alpine", 0, "bad\n", ""),
+            ("run alpine false", 3, "old\nnew", "reconnecting"), ("run -d alpine", 0, "bad\n", ""),
             ("run -d -it alpine", 2, "", "job exec"),
             ("run --privileged alpine", 2, "", "unknown option '--privileged'"),
             ("run -v data:/data alpine", 2, "", "write /path:/target"),

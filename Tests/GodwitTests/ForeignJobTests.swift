@@ -298,7 +298,7 @@ struct ForeignJobTests {
         Case("job \"a\" {\n", "the { in line 1 is not closed"),
         Case("job \"a\" {\nb = " + String(repeating: "[", count: 99), "nested too deep"),
         Case(compose("user: '${WHO:?}'"), "WHO is not set"),
-        Case("name: a\nimage: alpine\n#SBATCH -c 1\n", "is of no other system"),
+        Case("name: a\nimage: alpine\n#SBATCH -c 1\n", "is not in a known format"),
         Case("{\"id\": [", "has 1 problem"),
     ]
 

@@ -43,8 +43,8 @@ struct JobFileTests {
 
     /// The article with the table below each heading that has one.
     private func withTables(_ article: String) -> String {
-        var tables = ["How values are written": ["| kind | written as |", "|---|---|"]]
-        tables["How values are written"]? += JobKey.values.map { "| \($0) | \($1) |" }
+        var tables = ["Value formats": ["| kind | written as |", "|---|---|"]]
+        tables["Value formats"]? += JobKey.values.map { "| \($0) | \($1) |" }
         for topic in JobKey.Topic.allCases {
             let keys = topic.keys
             tables[topic.rawValue] =
@@ -72,13 +72,14 @@ struct JobFileTests {
         var page = [
             ".\\\" Made from the list of keys that the parser has (JobKey).", ".Dd December 18, 2026",
             ".Dt GODWIT-JOB 5", ".Os",
-            ".Sh NAME", ".Nm godwit-job", ".Nd what a job file can say", ".Sh DESCRIPTION",
-            "A job file says in YAML or JSON what", ".Xr godwit 1", "is to run.", "A name and an image are enough:",
+            ".Sh NAME", ".Nm godwit-job", ".Nd the format of job files", ".Sh DESCRIPTION",
+            "A job file describes a job for", ".Xr godwit 1", "in YAML or JSON.",
+            "Only a name and an image are required:",
             ".Bd -literal -offset indent",
         ]
         page += lines(JobKey.example).map(roff) + [".Ed", ".Pp", ".Ql godwit job plan Ar file"]
-        page += ["checks a file and says whether its deadline can be kept."]
-        page += [".Sh HOW VALUES ARE WRITTEN", ".Bl -tag -width Ds"]
+        page += ["checks a file and reports whether its deadline can be met."]
+        page += [".Sh VALUE FORMATS", ".Bl -tag -width Ds"]
         for (kind, spellings) in JobKey.values { page += [".It \(kind)", roff(spellings)] }
         page.append(".El")
         for topic in JobKey.Topic.allCases {

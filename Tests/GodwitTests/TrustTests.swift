@@ -108,11 +108,11 @@ struct TrustTests {
     @Test func nodesGoForGood() async throws {
         let agent = ScriptedAgent().answer(WireNodeRemoveReply.with { $0.revoked = true })
         let removed = await execute("node", "remove", "ruff", "--revoke", "--force", agent: agent)
-        #expect(removed.output == "ruff is no longer a node of the cluster, and its certificates are refused\n")
+        #expect(removed.output == "ruff is no longer a node of the cluster, and its certificates are revoked\n")
         let request = try #require(agent.requests(WireNodeRemoveRequest.self).first)
         #expect(request.node == "ruff" && request.revoke && request.abandonCheckpoints)
         let kept = await execute("node", "remove", "ruff")
-        #expect(kept.output == "ruff is no longer a node of the cluster; its certificate is still good\n")
+        #expect(kept.output == "ruff is no longer a node of the cluster; its certificate is still valid\n")
         let leaving = ScriptedAgent()
         let left = await execute("node", "leave", "stint", agent: leaving)
         #expect(left.output == "stint has left the cluster, and its agent ends\n")

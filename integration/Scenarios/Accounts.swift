@@ -44,13 +44,13 @@ struct SubmitIsNotRoot: Scenario {
         try await endpoint.administer("access relax paths")
         try await endpoint.cluster.expectStatus(
             "healthy",
-            "n1: trusted like the authority",
+            "n1: as trusted as the CA",
             "godwit access enforce",
             asking: endpoint.agent
         )
         try await endpoint.administer("access enforce")
         try await endpoint.administer("access voters n2")
-        try await endpoint.wait(for: "status", saying: "learns n2: trusted like the authority")
+        try await endpoint.wait(for: "status", saying: "learns n2: as trusted as the CA")
     }
 
     /// As the account 0, since CRIU needs CAP_SYS_RESOURCE for any other.

@@ -428,7 +428,7 @@ private struct Administration {
         }
         // Refused while the other voters are not heard.
         try await cluster.expectWords(
-            "is refused from now on",
+            " revoked",
             from: "ca revoke node/\(agent.name) --reason stolen",
             asking: n(2)
         )

@@ -214,7 +214,7 @@ private struct UpgradeStory {
         let direct = try await cluster.godwitInTime("ca revoke user/closed", of: old, asking: leader)
         try expectInTime(try await cluster.agreedLeader(of: cluster.agents).term == before.term, "the leader changed")
         let line = told.split(separator: " audit ").first { $0.contains("user/open") }
-        try expect(line?.contains("on the word of \(other.name)") == true, "the old act is told as: \(line ?? "")")
+        try expect(line?.contains("as claimed by \(other.name)") == true, "the old act is told as: \(line ?? "")")
         try expect(
             passed.status != 0 && passed.text.contains("godwit access open unsigned-acts"),
             "an unsigned act through \(other.name): \(passed.text)"

@@ -116,7 +116,7 @@ struct RulesNamesGuests: NetworkScenario {
             try await sites.machine(gateway).run("nft flush chain inet godwit-rules judge")
         }
         try await expectClosed((endpoint, web.address, 7001))
-        try await sites.expectAnswer("site vpn list", at: "north1", has: "no guests")
+        try await sites.expectAnswer("site vpn list", at: "north1", has: "no VPN clients")
         try await sites.expectAnswer(
             "site firewall list",
             at: "north1",

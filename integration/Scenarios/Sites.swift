@@ -72,7 +72,7 @@ struct GatewaysInTurn: SitesScenario {
         }
 
         try await cluster.expectWords(
-            "is refused from now on",
+            " revoked",
             from: "ca revoke node/west1 --reason stolen",
             asking: sites["south3"]
         )

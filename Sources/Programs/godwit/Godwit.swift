@@ -20,22 +20,23 @@ struct Godwit: ParsableCommand {
         commandName: "godwit",
         abstract: "Run containers to their deadlines.",
         discussion: """
-            Every command that talks to the cluster takes --agent, --identity, --timeout, --output, --color and --raw, before or after \
-            its own words. What a job file can say: godwit help job-file.
+            Every command that talks to the cluster takes --agent, --identity, --timeout, --output, --color and --raw, \
+            before or after the command name. For the job file format, see: godwit help job-file. The manual is in \
+            /usr/share/doc/godwit; start with getting-started/first-job.md.
 
             ENVIRONMENT
-              GODWIT_AGENT     agents to ask, HOST:PORT, separated by commas; --agent overrides it
-              GODWIT_IDENTITY  file with certificate, key and authority; --identity overrides it
+              GODWIT_AGENT     agents to connect to, HOST:PORT, separated by commas; --agent overrides it
+              GODWIT_IDENTITY  file with certificate, key and CA; --identity overrides it
               NO_COLOR         no colours unless --color always
 
             EXIT STATUS
-              0    done
-              1    the agent said no, or the job did not complete
-              2    wrong usage
+              0    success
+              1    the request was refused, or the job did not complete
+              2    usage error
               3    no such job or node
               4    refused: the deadline cannot be met
               5    no agent could be reached, or none could serve the request now
-              6    the certificate is not accepted, or lacks the right
+              6    the certificate is not accepted, or lacks the required role
               7    timed out
               130  interrupted
             """,

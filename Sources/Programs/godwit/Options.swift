@@ -87,8 +87,8 @@ struct GlobalOptions<Format: OutputChoice>: ParsableArguments {
         name: .customLong("agent"),
         help: ArgumentHelp(
             """
-            Ask this agent; may be repeated, the first that answers is taken. Default: GODWIT_AGENT, then the lines of \
-            ~/.config/godwit/agent, then 127.0.0.1:7420.
+            Connect to this agent; may be repeated, and the first that answers is used. Default: GODWIT_AGENT, then \
+            the lines of ~/.config/godwit/agent, then 127.0.0.1:7420.
             """,
             valueName: "host:port"
         )
@@ -97,7 +97,7 @@ struct GlobalOptions<Format: OutputChoice>: ParsableArguments {
 
     @Option(
         help: ArgumentHelp(
-            "Certificate, key and authority in one PEM file. Default: GODWIT_IDENTITY, then ~/.config/godwit/identity.pem.",
+            "Certificate, key and CA in one PEM file. Default: GODWIT_IDENTITY, then ~/.config/godwit/identity.pem.",
             valueName: "file"
         ),
         completion: .file()
@@ -106,7 +106,7 @@ struct GlobalOptions<Format: OutputChoice>: ParsableArguments {
 
     @Option(
         help: ArgumentHelp(
-            "The longest a request may take, such as 5s or 2min. Default: 30s; 15min for checkpoint and restore.",
+            "The request timeout, such as 5s or 2min. Default: 30s; 15min for checkpoint and restore.",
             valueName: "duration"
         ),
         transform: parseDuration

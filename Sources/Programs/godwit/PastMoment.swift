@@ -13,7 +13,7 @@ enum PastMoment: Sendable {
             self = .ago(duration)
         } else {
             throw ArgumentProblem(
-                description: "write how long ago (90min, 2d), a day (2026-11-21), or a time (2026-11-21T09:00)"
+                description: "write an age (90min, 2d), a date (2026-11-21), or a time (2026-11-21T09:00)"
             )
         }
     }

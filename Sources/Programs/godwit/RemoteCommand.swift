@@ -53,7 +53,7 @@ struct RemoteCommand: Sendable {
         } catch let failure as RPCFailure {
             throw CommandFailure(failure.wire)
         }
-        throw CommandFailure(.unreachable, "the agent has not told how the program ended")
+        throw CommandFailure(.unreachable, "the agent did not report the program's exit status")
     }
 
     private static func message(_ size: TerminalSize?) -> WirePortConnectRequest {

@@ -8,7 +8,7 @@ import SwiftProtobuf
 struct AccessGroup: ParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "access",
-        abstract: "Say what jobs may use of the nodes, and which nodes may vote.",
+        abstract: "Control which node paths jobs may use, and which nodes may vote.",
         subcommands: [
             AccessShow.self, AccessEnforce.self, AccessRelax.self, AccessPathsGroup.self, AccessUnixUsersGroup.self,
             AccessAddressesGroup.self, AccessScripts.self, AccessVoters.self,
@@ -20,10 +20,10 @@ struct AccessGroup: ParsableCommand {
 struct AccessShow: GodwitCommand {
     static let configuration = CommandConfiguration.ofCommand(
         commandName: "show",
-        abstract: "Show gates, paths, accounts, addresses, and which nodes may vote.",
+        abstract: "Show security settings, allowed paths and addresses, Unix users, and eligible voters.",
         discussion: """
-            Unconfined jobs use paths without an account: those of administrators, and those that were accepted \
-            while the gate 'paths' was open. JSON: AccessReply.
+            Unconfined jobs are exempt from path restrictions: jobs of administrators, and jobs accepted while the \
+            setting 'paths' was relaxed. See operating/security.md in the manual. JSON: AccessReply.
             """
     )
 
@@ -54,16 +54,16 @@ enum SecuritySetting: String, CaseIterable, ExpressibleByArgument {
 struct AccessEnforce: GodwitCommand {
     static let configuration = CommandConfiguration.ofCommand(
         commandName: "enforce",
-        abstract: "Refuse what earlier releases allowed.",
+        abstract: "Enforce security settings that an upgraded cluster leaves relaxed.",
         discussion: """
-            With 'unsigned-acts' closed, no act is taken on the word of the agent that passed it on. With 'paths' \
-            closed, new jobs of users who are no administrators get only allowed paths, with the rights of their \
-            accounts, and only administrators import checkpoints. All nodes must be upgraded. Needs the right admin. \
+            With 'signed-requests', the leader accepts a forwarded request only if the user signed it. With 'paths', \
+            new jobs of non-administrators can use only allowed paths, with the permissions of their Unix users, and \
+            only administrators can import checkpoints. All nodes must be upgraded first. Requires the admin role. \
             JSON: AccessReply.
             """
     )
 
-    @Argument(help: ArgumentHelp("What to close. Default: both.", valueName: "setting"))
+    @Argument(help: ArgumentHelp("The settings to enforce. Default: both.", valueName: "setting"))
     var settings: [SecuritySetting] = []
 
     @OptionGroup(title: "Global options") var options: ClusterOptions
@@ -78,14 +78,14 @@ struct AccessEnforce: GodwitCommand {
 struct AccessRelax: GodwitCommand {
     static let configuration = CommandConfiguration.ofCommand(
         commandName: "relax",
-        abstract: "Allow again what earlier releases allowed.",
+        abstract: "Stop enforcing security settings.",
         discussion: """
-            With 'unsigned-acts' open, any agent can act in a user's name. With 'paths' open, whoever may submit \
-            jobs can be root on the nodes. Needs the right admin. JSON: AccessReply.
+            Without 'signed-requests', any agent can make requests in a user's name. Without 'paths', anyone who can \
+            submit jobs can become root on the nodes. Requires the admin role. JSON: AccessReply.
             """
     )
 
-    @Argument(help: ArgumentHelp("What to open.", valueName: "setting"))
+    @Argument(help: ArgumentHelp("The settings to relax.", valueName: "setting"))
     var settings: [SecuritySetting]
 
     @OptionGroup(title: "Global options") var options: ClusterOptions
@@ -100,7 +100,7 @@ struct AccessRelax: GodwitCommand {
 struct AccessPathsGroup: ParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "paths",
-        abstract: "Say which paths of the nodes jobs may use.",
+        abstract: "Control which paths on the nodes jobs may use.",
         subcommands: [AccessPathAdd.self, AccessPathRemove.self]
     )
 }
@@ -109,20 +109,26 @@ struct AccessPathsGroup: ParsableCommand {
 struct AccessPathAdd: GodwitCommand {
     static let configuration = CommandConfiguration.ofCommand(
         commandName: "add",
-        abstract: "Allow jobs a path, and all below it.",
+        abstract: "Allow jobs to use a path and everything below it.",
         discussion: """
-            As mount, root file system, archive or image layout, on every node, and as far as the user's account \
-            may. Where a link leads must be allowed too. Needs the right admin. JSON: AccessReply.
+            Jobs can then use it on every node as a mount, root file system, archive or image layout, subject to the \
+            permissions of their Unix user. The target of a symbolic link must be allowed too. Requires the admin \
+            role. JSON: AccessReply.
             """
     )
 
     @Argument(help: "An absolute path on the nodes.")
     var path: String
 
-    @Option(help: ArgumentHelp("Only for this user. Default: all who have an account.", valueName: "name"))
+    @Option(
+        help: ArgumentHelp(
+            "Allow it only for this user. Default: all who are mapped to a Unix user.",
+            valueName: "name"
+        )
+    )
     var user: String?
 
-    @Flag(help: "Jobs may also mount it for writing.")
+    @Flag(help: "Also allow writable mounts.")
     var writable = false
 
     @OptionGroup(title: "Global options") var options: ClusterOptions
@@ -142,17 +148,17 @@ struct AccessPathAdd: GodwitCommand {
 struct AccessPathRemove: GodwitCommand {
     static let configuration = CommandConfiguration.ofCommand(
         commandName: "remove",
-        abstract: "Take a path off the list.",
+        abstract: "Remove a path from the allowed paths.",
         discussion: """
-            Containers that run keep it; none is started, restored or moved with it any more. Needs the right admin. \
-            JSON: AccessReply.
+            Running containers are not affected, but containers that depend on it can no longer be started, restored \
+            or migrated. Requires the admin role. JSON: AccessReply.
             """
     )
 
     @Argument(help: "An absolute path on the nodes.")
     var path: String
 
-    @Option(help: ArgumentHelp("The user that it was allowed for.", valueName: "name"))
+    @Option(help: ArgumentHelp("The user for whom the path was allowed.", valueName: "name"))
     var user: String?
 
     @OptionGroup(title: "Global options") var options: ClusterOptions
@@ -173,7 +179,7 @@ struct AccessPathRemove: GodwitCommand {
 struct AccessUnixUsersGroup: ParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "unix-users",
-        abstract: "Say which account of the nodes a user's name stands for.",
+        abstract: "Map Godwit users to Unix users on the nodes.",
         subcommands: [AccessUnixUserSet.self, AccessUnixUserRemove.self]
     )
 }
@@ -182,23 +188,23 @@ struct AccessUnixUsersGroup: ParsableCommand {
 struct AccessUnixUserSet: GodwitCommand {
     static let configuration = CommandConfiguration.ofCommand(
         commandName: "set",
-        abstract: "Give a user an account.",
+        abstract: "Map a user to a Unix uid and gid.",
         discussion: """
-            Jobs with a mount or root file system of the node run as it; archives and layouts are read with its \
-            rights. Needs the right admin. JSON: AccessReply.
+            The user's jobs that have a mount or root file system on the node run as this Unix user. Archives and \
+            image layouts are read with its permissions. Requires the admin role. JSON: AccessReply.
             """
     )
 
     @Argument(help: "The name in the user's certificate.")
     var user: String
 
-    @Argument(help: ArgumentHelp("The numbers, as 'id' prints them on the nodes.", valueName: "uid:gid"))
+    @Argument(help: ArgumentHelp("The numeric ids, as 'id' prints them on the nodes.", valueName: "uid:gid"))
     var account: String
 
-    @Option(help: ArgumentHelp("A further group; may be repeated.", valueName: "gid"))
+    @Option(help: ArgumentHelp("A supplementary group; may be repeated.", valueName: "gid"))
     var group: [UInt32] = []
 
-    @Flag(help: "Accept the number 0, as user or group.")
+    @Flag(help: "Allow uid or gid 0.")
     var allowRoot = false
 
     @OptionGroup(title: "Global options") var options: ClusterOptions
@@ -209,7 +215,7 @@ struct AccessUnixUserSet: GodwitCommand {
         let parts = account.split(separator: ":", omittingEmptySubsequences: false)
         guard parts.count == 2, let uid = UInt32(parts[0]), let gid = UInt32(parts[1]) else {
             throw ValidationError(
-                "'\(account)' is no account: write two numbers, such as 1000:1000; 'id NAME' on a node has them"
+                "'\(account)' is not a uid:gid pair such as 1000:1000; 'id NAME' on a node prints the numbers"
             )
         }
         return (uid, gid)
@@ -228,10 +234,10 @@ struct AccessUnixUserSet: GodwitCommand {
 struct AccessUnixUserRemove: GodwitCommand {
     static let configuration = CommandConfiguration.ofCommand(
         commandName: "remove",
-        abstract: "Take a user's account away.",
+        abstract: "Remove a user's mapping to a Unix user.",
         discussion: """
-            Containers that run keep it; none is started, restored or moved with it any more. Needs the right admin. \
-            JSON: AccessReply.
+            Running containers are not affected, but containers that depend on it can no longer be started, restored \
+            or migrated. Requires the admin role. JSON: AccessReply.
             """
     )
 
@@ -250,7 +256,7 @@ struct AccessUnixUserRemove: GodwitCommand {
 struct AccessAddressesGroup: ParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "addresses",
-        abstract: "Say to which addresses users may forward connections.",
+        abstract: "Control the addresses to which users may forward connections.",
         subcommands: [AccessAddressAdd.self, AccessAddressRemove.self]
     )
 }
@@ -258,12 +264,12 @@ struct AccessAddressesGroup: ParsableCommand {
 /// One entry of the list of open addresses.
 struct OpenAddressArguments: ParsableArguments {
     @Argument(
-        help: ArgumentHelp("Such as 10.1.2.3:5432 or 10.1.0.0/16:80.", valueName: "address:port"),
+        help: ArgumentHelp("For example 10.1.2.3:5432 or 10.1.0.0/16:80.", valueName: "address:port"),
         transform: { try NamedPort($0) }
     )
     var address: NamedPort
 
-    @Option(help: ArgumentHelp("Only as this node reaches it. Default: from any node.", valueName: "name"))
+    @Option(help: ArgumentHelp("Only for connections made from this node. Default: any node.", valueName: "name"))
     var node: String?
 
     func validate() throws {
@@ -282,8 +288,8 @@ struct OpenAddressArguments: ParsableArguments {
 struct AccessAddressAdd: GodwitCommand {
     static let configuration = CommandConfiguration.ofCommand(
         commandName: "add",
-        abstract: "Open an address to 'godwit forward'.",
-        discussion: "For all users with the right submit. Needs the right admin. JSON: AccessReply."
+        abstract: "Allow 'godwit forward' to connect to an address.",
+        discussion: "Applies to all users with the submit role. Requires the admin role. JSON: AccessReply."
     )
 
     @OptionGroup var address: OpenAddressArguments
@@ -298,8 +304,8 @@ struct AccessAddressAdd: GodwitCommand {
 struct AccessAddressRemove: GodwitCommand {
     static let configuration = CommandConfiguration.ofCommand(
         commandName: "remove",
-        abstract: "Take an address off the list.",
-        discussion: "Users' connections to it end. Needs the right admin. JSON: AccessReply."
+        abstract: "Remove an address from the allowed addresses.",
+        discussion: "Users' open connections to it are closed. Requires the admin role. JSON: AccessReply."
     )
 
     @OptionGroup var address: OpenAddressArguments
@@ -314,11 +320,11 @@ struct AccessAddressRemove: GodwitCommand {
 struct AccessScripts: GodwitCommand {
     static let configuration = CommandConfiguration.ofCommand(
         commandName: "scripts",
-        abstract: "Say where files of other systems run that name no image.",
+        abstract: "Set where job files of other systems run when they name no image.",
         discussion: """
-            In the default image if there is one, else among the node's own programs if that is allowed: they see its \
-            /usr, /etc and /opt for reading and the paths that are open to their user, and run as that user's account. \
-            Needs the right admin. JSON: AccessReply.
+            They run in the default image if one is set, and otherwise with the node's own software if that is \
+            allowed. In the second case a job sees the node's /usr, /etc and /opt read-only, and its user's allowed \
+            paths, and runs as that user's Unix user. Requires the admin role. JSON: AccessReply.
 
               godwit access scripts --image debian:12
               godwit access scripts --image none --on-nodes
@@ -327,13 +333,16 @@ struct AccessScripts: GodwitCommand {
 
     @Option(
         help: ArgumentHelp(
-            "An image of a registry, a path on the nodes (a root file system with / at its end), or none.",
+            """
+            The default image: a registry reference, a path on the nodes (with a trailing / for a root file system), \
+            or none.
+            """,
             valueName: "image"
         )
     )
     var image: String?
 
-    @Flag(inversion: .prefixedNo, help: "Whether jobs may run among the node's own programs.")
+    @Flag(inversion: .prefixedNo, help: "Whether jobs may run with the node's own software.")
     var onNodes: Bool?
 
     @OptionGroup(title: "Global options") var options: ClusterOptions
@@ -354,18 +363,18 @@ struct AccessScripts: GodwitCommand {
 struct AccessVoters: GodwitCommand {
     static let configuration = CommandConfiguration.ofCommand(
         commandName: "voters",
-        abstract: "Say which nodes may vote.",
+        abstract: "Set which nodes are eligible as Raft voters.",
         discussion: """
-            Voters are trusted like the authority. The leader chooses one, three or five of these nodes, so name at \
-            least three to survive the loss of one. Other voters lose their votes once these have taken over; \
-            'godwit status' tells until then. Needs the right admin. JSON: AccessReply.
+            Voters are as trusted as the certificate authority. The leader chooses one, three or five of these nodes, \
+            so name at least three to keep a quorum after one fails. Other voters are demoted once these have taken \
+            over; until then 'godwit status' reports them. Requires the admin role. JSON: AccessReply.
             """
     )
 
-    @Argument(help: ArgumentHelp("All nodes that may vote.", valueName: "node"))
+    @Argument(help: ArgumentHelp("All eligible nodes.", valueName: "node"))
     var nodes: [String] = []
 
-    @Flag(name: .customLong("any"), help: "Let any node vote again.")
+    @Flag(name: .customLong("any"), help: "Make every node eligible again.")
     var anyNode = false
 
     @OptionGroup(title: "Global options") var options: ClusterOptions

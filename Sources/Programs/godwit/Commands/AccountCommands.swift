@@ -9,7 +9,7 @@ import SwiftProtobuf
 struct AccountGroup: ParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "account",
-        abstract: "Share the cluster among users: weights, quotas and usage.",
+        abstract: "Manage accounts: fair-share weights, quotas and usage.",
         subcommands: [AccountList.self, AccountShow.self, AccountSet.self, AccountRemove.self, AccountHalfLife.self]
     )
 }
@@ -20,8 +20,8 @@ struct AccountList: GodwitCommand {
         commandName: "list",
         abstract: "List accounts with their shares, usage and quotas.",
         discussion: """
-            SHARE is an account's part of all weights, USAGE its part of all recent usage, by the resource that it \
-            takes most of. JSON: SharesReply.
+            SHARE is the account's fraction of all weights. USAGE is its fraction of recent usage, by its dominant \
+            resource. See operating/accounts.md in the manual. JSON: SharesReply.
             """
     )
 
@@ -56,45 +56,45 @@ struct AccountShow: GodwitCommand {
 struct AccountSet: GodwitCommand {
     static let configuration = CommandConfiguration.ofCommand(
         commandName: "set",
-        abstract: "Make or change an account.",
+        abstract: "Create or change an account.",
         discussion: """
-            A user who is a member of none has an account of their own name. Those, and new ones, have the settings \
-            of the account 'default'. Quotas count what running jobs have asked for; 'none' takes one away. Needs \
-            the right admin. JSON: SharesReply.
+            A user who belongs to no account gets a personal one. Personal and new accounts start with the settings of \
+            the account 'default'. Quotas count the resources that running jobs requested; 'none' removes a quota. \
+            Requires the admin role. JSON: SharesReply.
             """
     )
 
     @Argument(help: "The account.")
     var name: String
 
-    @Option(help: ArgumentHelp("Its share against the others: 0.01 to 10000. At first 1.", valueName: "number"))
+    @Option(help: ArgumentHelp("Fair-share weight, 0.01 to 10000. Initially 1.", valueName: "number"))
     var weight: Double?
 
-    @Option(help: ArgumentHelp("The most vCPUs at once.", valueName: "vcpus"), transform: Limit.number)
+    @Option(help: ArgumentHelp("Quota of vCPUs in use at once.", valueName: "vcpus"), transform: Limit.number)
     var cpus: Double?
 
-    @Option(help: ArgumentHelp("The most memory at once.", valueName: "amount"), transform: Limit.bytes)
+    @Option(help: ArgumentHelp("Quota of memory in use at once.", valueName: "amount"), transform: Limit.bytes)
     var memory: Double?
 
-    @Option(help: ArgumentHelp("The most GPUs at once.", valueName: "count"), transform: Limit.count)
+    @Option(help: ArgumentHelp("Quota of GPUs in use at once.", valueName: "count"), transform: Limit.count)
     var gpus: Double?
 
-    @Option(help: ArgumentHelp("The most jobs that run at once.", valueName: "count"), transform: Limit.count)
+    @Option(help: ArgumentHelp("Quota of running jobs.", valueName: "count"), transform: Limit.count)
     var jobs: Double?
 
-    @Option(help: ArgumentHelp("The longest run of each new job.", valueName: "duration"), transform: Limit.seconds)
+    @Option(help: ArgumentHelp("Maximum time limit of new jobs.", valueName: "duration"), transform: Limit.seconds)
     var timeLimit: Double?
 
     @Option(
         parsing: .unconditional,
-        help: ArgumentHelp("The highest priority that members may give. At first 0.", valueName: "number")
+        help: ArgumentHelp("The highest priority that members may request. Initially 0.", valueName: "number")
     )
     var highestPriority: Int32?
 
-    @Option(help: ArgumentHelp("Let a user use it; may be repeated.", valueName: "user"))
+    @Option(help: ArgumentHelp("Add a user to the account; may be repeated.", valueName: "user"))
     var addMember: [String] = []
 
-    @Option(help: ArgumentHelp("Take that back; may be repeated.", valueName: "user"))
+    @Option(help: ArgumentHelp("Remove a user from the account; may be repeated.", valueName: "user"))
     var removeMember: [String] = []
 
     @OptionGroup(title: "Global options") var options: ClusterOptions
@@ -119,7 +119,7 @@ struct AccountRemove: GodwitCommand {
         commandName: "remove",
         abstract: "Remove an account that no job uses.",
         discussion: """
-            Its usage is listed until it has faded. Needs the right admin. JSON: SharesReply.
+            Its usage is listed until it has decayed. Requires the admin role. JSON: SharesReply.
             """
     )
 
@@ -138,13 +138,13 @@ struct AccountRemove: GodwitCommand {
 struct AccountHalfLife: GodwitCommand {
     static let configuration = CommandConfiguration.ofCommand(
         commandName: "half-life",
-        abstract: "Say how fast past usage fades.",
+        abstract: "Set how fast past usage decays.",
         discussion: """
-            Needs the right admin. JSON: SharesReply.
+            Requires the admin role. JSON: SharesReply.
             """
     )
 
-    @Argument(help: "After this time usage counts half. At first 7d.", transform: parseDuration)
+    @Argument(help: "The time after which usage counts half. Initially 7d.", transform: parseDuration)
     var duration: Duration
 
     @OptionGroup(title: "Global options") var options: ClusterOptions

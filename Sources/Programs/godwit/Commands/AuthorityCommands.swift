@@ -7,10 +7,10 @@ import TLS
 struct AuthorityGroup: ParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "ca",
-        abstract: "Make the certificates of nodes and users, and revoke them.",
+        abstract: "Manage the certificate authority (CA): issue, renew and revoke certificates.",
         discussion: """
-            init, delegate, issue, renew and show work on files of this machine and ask no agent. revoke, revocations and trust ask the \
-            cluster.
+            init, intermediate, issue, renew and show work on local files and need no agent. revoke, revocations and \
+            trust connect to the cluster. See operating/certificates.md in the manual.
             """,
         subcommands: [
             AuthorityInit.self, AuthorityIntermediate.self, AuthorityIssue.self, AuthorityRenew.self,
@@ -23,7 +23,10 @@ struct AuthorityGroup: ParsableCommand {
 /// Where the authority is.
 struct AuthorityFolder: ParsableArguments {
     @Option(
-        help: ArgumentHelp("The folder of ca.crt and ca.key. Default: ~/.config/godwit/ca.", valueName: "folder"),
+        help: ArgumentHelp(
+            "The folder that holds ca.crt and ca.key. Default: ~/.config/godwit/ca.",
+            valueName: "folder"
+        ),
         completion: .directory
     )
     var folder: String?
@@ -50,7 +53,7 @@ func reporting<Result>(_ body: () throws -> Result) throws -> Result {
 struct AuthorityInit: GodwitCommand {
     static let configuration = CommandConfiguration.ofCommand(
         commandName: "init",
-        abstract: "Make a cluster's certificate authority.",
+        abstract: "Create a cluster's certificate authority.",
         discussion: "ca.key is needed only to issue certificates: keep it off the nodes. It is never overwritten."
     )
 
@@ -78,10 +81,10 @@ struct AuthorityInit: GodwitCommand {
 struct AuthorityIssue: GodwitCommand {
     static let configuration = CommandConfiguration.ofCommand(
         commandName: "issue",
-        abstract: "Issue the identity of a node or a user.",
+        abstract: "Issue an identity file for a node or a user.",
         discussion: """
-            The result is one file with key, certificate and authority, readable by its owner only. Copy it to the node as its \
-            identity, or give it to the user as ~/.config/godwit/identity.pem.
+            The identity file holds the private key, the certificate and the CA certificate, and only its owner can \
+            read it. Copy it to the node, or give it to the user as ~/.config/godwit/identity.pem.
             """
     )
 
@@ -102,17 +105,17 @@ struct AuthorityIssue: GodwitCommand {
     )
     var role: IdentityRole?
 
-    @Option(help: ArgumentHelp("How long it is valid. Default: 365d.", valueName: "duration"), transform: parseDuration)
+    @Option(help: ArgumentHelp("The validity period. Default: 365d.", valueName: "duration"), transform: parseDuration)
     var lifetime: Duration?
 
     @Option(
-        help: ArgumentHelp("Write to this file. Default: NAME.pem in this folder.", valueName: "file"),
+        help: ArgumentHelp("Write to this file. Default: NAME.pem in the current folder.", valueName: "file"),
         completion: .file()
     )
     var out: String?
 
     @Option(
-        help: ArgumentHelp("Let it trust the authorities in this file as well; may be repeated.", valueName: "ca.crt"),
+        help: ArgumentHelp("Also trust the CAs in this file; may be repeated.", valueName: "ca.crt"),
         completion: .file(extensions: ["crt", "pem"])
     )
     var trust: [String] = []
@@ -122,7 +125,7 @@ struct AuthorityIssue: GodwitCommand {
 
     func validate() throws {
         switch (node, user) {
-        case (nil, nil): throw ValidationError("Name whom it is for: --node with --site, or --user")
+        case (nil, nil): throw ValidationError("Give --node with --site, or --user")
         case (_?, _?): throw ValidationError("A certificate is for a node or for a user; give --node or --user")
         case (_?, nil):
             if site == nil { throw ValidationError("A node needs --site") }
@@ -171,10 +174,11 @@ struct AuthorityIssue: GodwitCommand {
 struct AuthorityRenew: GodwitCommand {
     static let configuration = CommandConfiguration.ofCommand(
         commandName: "renew",
-        abstract: "Issue an identity again before it expires: the same key and names, a new end.",
+        abstract: "Renew an identity file, keeping its key and names.",
         discussion: """
-            The file is replaced at once; other authorities in it are kept. An agent takes its changed file without a restart: copy it \
-            to the node when it was renewed elsewhere. 'godwit status' says which certificates are past half of their life.
+            The file is replaced atomically, and other CAs in it are kept. An agent reloads its identity file without \
+            a restart; if you renew it elsewhere, copy it to the node. 'godwit status' lists certificates that are \
+            past half of their lifetime.
             """
     )
 
@@ -185,12 +189,12 @@ struct AuthorityRenew: GodwitCommand {
     var file: String
 
     @Option(
-        help: ArgumentHelp("How long it is valid from now on. Default: as long as before.", valueName: "duration"),
+        help: ArgumentHelp("The validity period from now. Default: the same as before.", valueName: "duration"),
         transform: parseDuration
     )
     var lifetime: Duration?
 
-    @Flag(help: "Make a new key as well, for instance because the old one may have been read.")
+    @Flag(help: "Also generate a new key, for example because the old one may be compromised.")
     var newKey = false
 
     @Option(
@@ -250,7 +254,7 @@ enum RightArgument: String, ExpressibleByArgument, CaseIterable {
 struct AuthorityShow: GodwitCommand {
     static let configuration = CommandConfiguration.ofCommand(
         commandName: "show",
-        abstract: "Show the certificates in a file: whose they are, what they allow, until when."
+        abstract: "Show the subject, role and validity of the certificates in a file."
     )
 
     @Argument(help: ArgumentHelp("A PEM file.", valueName: "file"), completion: .file(extensions: ["pem", "crt"]))

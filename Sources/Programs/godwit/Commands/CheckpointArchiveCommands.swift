@@ -10,12 +10,13 @@ import Methods
 struct CheckpointExport: GodwitCommand {
     static let configuration = CommandConfiguration.ofCommand(
         commandName: "export",
-        abstract: "Write a checkpoint as a tar that stands alone, for another cluster or for keeping.",
+        abstract: "Export a checkpoint as a self-contained tar archive, for backup or another cluster.",
         discussion: """
-            The tar holds whatever the job had in memory, secrets too, and IS NOT ENCRYPTED, whatever the cluster keeps its own copies under: \
-            another cluster has other keys. The file gets mode 0600 and its name only when it is complete; with -f - it goes to standard output, \
-            into 'age' or 'gpg' for example. It holds the job's document, the regions, their index, and checksums that 'sha256sum -c SHA256SUMS' \
-            understands; the job's image is not in it. Needs the right to act on the job. JSON: CheckpointExportReply without data.
+            The archive holds the job's memory, including any secrets, and IS NOT ENCRYPTED, even if the cluster \
+            encrypts its own copies. The file has mode 0600 and appears under its name only when complete. With -f - \
+            it goes to standard output, for example into 'age' or 'gpg'. It contains the job file, the memory regions, \
+            their index, and checksums for 'sha256sum -c SHA256SUMS', but not the job's image. Requires permission to \
+            control the job. JSON: CheckpointExportReply without data.
             """
     )
 
@@ -24,12 +25,12 @@ struct CheckpointExport: GodwitCommand {
 
     @Option(
         name: [.customShort("f"), .long],
-        help: ArgumentHelp("Where to; - for standard output. Default: JOB-GENERATION.tar.", valueName: "file"),
+        help: ArgumentHelp("The output file; - for standard output. Default: JOB-GENERATION.tar.", valueName: "file"),
         completion: .file(extensions: ["tar"])
     )
     var file: String?
 
-    @Flag(help: "Replace the file if there is one.")
+    @Flag(help: "Overwrite an existing file.")
     var force = false
 
     @OptionGroup(title: "Global options") var options: ClusterOptions
@@ -42,7 +43,7 @@ struct CheckpointExport: GodwitCommand {
         if file == "-", context.output.isTerminal {
             throw CommandFailure(
                 .usage,
-                "a tar would only confuse the terminal; name a file with --file, or redirect the output"
+                "refusing to write a tar archive to a terminal; name a file with --file, or redirect the output"
             )
         }
         var request = WireCheckpointExportRequest()
@@ -92,7 +93,7 @@ private final class ArchiveFile {
     init(_ path: String, replaces: Bool) throws {
         (self.path, temporary) = (path, "\(path).\(getpid()).partial")
         if !replaces, unsafe access(path, F_OK) == 0 {
-            throw CommandFailure(.failure, "\(path) is there already; name another file, or replace it with --force")
+            throw CommandFailure(.failure, "\(path) already exists; name another file, or overwrite it with --force")
         }
         descriptor = unsafe open(temporary, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC | O_NOFOLLOW, 0o600)
         guard descriptor >= 0 else { throw CommandFailure(.failure, "cannot create \(temporary): \(Self.reason())") }
@@ -124,25 +125,25 @@ private final class ArchiveFile {
 struct CheckpointImport: GodwitCommand {
     static let configuration = CommandConfiguration.ofCommand(
         commandName: "import",
-        abstract: "Take a checkpoint in that 'checkpoint export' wrote, here or in another cluster.",
+        abstract: "Import a checkpoint that 'checkpoint export' wrote, in this or another cluster.",
         discussion: """
-            It becomes a suspended job of yours, which 'job restore' continues on any node that has its image; with --into it becomes the newest \
-            checkpoint of a job that runs the same image and command. What is damaged, cut off, exchanged or something else is refused, and \
-            nothing of it is kept. Needs the right submit. JSON: CheckpointImportReply.
+            It becomes a suspended job of yours, which 'job restore' resumes on any node that has its image. With \
+            --into it becomes the newest checkpoint of a job with the same image and command. A damaged, truncated or \
+            altered archive is refused, and nothing is kept. Requires the submit role. JSON: CheckpointImportReply.
             """
     )
 
     @Argument(
-        help: ArgumentHelp("The tar; - for standard input.", valueName: "file"),
+        help: ArgumentHelp("The archive; - for standard input.", valueName: "file"),
         completion: .file(extensions: ["tar"])
     )
     var file: String
 
-    @Option(help: ArgumentHelp("Call the job so. Default: as it was called.", valueName: "name"))
+    @Option(help: ArgumentHelp("The name of the new job. Default: its original name.", valueName: "name"))
     var name: String?
 
     @Option(
-        help: ArgumentHelp("Add it to this job instead of making one.", valueName: "job"),
+        help: ArgumentHelp("Add the checkpoint to this job instead of creating one.", valueName: "job"),
         completion: jobCompletion
     )
     var into: String?
@@ -151,7 +152,7 @@ struct CheckpointImport: GodwitCommand {
 
     func validate() throws {
         if name != nil, into != nil {
-            throw ValidationError("--into adds it to a job that has its name; give one of them")
+            throw ValidationError("--into names an existing job and --name a new one; give one of them")
         }
         if name == "" { throw ValidationError("The job's name is empty") }
         if into == "" { throw ValidationError("The job's name is empty") }

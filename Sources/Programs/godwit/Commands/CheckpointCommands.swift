@@ -8,8 +8,9 @@ import Methods
 struct CheckpointGroup: ParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "checkpoint",
-        abstract: "See the checkpoints of all jobs, check them, take them out of the cluster and into it.",
-        discussion: "'job checkpoint' takes one, 'job restore' goes on from one.",
+        abstract: "List, verify, export, import and delete checkpoints.",
+        discussion: "'job checkpoint' takes a checkpoint, and 'job restore' resumes from one. See using/checkpoints.md "
+            + "in the manual.",
         subcommands: [
             CheckpointList.self, CheckpointShow.self, CheckpointVerify.self, CheckpointExport.self,
             CheckpointImport.self, CheckpointRemove.self,
@@ -19,7 +20,7 @@ struct CheckpointGroup: ParsableCommand {
 
 /// Which of a job's checkpoints a command is about.
 struct GenerationOption: ParsableArguments {
-    @Option(help: ArgumentHelp("The checkpoint. Default: the newest good one.", valueName: "number"))
+    @Option(help: ArgumentHelp("The checkpoint's generation. Default: the newest good one.", valueName: "number"))
     var generation: UInt32?
 
     func validate() throws {
@@ -36,13 +37,13 @@ struct CheckpointList: GodwitCommand {
     )
 
     @Argument(
-        help: ArgumentHelp("Only of this job: its name or id. Default: of every job.", valueName: "job"),
+        help: ArgumentHelp("Only checkpoints of this job (name or id). Default: all jobs.", valueName: "job"),
         completion: jobCompletion
     )
     var job: String?
 
     @Option(
-        help: ArgumentHelp("Only those that this node holds.", valueName: "node"),
+        help: ArgumentHelp("Only checkpoints stored on this node.", valueName: "node"),
         completion: nodeCompletion
     )
     var node: String?
@@ -64,7 +65,7 @@ struct CheckpointList: GodwitCommand {
 struct CheckpointShow: GodwitCommand {
     static let configuration = CommandConfiguration.ofCommand(
         commandName: "show",
-        abstract: "Show one checkpoint: where it is, what it is from, what it waits for.",
+        abstract: "Show a checkpoint's origin, replicas and pending copies.",
         discussion: "JSON: CheckpointShowReply."
     )
 
@@ -86,10 +87,10 @@ struct CheckpointShow: GodwitCommand {
 struct CheckpointVerify: GodwitCommand {
     static let configuration = CommandConfiguration.ofCommand(
         commandName: "verify",
-        abstract: "Have every node that holds a checkpoint read and check every byte of it.",
+        abstract: "Verify every replica of a checkpoint against its checksums.",
         discussion: """
-            A damaged copy is named region by region, given up, and made anew from a good one where there is one; the command then ends with \
-            status 1, so that it is noticed. Needs the right to act on the job. JSON: CheckpointVerifyReply, the last one.
+            Damaged regions are listed. A damaged replica is discarded and, if a good one exists, copied again; the \
+            exit status is then 1. Requires permission to control the job. JSON: the last CheckpointVerifyReply.
             """
     )
 
@@ -136,17 +137,17 @@ struct CheckpointRemove: GodwitCommand {
         commandName: "rm",
         abstract: "Delete a checkpoint on every node that holds it.",
         discussion: """
-            The one that a waiting job goes on from, and the last good one of a suspended job, are refused without --force. Needs the right to \
-            act on the job. JSON: CheckpointRemoveReply.
+            Deleting the checkpoint that a waiting job will resume from, or the last good one of a suspended job, \
+            needs --force. Requires permission to control the job. JSON: CheckpointRemoveReply.
             """
     )
 
     @OptionGroup var job: JobArgument
 
-    @Argument(help: ArgumentHelp("The checkpoint.", valueName: "generation"))
+    @Argument(help: ArgumentHelp("The checkpoint's generation.", valueName: "generation"))
     var generation: UInt32
 
-    @Flag(help: "Also the one that the job would go on from.")
+    @Flag(help: "Delete it even if the job would resume from it.")
     var force = false
 
     @OptionGroup(title: "Global options") var options: ClusterOptions

@@ -5,7 +5,7 @@ import ControlMessages
 import Methods
 
 /// What `godwit status` says of itself, under both of its names.
-private let statusDiscussion = "Each problem is one line with its remedy. JSON: StatusReply."
+private let statusDiscussion = "Each problem is printed on one line, with its remedy. JSON: StatusReply."
 
 /// `godwit status`.
 struct StatusCommand: GodwitCommand {
@@ -27,7 +27,7 @@ struct StatusCommand: GodwitCommand {
 struct ClusterGroup: ParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "cluster",
-        abstract: "Look at the cluster itself: members, voters, events, keys.",
+        abstract: "Inspect the cluster: members, voters, audit log and gossip keys.",
         subcommands: [
             ClusterStatus.self, ClusterMembers.self, ClusterVoters.self, ClusterEvents.self, KeyringGroup.self,
         ]
@@ -65,10 +65,10 @@ extension ClusterOptions {
 struct ClusterMembers: GodwitCommand {
     static let configuration = CommandConfiguration.ofCommand(
         commandName: "members",
-        abstract: "List the nodes as the cluster's state, gossip and consensus see them.",
+        abstract: "List the nodes with their replicated state, gossip status and Raft role.",
         discussion: """
-            STATE is what the cluster has agreed on, GOSSIP what the agent that answers believes at this moment, HEARD how long \
-            ago it heard from the node. JSON: ClusterMembersReply.
+            STATE comes from the replicated state. GOSSIP is the current view of the agent that answers, and HEARD the \
+            time since it last heard from the node. JSON: ClusterMembersReply.
             """
     )
 
@@ -89,8 +89,10 @@ struct ClusterMembers: GodwitCommand {
 struct ClusterVoters: GodwitCommand {
     static let configuration = CommandConfiguration.ofCommand(
         commandName: "voters",
-        abstract: "Show consensus: leader, term, who votes, how far each has come.",
-        discussion: "The leader promotes and replaces voters by itself, at most five. JSON: ClusterVotersReply."
+        abstract: "Show the Raft leader, term, voters and replication progress.",
+        discussion:
+            "The leader promotes and replaces voters automatically, up to five. See operating/cluster.md in the "
+            + "manual. JSON: ClusterVotersReply."
     )
 
     @OptionGroup var watching: WatchOptions
@@ -113,32 +115,38 @@ struct ClusterEvents: GodwitCommand {
 
     static let configuration = CommandConfiguration.ofCommand(
         commandName: "events",
-        abstract: "Tell what happened to the cluster: who asked for what, who came, who went, who led.",
+        abstract: "Show the audit log and cluster events: requests, joins, departures and elections.",
         discussion: "JSON: one ClusterEvent on each line."
     )
 
-    @Flag(name: [.customShort("w"), .long], help: "Go on with what happens.")
+    @Flag(name: [.customShort("w"), .long], help: "Keep printing new events.")
     var watch = false
 
-    @Option(name: [.customShort("n"), .long], help: ArgumentHelp("Begin with the newest so many.", valueName: "count"))
+    @Option(
+        name: [.customShort("n"), .long],
+        help: ArgumentHelp("Start with this many recent events.", valueName: "count")
+    )
     var limit: UInt32 = 100
 
-    @Option(help: ArgumentHelp("Only what is about this node.", valueName: "name"), completion: nodeCompletion)
+    @Option(help: ArgumentHelp("Only events about this node.", valueName: "name"), completion: nodeCompletion)
     var node: String?
 
-    @Option(help: ArgumentHelp("Only what this person did.", valueName: "name"))
+    @Option(help: ArgumentHelp("Only requests of this user.", valueName: "name"))
     var user: String?
 
-    @Option(help: ArgumentHelp("Only acts on jobs with this name or id.", valueName: "job"))
+    @Option(help: ArgumentHelp("Only requests about jobs with this name or id.", valueName: "job"))
     var job: String?
 
     @Option(
-        help: ArgumentHelp("Nothing before this: 2h (ago), 2026-11-21, or 2026-11-21T09:00.", valueName: "time"),
+        help: ArgumentHelp(
+            "Only events since this time: 2h (ago), 2026-11-21, or 2026-11-21T09:00.",
+            valueName: "time"
+        ),
         transform: PastMoment.init
     )
     var since: PastMoment?
 
-    @Option(help: ArgumentHelp("Nothing after this.", valueName: "time"), transform: PastMoment.init)
+    @Option(help: ArgumentHelp("Only events up to this time.", valueName: "time"), transform: PastMoment.init)
     var until: PastMoment?
 
     @OptionGroup(title: "Global options") var options: ClusterOptions
@@ -178,7 +186,7 @@ struct ClusterEvents: GodwitCommand {
                 return .success
             } catch let failure as CommandFailure where watch && failure.status == .unreachable && wasAnswered {
                 if attempts == 0 {
-                    context.diagnostics.write("godwit: \(oneLine(failure.message)); looking for it again\n")
+                    context.diagnostics.write("godwit: \(oneLine(failure.message)); reconnecting\n")
                 }
                 guard attempts < Self.reconnectLimit else { throw failure }
                 attempts += 1
@@ -193,7 +201,7 @@ struct ClusterEvents: GodwitCommand {
 struct KeyringGroup: ParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "keyring",
-        abstract: "The keys that gossip between agents is sealed with.",
+        abstract: "Manage the keys that encrypt gossip between agents.",
         subcommands: [KeyringList.self, KeyringRotate.self]
     )
 }
@@ -221,8 +229,8 @@ struct KeyringList: GodwitCommand {
 struct KeyringRotate: GodwitCommand {
     static let configuration = CommandConfiguration.ofCommand(
         commandName: "rotate",
-        abstract: "Make a new key for gossip; the one before opens what is under way, older ones are forgotten.",
-        discussion: "Needs the right admin. JSON: KeyringRotateReply."
+        abstract: "Generate a new gossip key; the previous one still decrypts, and older ones are deleted.",
+        discussion: "Requires the admin role. JSON: KeyringRotateReply."
     )
 
     @OptionGroup(title: "Global options") var options: ClusterOptions

@@ -17,7 +17,7 @@ struct CompletionsCommand: GodwitCommand {
 
     static let configuration = CommandConfiguration.ofCommand(
         commandName: "completions",
-        abstract: "Print a script that completes commands, names of jobs and of nodes in a shell.",
+        abstract: "Print a shell completion script for commands, job names and node names.",
         discussion: """
             bash: godwit completions bash > /usr/share/bash-completion/completions/godwit
             zsh:  godwit completions zsh > /usr/share/zsh/vendor-completions/_godwit

@@ -10,11 +10,11 @@ import SwiftProtobuf
 struct JobRestart: GodwitCommand {
     static let configuration = CommandConfiguration.ofCommand(
         commandName: "restart",
-        abstract: "Run again what has ended: a job, a task, an array or a workflow.",
+        abstract: "Run an ended job, task, array or workflow again.",
         discussion: """
-            What has ended as a whole gets a new id, and keeps its name and owner. Of an array or workflow that still \
-            runs, the parts that have ended run again. The jobs of a workflow that come after a restarted job run again \
-            too. 'sweep[5-10]' names some tasks. JSON: JobRestartReply.
+            A job that has ended completely gets a new id and keeps its name and owner. In an array or workflow that \
+            is still running, the parts that have ended run again. Workflow jobs that depend on a restarted job run \
+            again too. 'sweep[5-10]' selects tasks. JSON: JobRestartReply.
             """
     )
 
@@ -24,12 +24,15 @@ struct JobRestart: GodwitCommand {
     var failed = false
 
     @Option(
-        help: ArgumentHelp("Take `env` from this job file; the archive keeps no values.", valueName: "file"),
+        help: ArgumentHelp(
+            "Take `env` from this job file, because the archive does not keep its values.",
+            valueName: "file"
+        ),
         completion: .file()
     )
     var envFrom: String?
 
-    @Flag(help: "Follow the job and end with its fate.")
+    @Flag(help: "Wait for the job; the exit status is 0 only if it completes.")
     var wait = false
 
     @OptionGroup(title: "Global options") var options: ClusterOptions
@@ -44,7 +47,7 @@ struct JobRestart: GodwitCommand {
         }
         try options.print(reply, in: context) { _ in [printable("\(reply.name) was restarted. \(reply.message)")] }
         guard wait else { return .success }
-        let note = "godwit: job \(reply.name) goes on; follow it again with 'godwit job watch \(reply.id)'\n"
+        let note = "godwit: job \(reply.name) keeps running; follow it again with 'godwit job watch \(reply.id)'\n"
         return try await JobFollower(options: options, interruptNote: note).follow(reply.id, in: context)
     }
 }
@@ -62,7 +65,7 @@ struct JobTrigger: GodwitCommand {
 
     @OptionGroup var job: JobArgument
 
-    @Flag(help: "Follow the run and end with its result.")
+    @Flag(help: "Wait for the run; the exit status is 0 only if it completes.")
     var wait = false
 
     @OptionGroup(title: "Global options") var options: ClusterOptions
@@ -73,7 +76,7 @@ struct JobTrigger: GodwitCommand {
         }
         try options.print(reply, in: context) { _ in [printable("\(reply.name) was submitted. \(reply.message)")] }
         guard wait else { return .success }
-        let note = "godwit: job \(reply.name) goes on; follow it again with 'godwit job watch \(reply.id)'\n"
+        let note = "godwit: job \(reply.name) keeps running; follow it again with 'godwit job watch \(reply.id)'\n"
         return try await JobFollower(options: options, interruptNote: note).follow(reply.id, in: context)
     }
 }
@@ -82,7 +85,7 @@ struct JobTrigger: GodwitCommand {
 struct JobGraph: GodwitCommand {
     static let configuration = CommandConfiguration.ofCommand(
         commandName: "graph",
-        abstract: "Draw which jobs wait for which.",
+        abstract: "Draw the dependencies between jobs.",
         discussion: "Lines lead down from a job to those that run after it. JSON: JobGraphReply."
     )
 
@@ -92,7 +95,7 @@ struct JobGraph: GodwitCommand {
     @Option(help: "Draw this job file instead, without submitting it.", completion: .file())
     var file: String?
 
-    @Flag(help: "Write it for Graphviz: | dot -Tsvg.")
+    @Flag(help: "Print Graphviz DOT, for example for 'dot -Tsvg'.")
     var dot = false
 
     @OptionGroup(title: "Global options") var options: ClusterOptions

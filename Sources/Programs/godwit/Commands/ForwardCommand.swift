@@ -13,18 +13,18 @@ import Transport
 struct ForwardCommand: GodwitCommand {
     static let configuration = CommandConfiguration.ofCommand(
         commandName: "forward",
-        abstract: "Carry TCP connections from this machine to a port of a job, until it is stopped.",
+        abstract: "Forward a local TCP port to a port of a job, until interrupted.",
         discussion: """
-            Reaches your own jobs in any site, on ports where they listen themselves. When a job moves, its \
-            connections end and new ones follow it. An IPv4 address in place of the job needs the right admin, or \
-            'godwit access addresses add'. Whoever can connect to the local port acts as you. JSON: the address \
-            that it listens on, as a string.
+            Reaches your own jobs at any site, on ports that they listen on. When a job migrates, open connections are \
+            closed and new ones go to the new node. An IPv4 address instead of a job requires the admin role, or \
+            'godwit access addresses add'. Anyone who can connect to the local port uses your access. JSON: the local \
+            address, as a string.
             """
     )
 
     @Argument(
         help: ArgumentHelp(
-            "Where to listen. A port alone is on 127.0.0.1; 0 takes a free one.",
+            "The local address. A port alone listens on 127.0.0.1; port 0 picks a free one.",
             valueName: "local:port"
         ),
         transform: { try NamedPort($0.contains(":") ? $0 : "127.0.0.1:" + $0) }
@@ -38,7 +38,7 @@ struct ForwardCommand: GodwitCommand {
     var target: NamedPort
 
     @Option(
-        help: ArgumentHelp("The node that connects to the address. Default: the one that is asked.", valueName: "name")
+        help: ArgumentHelp("The node that connects to the address. Default: the agent's own node.", valueName: "name")
     )
     var node: String?
 

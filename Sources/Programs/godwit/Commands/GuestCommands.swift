@@ -13,7 +13,7 @@ import TLS
 struct GuestGroup: ParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "vpn",
-        abstract: "Let laptops and other machines without an agent into the cluster's network.",
+        abstract: "Manage WireGuard VPN clients: laptops and other machines without an agent.",
         subcommands: [GuestAdd.self, GuestList.self, GuestRemove.self]
     )
 }
@@ -22,26 +22,27 @@ struct GuestGroup: ParsableCommand {
 struct GuestAdd: GodwitCommand {
     static let configuration = CommandConfiguration.ofCommand(
         commandName: "add",
-        abstract: "Print a configuration for any WireGuard client.",
+        abstract: "Add a VPN client and print its WireGuard configuration.",
         discussion: """
-            Its private key is made here and sent nowhere, so it cannot be shown again. The guest reaches what \
-            `godwit site firewall add --from vpn:NAME` allows. JSON: GuestAddReply.
+            The private key is generated locally and never sent, so it cannot be shown again. The client can reach \
+            only what `godwit site firewall add --from vpn:NAME` allows. See operating/network.md in the manual. JSON: \
+            GuestAddReply.
             """
     )
 
-    @Argument(help: "The guest's name, such as ada-laptop.")
+    @Argument(help: "The client's name, such as ada-laptop.")
     var name: String
-    @Option(help: ArgumentHelp("When it ends: 12h, 2027-03-31, 2027-03-31T18:00 or never.", valueName: "when"))
+    @Option(help: ArgumentHelp("When access expires: 12h, 2027-03-31, 2027-03-31T18:00 or never.", valueName: "when"))
     var until = "90d"
-    @Option(help: ArgumentHelp("The gateway that it dials (default: one with a public address).", valueName: "node"))
+    @Option(help: ArgumentHelp("The gateway to connect to. Default: one with a public address.", valueName: "node"))
     var gateway: String?
-    @Option(help: ArgumentHelp("Where it reaches the gateway that --gateway names.", valueName: "host:port"))
+    @Option(help: ArgumentHelp("The address at which the client reaches --gateway.", valueName: "host:port"))
     var endpoint: String?
-    @Flag(help: "Have it ask the gateway for all names, so that JOB.godwit resolves.")
+    @Flag(help: "Use the gateway as DNS server for all names, so that JOB.godwit resolves.")
     var dns = false
     @Flag(help: "Also show a QR code, on standard error; needs qrencode.")
     var qr = false
-    @Option(help: ArgumentHelp("Write it to a new file that only you can read.", valueName: "file"))
+    @Option(help: ArgumentHelp("Write the configuration to a new file that only you can read.", valueName: "file"))
     var out: String?
     @OptionGroup(title: "Global options") var options: ClusterOptions
 
@@ -107,7 +108,7 @@ struct GuestAdd: GodwitCommand {
         else {
             throw CommandFailure(
                 .failure,
-                "the agent's answer holds more than addresses; remove the guest, and ask a voter"
+                "the agent's answer holds more than addresses; remove the VPN client, and ask a voter"
             )
         }
         return """
@@ -128,12 +129,14 @@ struct GuestAdd: GodwitCommand {
     private func advise(_ reply: WireGuestAddReply, in context: CommandContext) {
         let style = options.outputOptions.presentation(on: context.diagnostics, in: context)
         var lines = [
-            "guest \(name) dials gateway \(oneLine(reply.guest.gateway)); it ends: \(style.end(of: reply.guest))",
-            "it needs a rule, such as: godwit site firewall add --from vpn:\(name) --to containers",
+            "VPN client \(name) connects to gateway \(oneLine(reply.guest.gateway)); expires: "
+                + "\(style.end(of: reply.guest))",
+            "it needs a firewall rule, such as: godwit site firewall add --from vpn:\(name) --to containers",
         ]
         if reply.endpointIsPrivate, endpoint == nil {
             lines.append(
-                "\(reply.endpoint) is a private address: from outside, put the public one into the line Endpoint"
+                "\(reply.endpoint) is a private address: to connect from outside, put the public one in the "
+                    + "Endpoint line"
             )
         }
         context.diagnostics.write(lines.joined(separator: "\n") + "\n")
@@ -165,7 +168,7 @@ struct GuestAdd: GodwitCommand {
 struct GuestList: GodwitCommand {
     static let configuration = CommandConfiguration.ofCommand(
         commandName: "list",
-        abstract: "List the guests with their addresses and dates.",
+        abstract: "List VPN clients with their addresses and expiry times.",
         discussion: "JSON: GuestListReply."
     )
 
@@ -175,7 +178,9 @@ struct GuestList: GodwitCommand {
         let reply = try await options.withConnection(in: context) { try await $0.call(.guestList) }
         try options.print(reply, in: context) { style in
             var table = Table(
-                columns: ["GUEST", "ADDRESS", "GATEWAY", "ENDS", "PROBLEM"].map { .init(title: $0, isOptional: true) }
+                columns: ["CLIENT", "ADDRESS", "GATEWAY", "EXPIRES", "PROBLEM"].map {
+                    .init(title: $0, isOptional: true)
+                }
             )
             table.rows = reply.guests.map { guest in
                 [
@@ -183,7 +188,7 @@ struct GuestList: GodwitCommand {
                     .init(style.end(of: guest)), .init(guest.problem, .bad),
                 ]
             }
-            return reply.guests.isEmpty ? ["no guests; `godwit site vpn add NAME` adds one"] : table.lines(style)
+            return reply.guests.isEmpty ? ["no VPN clients; `godwit site vpn add NAME` adds one"] : table.lines(style)
         }
         return .success
     }
@@ -193,11 +198,11 @@ struct GuestList: GodwitCommand {
 struct GuestRemove: GodwitCommand {
     static let configuration = CommandConfiguration.ofCommand(
         commandName: "remove",
-        abstract: "Shut a guest out, and remove the rules that name it.",
-        discussion: "JSON: GuestListReply, with the guests that are left."
+        abstract: "Remove a VPN client and the firewall rules that name it.",
+        discussion: "JSON: GuestListReply, with the remaining clients."
     )
 
-    @Argument(help: "The guest's name.")
+    @Argument(help: "The client's name.")
     var name: String
     @OptionGroup(title: "Global options") var options: ClusterOptions
 
@@ -205,7 +210,7 @@ struct GuestRemove: GodwitCommand {
         let reply = try await options.withConnection(in: context) {
             try await $0.call(.guestRemove, .with { $0.name = name })
         }
-        try options.print(reply, in: context) { _ in ["guest \(name) is removed, with its rules"] }
+        try options.print(reply, in: context) { _ in ["VPN client \(name) is removed, with its firewall rules"] }
         return .success
     }
 }

@@ -10,7 +10,8 @@ struct JobCheckpoint: GodwitCommand {
     static let configuration = CommandConfiguration.ofCommand(
         commandName: "checkpoint",
         abstract: "Take a checkpoint of a running job.",
-        discussion: "The job runs on, unless --stop suspends it; 'job restore' continues it. JSON: JobCheckpointReply."
+        discussion: "The job keeps running unless --stop suspends it; 'job restore' resumes a suspended job. JSON: "
+            + "JobCheckpointReply."
     )
 
     @OptionGroup var job: JobArgument
@@ -47,19 +48,20 @@ struct JobCheckpoint: GodwitCommand {
 struct JobRestore: GodwitCommand {
     static let configuration = CommandConfiguration.ofCommand(
         commandName: "restore",
-        abstract: "Continue a job from a checkpoint.",
+        abstract: "Resume a job from a checkpoint.",
         discussion: """
-            Work that was done after the checkpoint is done again. When something is in the way, such as a file that is missing, the job waits \
-            for it with its checkpoint and tries again by itself; this command says what it is, and tries at once. JSON: JobRestoreReply.
+            Work done after the checkpoint is repeated. If something prevents the restore, such as a missing file, the \
+            job keeps its checkpoint and retries automatically; this command retries immediately and reports the \
+            cause. JSON: JobRestoreReply.
             """
     )
 
     @OptionGroup var job: JobArgument
 
-    @Option(help: ArgumentHelp("The checkpoint. Default: the newest good one.", valueName: "number"))
+    @Option(help: ArgumentHelp("The checkpoint's generation. Default: the newest good one.", valueName: "number"))
     var generation: UInt32?
 
-    @Flag(help: "Begin the job anew instead: all of its work is done again, and its checkpoints are deleted.")
+    @Flag(help: "Restart the job from the beginning instead, and delete its checkpoints.")
     var fromBeginning = false
 
     @OptionGroup(title: "Global options") var options: ClusterOptions
@@ -86,7 +88,7 @@ struct JobRestore: GodwitCommand {
                 // The message names the checkpoint.
                 if !reply.message.isEmpty { return ["\(job.job): \(oneLine(reply.message))"] }
                 guard reply.generation > 0 else { return ["\(job.job) runs from its beginning"] }
-                return ["\(job.job) runs on from checkpoint \(reply.generation) after \(style.length(reply.seconds))"]
+                return ["\(job.job) resumed from checkpoint \(reply.generation) after \(style.length(reply.seconds))"]
             }
         }
         return .success
@@ -99,9 +101,9 @@ struct JobResize: GodwitCommand {
         commandName: "resize",
         abstract: "Change a running job's resources.",
         discussion: """
-            --cpus pins the allocation, the vCPUs that the job is guaranteed when others want them too; --auto hands it back to the \
-            policy. --cpu-limit is a ceiling that holds even on an idle node. --memory none lifts a limit that was set so; \
-            that of the job's file, if there is one, holds again. JSON: JobResizeReply.
+            --cpus pins the allocation: the vCPUs that the job is guaranteed under contention. --auto returns control \
+            to the policy. --cpu-limit is a hard limit that applies even on an idle node. --memory none removes a \
+            limit set by this command; the limit in the job file, if any, applies again. JSON: JobResizeReply.
             """
     )
 
@@ -115,7 +117,7 @@ struct JobResize: GodwitCommand {
 
     @Option(
         help: ArgumentHelp(
-            "Never let it use more than this many vCPUs; none removes the limit.",
+            "A hard limit in vCPUs; none removes it.",
             valueName: "vcpus|none"
         ),
         completion: .list(["none"]),
@@ -124,7 +126,7 @@ struct JobResize: GodwitCommand {
     var cpuLimit: VCPULimit?
 
     @Option(
-        help: ArgumentHelp("Set the memory limit, such as 1GiB, or lift it.", valueName: "amount|none"),
+        help: ArgumentHelp("The memory limit, such as 1GiB; none removes it.", valueName: "amount|none"),
         completion: .list(["none"]),
         transform: parseMemoryLimit
     )
@@ -174,22 +176,23 @@ struct JobResize: GodwitCommand {
 struct JobMigrate: GodwitCommand {
     static let configuration = CommandConfiguration.ofCommand(
         commandName: "migrate",
-        abstract: "Move a running job to another node.",
+        abstract: "Migrate a running job to another node.",
         discussion: """
-            The job goes on where it was: memory, open files and what it has written come along, and it stands still only while they do. When anything \
-            fails on the way it runs on where it is. JSON: JobMigrateReply.
+            Live migration transfers the job's memory, open files and written data. The job is frozen only for the \
+            downtime that this command reports. If the migration fails, the job keeps running on its current node. See \
+            using/migration.md in the manual. JSON: JobMigrateReply.
             """
     )
 
     @OptionGroup var job: JobArgument
 
     @Option(
-        help: ArgumentHelp("The node, or any node of this site. Default: where it fits best.", valueName: "node|site"),
+        help: ArgumentHelp("The destination node or site. Default: the node that fits best.", valueName: "node|site"),
         completion: nodeCompletion
     )
     var to = ""
 
-    @Flag(help: "Return as soon as the move has begun; 'job show --watch' follows it.")
+    @Flag(help: "Return as soon as the migration has started; follow it with 'job show --watch'.")
     var noWait = false
 
     @OptionGroup(title: "Global options") var options: ClusterOptions
@@ -205,11 +208,11 @@ struct JobMigrate: GodwitCommand {
             try options.print(reply, in: context) { style in
                 let way = "from \(printable(reply.from)) to \(printable(reply.to))"
                 guard !noWait else {
-                    return ["\(job.job) is on its way \(way); follow with 'godwit job show \(job.job) --watch'"]
+                    return ["\(job.job) is migrating \(way); follow with 'godwit job show \(job.job) --watch'"]
                 }
                 let sizes = "\(style.bytes(reply.rawBytes)) sent as \(style.bytes(reply.sentBytes))"
                 return [
-                    "\(job.job) moved \(way): stood still for \(style.length(reply.downtimeSeconds)), "
+                    "\(job.job) migrated \(way): downtime \(style.length(reply.downtimeSeconds)), "
                         + "\(style.length(reply.totalSeconds)) in all, \(sizes)"
                 ]
             }

@@ -11,13 +11,14 @@ import SwiftProtobuf
 struct JobCancel: GodwitCommand {
     static let configuration = CommandConfiguration.ofCommand(
         commandName: "cancel",
-        abstract: "End jobs: their stop signal, and SIGKILL after the grace.",
+        abstract: "Cancel jobs: send their stop signal, then SIGKILL after the grace period.",
         discussion: """
-            Its logs are kept as long as the job is remembered; its checkpoints are deleted. To go on with it later, take \
-            'job checkpoint --stop' instead. A job that cannot be cancelled is named, and the others are cancelled.
+            A cancelled job's checkpoints are deleted, and its logs are kept as long as its record. To resume a job \
+            later, use 'job checkpoint --stop' instead. If one job cannot be cancelled, it is reported and the others \
+            are still cancelled.
 
-            --all and --label choose among your own jobs, or with --user among that user's, and ask first. JSON: \
-            JobCancelReply; for several or chosen jobs one on each line, with the field name.
+            --all and --label select among your own jobs, or those of --user, and ask for confirmation. JSON: \
+            JobCancelReply; for several or selected jobs one on each line, with the field name.
 
               godwit job cancel train 'sweep[17]' 'sweep[50-99]'
               godwit job cancel --label project=x
@@ -26,7 +27,7 @@ struct JobCancel: GodwitCommand {
     )
 
     @Argument(
-        help: ArgumentHelp("Names or ids; the beginning of an id is enough.", valueName: "job"),
+        help: ArgumentHelp("Job names or ids; an id prefix is enough.", valueName: "job"),
         completion: jobCompletion
     )
     var jobs: [String] = []
@@ -36,7 +37,7 @@ struct JobCancel: GodwitCommand {
 
     @OptionGroup var filter: JobFilter
 
-    @Flag(name: [.customShort("y"), .long], help: "Do not ask.")
+    @Flag(name: [.customShort("y"), .long], help: "Do not ask for confirmation.")
     var yes = false
 
     @Option(
@@ -53,7 +54,7 @@ struct JobCancel: GodwitCommand {
             throw ValidationError("Either name jobs, or choose them with --all, --label or --user")
         }
         if let grace, grace <= .zero {
-            throw ValidationError("A grace of zero cannot be told from the default; the shortest is 1ms")
+            throw ValidationError("--grace must be at least 1ms")
         }
     }
 

@@ -9,7 +9,7 @@ import SwiftProtobuf
 struct JobSelection: ParsableArguments {
     @Argument(
         help: ArgumentHelp(
-            "Names or ids. Default: all that fit the options, and that you may act on.",
+            "Job names or ids. Default: all jobs that match the options and that you may control.",
             valueName: "job"
         ),
         completion: jobCompletion
@@ -47,7 +47,7 @@ struct JobHold: GodwitCommand {
         commandName: "hold",
         abstract: "Keep waiting jobs from starting.",
         discussion: """
-            Of an array, a schedule or a workflow nothing more starts; what runs goes on. JSON: JobSteerReply.
+            A held array, schedule or workflow starts nothing new; its running jobs continue. JSON: JobSteerReply.
             """
     )
 
@@ -66,7 +66,7 @@ struct JobRelease: GodwitCommand {
         commandName: "release",
         abstract: "Let held jobs start.",
         discussion: """
-            What an administrator has held, only an administrator releases. JSON: JobSteerReply.
+            Only an administrator can release a job that an administrator held. JSON: JobSteerReply.
             """
     )
 
@@ -83,10 +83,10 @@ struct JobRelease: GodwitCommand {
 struct JobPause: GodwitCommand {
     static let configuration = CommandConfiguration.ofCommand(
         commandName: "pause",
-        abstract: "Let running jobs stand still where they are.",
+        abstract: "Freeze running jobs on their nodes.",
         discussion: """
-            They keep their memory and GPUs. The time does not count towards `timeLimit`; deadlines do not wait. \
-            'godwit job checkpoint --stop' frees the node instead. JSON: JobSteerReply.
+            Paused jobs keep their memory and GPUs. Paused time does not count towards `timeLimit`, but deadlines are \
+            not extended. To free the node, use 'godwit job checkpoint --stop' instead. JSON: JobSteerReply.
             """
     )
 
@@ -103,9 +103,9 @@ struct JobPause: GodwitCommand {
 struct JobResume: GodwitCommand {
     static let configuration = CommandConfiguration.ofCommand(
         commandName: "resume",
-        abstract: "Let paused jobs run on.",
+        abstract: "Resume paused jobs.",
         discussion: """
-            What an administrator has paused, only an administrator resumes. JSON: JobSteerReply.
+            Only an administrator can resume a job that an administrator paused. JSON: JobSteerReply.
             """
     )
 
@@ -122,10 +122,10 @@ struct JobResume: GodwitCommand {
 struct JobUpdate: GodwitCommand {
     static let configuration = CommandConfiguration.ofCommand(
         commandName: "update",
-        abstract: "Change priority, account, queue, reservation or longest run.",
+        abstract: "Change priority, account, queue, reservation or time limit.",
         discussion: """
-            'none' is as if the job file had not said it. Of a job that runs only priority and longest run change, \
-            and only an administrator gives it more time. 'godwit job resize' changes CPU and memory. JSON: \
+            'none' resets a setting to its default. For a running job only the priority and time limit can change, and \
+            only an administrator can extend the limit. 'godwit job resize' changes CPU and memory. JSON: \
             JobSteerReply.
             """
     )
@@ -136,7 +136,10 @@ struct JobUpdate: GodwitCommand {
     var priority: Int32?
 
     @Option(
-        help: ArgumentHelp("The most tasks of an array that run at once; running tasks go on.", valueName: "number"),
+        help: ArgumentHelp(
+            "The maximum number of array tasks that run at once; running tasks are not stopped.",
+            valueName: "number"
+        ),
         transform: { text in
             guard let limit = text == "none" ? 0 : UInt32(text), text == "none" || limit > 0 else {
                 throw ValidationError("write a number from 1, or none; 'godwit job hold' stops further starts")
@@ -155,7 +158,10 @@ struct JobUpdate: GodwitCommand {
     @Option(help: ArgumentHelp("The new reservation.", valueName: "name"))
     var reservation: String?
 
-    @Option(help: ArgumentHelp("The new longest run, from its start.", valueName: "duration"), transform: Limit.seconds)
+    @Option(
+        help: ArgumentHelp("The new time limit, counted from the job's start.", valueName: "duration"),
+        transform: Limit.seconds
+    )
     var timeLimit: Double?
 
     @OptionGroup(title: "Global options") var options: ClusterOptions

@@ -7,10 +7,11 @@ import ForeignJobs
 struct JobConvert: GodwitCommand {
     static let configuration = CommandConfiguration.ofCommand(
         commandName: "convert",
-        abstract: "Print a job file of another system as one of Godwit.",
+        abstract: "Convert a job file of another system to a Godwit job file.",
         discussion: """
-            Reads scripts of Slurm and PBS, a Job or CronJob of Kubernetes, JSON of Marathon and Chronos, a job of Nomad \
-            and a compose file. Comments say what differs and why. No agent is asked.
+            Reads Slurm and PBS scripts, Kubernetes Jobs and CronJobs, Marathon and Chronos JSON, Nomad jobs and \
+            Compose files. Comments in the output explain each difference. No agent is needed. See \
+            using/other-systems.md in the manual.
 
               godwit job convert job.yaml > godwit.yaml
               godwit job convert run.sbatch --image python:3.12 -- data.csv
@@ -22,8 +23,8 @@ struct JobConvert: GodwitCommand {
     func run(in context: CommandContext) async throws -> ExitStatus {
         let source = try document.load(in: context)
         guard let job = try document.printableJob(source, in: context) else {
-            let help = "'godwit job convert --help' names them, and a file of Godwit is submitted as it is"
-            throw CommandFailure(.failure, "\(source.name) is of no other system that is known; \(help)")
+            let help = "'godwit job convert --help' lists the formats, and a Godwit job file needs no conversion"
+            throw CommandFailure(.failure, "\(source.name) is not in a known format of another system; \(help)")
         }
         try context.output.send(job.text(named: job.name))
         let names = job.differences(beyond: []).map(\.rawValue).joined(separator: ", ")
@@ -39,7 +40,7 @@ struct AcceptedDifferences: ParsableArguments {
     @Option(
         name: .customLong("accept"),
         help: ArgumentHelp(
-            "Run another system's file although it differs in this; may be repeated, or a list with commas.",
+            "Accept this difference when running another system's file; may be repeated or comma-separated.",
             valueName: "name"
         ),
         completion: .list(Difference.allCases.map(\.rawValue))

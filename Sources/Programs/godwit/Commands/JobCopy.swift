@@ -7,12 +7,12 @@ import LinuxSystem
 struct JobCopy: GodwitCommand {
     static let configuration = CommandConfiguration.ofCommand(
         commandName: "cp",
-        abstract: "Copy a file or folder out of the container of a job, or into it.",
+        abstract: "Copy a file or folder to or from a job's container.",
         discussion: """
-            As with cp -r, the source goes into the destination if that is a folder, and otherwise takes its name. Links are \
-            copied as links; LINK/ copies the folder that it points to, and FOLDER/. only the content. Files are replaced, \
-            folders merged. The job must run, and its image must have tar, as this machine must. Write ./ before a path here \
-            that has a colon. There is no JSON.
+            As with cp -r, the source goes into the destination if that is a folder, and otherwise takes its name. \
+            Links are copied as links; LINK/ copies the folder that it points to, and FOLDER/. only the content. Files \
+            are replaced, folders merged. The job must be running, and both its image and this machine need tar. Put \
+            ./ before a local path that contains a colon. There is no JSON.
 
               godwit job cp train:/results/model.pt .
               godwit job cp train:/results/latest/ best
@@ -32,17 +32,17 @@ struct JobCopy: GodwitCommand {
         }
     }
 
-    @Argument(help: "The file or folder: PATH here, or JOB:PATH.")
+    @Argument(help: "The source: a local PATH, or JOB:PATH.")
     var source: Place
 
-    @Argument(help: "The folder that it goes into, or its new name: JOB:PATH, or PATH here.")
+    @Argument(help: "The destination folder or new name: JOB:PATH, or a local PATH.")
     var destination: Place
 
     @OptionGroup(title: "Global options") var options: ClusterOptions
 
     func validate() throws {
         if (source.job == nil) == (destination.job == nil) {
-            throw ValidationError("Write one side as JOB:PATH, and the other as a path here")
+            throw ValidationError("Write one side as JOB:PATH, and the other as a local path")
         }
         if source.path.isEmpty { throw ValidationError("Name the file or folder to copy") }
         if destination.job == nil, !isFolder(destination.path), !isFolder(TarCopy.split(destination.path).folder) {

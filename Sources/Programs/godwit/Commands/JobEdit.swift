@@ -16,10 +16,10 @@ struct JobEdit: GodwitCommand {
         commandName: "edit",
         abstract: "Change a job in your editor.",
         discussion: """
-            Opens its file in $VISUAL or $EDITOR. Priority, account, queue, reservation, longest run, memory and CPU \
-            limit are changed where the job is, as by 'update' and 'resize'. For anything else the job is cancelled and \
-            submitted anew, after a question; one that has ended is only submitted. When something is refused, your \
-            file is kept and named. JSON: what those commands give.
+            Opens the job file in $VISUAL or $EDITOR. Priority, account, queue, reservation, time limit, memory and \
+            CPU limit are changed in place, as by 'update' and 'resize'. Any other change cancels and resubmits the \
+            job, after confirmation; a job that has ended is just resubmitted. If the change is refused, your file is \
+            kept and its path is printed. JSON: the replies of those commands.
 
               godwit job edit train
               EDITOR='sed -i s/2GiB/4GiB/' godwit job edit train
@@ -28,7 +28,7 @@ struct JobEdit: GodwitCommand {
 
     @OptionGroup var job: JobArgument
 
-    @Flag(name: .shortAndLong, help: "Cancel and submit anew without asking.")
+    @Flag(name: .shortAndLong, help: "Cancel and resubmit without asking.")
     var yes = false
 
     @OptionGroup(title: "Global options") var options: ClusterOptions
@@ -44,7 +44,8 @@ struct JobEdit: GodwitCommand {
         else {
             throw CommandFailure(
                 .failure,
-                "\(shown.job.name) is a workflow or a part of another job; use 'godwit job update' or 'resize', or submit its file anew"
+                "\(shown.job.name) is a workflow or a part of another job; use 'godwit job update' or 'resize', "
+                    + "or resubmit its file"
             )
         }
         // It holds the values of `env`.
@@ -156,7 +157,7 @@ struct JobEdit: GodwitCommand {
         guard job.user == user else {
             throw CommandFailure(
                 .forbidden,
-                "this change takes a new job, which only \(job.user) can submit in that name"
+                "this change requires a new job, which only \(job.user) can submit under that name"
             )
         }
         // What an agent shows in the place of a value that it cannot open, or that the archive did not keep.
@@ -217,7 +218,7 @@ struct JobEdit: GodwitCommand {
         guard others.isEmpty else {
             throw CommandFailure(
                 .failure,
-                "this change takes a new job, and \(someOf(others)) wait for the old one; cancel them first"
+                "this change requires a new job, and \(someOf(others)) wait for the old one; cancel them first"
             )
         }
         let loss =
@@ -225,11 +226,11 @@ struct JobEdit: GodwitCommand {
             ? "a run that has not ended is cancelled"
             : job.startedUnixSeconds > 0 ? "what it has done is lost" : "it loses its place in the queue"
         if !yes {
-            guard let answer = context.ask("Cancel \(printable(job.name)) and submit it anew (\(loss))? [y/N] ")
+            guard let answer = context.ask("Cancel \(printable(job.name)) and resubmit it (\(loss))? [y/N] ")
             else {
                 throw CommandFailure(
                     .usage,
-                    "this change takes a new job (\(loss)), and there is no terminal to ask on; add --yes"
+                    "this change requires a new job (\(loss)), and there is no terminal to ask on; add --yes"
                 )
             }
             guard ["y", "yes"].contains(trimmed(answer).lowercased()) else {

@@ -5,10 +5,11 @@ import ArgumentParser
 struct JobExec: GodwitCommand {
     static let configuration = CommandConfiguration.ofCommand(
         commandName: "exec",
-        abstract: "Run a program in the container of a job, and end with its exit code.",
+        abstract: "Run a program in a job's container, and exit with its exit code.",
         discussion: """
-            Options stand before the job. The program has the job's user, variables and limits, and is killed when this \
-            command ends or the job moves. Status 255 says that it could not be started. There is no JSON.
+            Options go before the job name. The program gets the job's user, environment and limits, and is killed \
+            when this command exits or the job migrates. Exit status 255 means that it could not be started. There is \
+            no JSON.
 
               godwit job exec train ls -l /results
               godwit job exec -it 'sweep[17]' sh
@@ -16,10 +17,10 @@ struct JobExec: GodwitCommand {
             """
     )
 
-    @Flag(name: .shortAndLong, help: "Pass standard input on.")
+    @Flag(name: .shortAndLong, help: "Forward standard input.")
     var interactive = false
 
-    @Flag(name: .shortAndLong, help: "Give the program a terminal; yours gets all that it writes, as it is.")
+    @Flag(name: .shortAndLong, help: "Allocate a terminal; its output reaches yours unfiltered.")
     var tty = false
 
     @OptionGroup(title: "Global options") var options: ClusterOptions
@@ -36,7 +37,9 @@ struct JobExec: GodwitCommand {
         if ["-h", "--help"].contains(line.first) { throw CleanExit.helpRequest(self) }
         if let job = line.first, job.hasPrefix("-") { throw ValidationError("Unknown option '\(job)'") }
         guard line.count > 1 else { throw ValidationError("Name a job and a program") }
-        if line[1].hasPrefix("-") { throw ValidationError("Options stand before the job; '\(line[1])' is no program") }
+        if line[1].hasPrefix("-") {
+            throw ValidationError("Options go before the job name; '\(line[1])' is not a program")
+        }
     }
 
     func run(in context: CommandContext) async throws -> ExitStatus {

@@ -12,7 +12,7 @@ struct JobList: GodwitCommand {
         commandName: "list",
         abstract: "List the jobs that have not ended.",
         discussion: """
-            Oldest first, printed while they are read; --sort has to read all first. -o name prints only names, -o wide \
+            Jobs are streamed oldest first; --sort reads them all before printing. -o name prints only names, -o wide \
             all columns. JSON: JobListReply.
 
               godwit job list --user ada --label project=x
@@ -55,7 +55,7 @@ struct JobList: GodwitCommand {
     var state: [String] = []
 
     @Option(
-        help: ArgumentHelp("Only the tasks of this array that have begun, or are next.", valueName: "job"),
+        help: ArgumentHelp("Only the tasks of this array that have started or are next.", valueName: "job"),
         completion: jobCompletion
     )
     var tasksOf: String?
@@ -68,10 +68,10 @@ struct JobList: GodwitCommand {
     )
     var since: PastMoment?
 
-    @Option(help: ArgumentHelp("Sort by this, rising.", valueName: "key"))
+    @Option(help: ArgumentHelp("Sort by this column, ascending.", valueName: "key"))
     var sort: Order?
 
-    @Flag(help: "The last comes first.")
+    @Flag(help: "Reverse the order.")
     var reverse = false
 
     @OptionGroup var watching: WatchOptions

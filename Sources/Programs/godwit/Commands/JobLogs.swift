@@ -13,13 +13,14 @@ import Synchronization
 struct JobLogs: GodwitCommand {
     static let configuration = CommandConfiguration.ofCommand(
         commandName: "logs",
-        abstract: "Print what jobs wrote.",
+        abstract: "Print the output of jobs.",
         discussion: """
-            The job's standard output goes to standard output, its standard error to standard error. JSON: one LogLine on each line; \
-            text is base64. A terminal is shown control characters as escapes, unless you say --raw; a pipe gets every byte.
+            The job's standard output goes to standard output, its standard error to standard error. JSON: one LogLine \
+            on each line; text is base64. On a terminal, control characters are escaped unless you give --raw; a pipe \
+            gets every byte.
 
-            With several jobs each line begins with the name, and JSON has the field job. They are printed one after the \
-            other, or with --follow as they write.
+            With several jobs each line begins with the name, and JSON has the field job. They are printed one after \
+            the other, or with --follow as they write.
 
               godwit job logs train --since 10min
               godwit job logs --follow server client
@@ -27,7 +28,7 @@ struct JobLogs: GodwitCommand {
     )
 
     @Argument(
-        help: ArgumentHelp("Names or ids; the beginning of an id is enough.", valueName: "job"),
+        help: ArgumentHelp("Job names or ids; an id prefix is enough.", valueName: "job"),
         completion: jobCompletion
     )
     var jobs: [String]
@@ -38,10 +39,13 @@ struct JobLogs: GodwitCommand {
     )
     var since: PastMoment?
 
-    @Flag(name: [.customShort("f"), .long], help: "Go on until the job has ended.")
+    @Flag(name: [.customShort("f"), .long], help: "Keep printing until the job has ended.")
     var follow = false
 
-    @Option(name: [.customShort("n"), .long], help: ArgumentHelp("Only the last lines.", valueName: "count"))
+    @Option(
+        name: [.customShort("n"), .long],
+        help: ArgumentHelp("Only this many lines from the end.", valueName: "count")
+    )
     var tail: UInt32?
 
     @Flag(help: "Only standard output.")
@@ -138,7 +142,7 @@ struct LogReader {
                 guard request.follow, place.isKnown || isJobKnown else { throw failure }
                 // The job lives on while its agent restarts.
                 if attempts == 0 {
-                    context.diagnostics.write("godwit: \(oneLine(failure.message)); looking for it again\n")
+                    context.diagnostics.write("godwit: \(oneLine(failure.message)); reconnecting\n")
                 }
                 // What has ended writes nothing more: then the reason is another one.
                 if attempts > 0, await hasEnded(job, in: context) { throw failure }

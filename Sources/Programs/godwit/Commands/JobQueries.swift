@@ -9,7 +9,7 @@ import Methods
 struct JobGroup: ParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "job",
-        abstract: "Submit jobs, follow them, act on them.",
+        abstract: "Submit, inspect and control jobs.",
         subcommands: [
             JobSubmit.self, JobPlan.self, JobList.self, JobShow.self, JobWatch.self, JobWait.self, JobExplain.self,
             JobLogs.self, JobExec.self, JobCopy.self,
@@ -26,8 +26,9 @@ struct JobShow: GodwitCommand {
         commandName: "show",
         abstract: "Show one job: progress, resources, checkpoints, latest decisions.",
         discussion: """
-            JSON: JobShowReply; its field specificationJson holds the job as the agent understood it. The values of env, \
-            the texts of files and the tokens in URLs are "(hidden)" for all but administrators and the job's owner with the right submit.
+            JSON: JobShowReply; its field specificationJson holds the job as the agent understood it. The values of \
+            env, the texts of files and the tokens in URLs are "(hidden)" for all but administrators and the job's \
+            owner with the submit role.
             """
     )
 
@@ -54,8 +55,8 @@ struct JobWatch: GodwitCommand {
         commandName: "watch",
         abstract: "Follow a job, or all of them, live.",
         discussion: """
-            On a terminal the picture is redrawn in place; else one line is printed for each decision and each change. Ends when the \
-            job has ended. JSON: one JobWatchReply on each line.
+            On a terminal the display is redrawn in place; otherwise one line is printed for each decision and change. \
+            Exits when the job has ended. JSON: one JobWatchReply on each line.
             """
     )
 
@@ -65,7 +66,7 @@ struct JobWatch: GodwitCommand {
     )
     var job: String?
 
-    @Option(help: ArgumentHelp("The time between two pictures.", valueName: "duration"), transform: parseDuration)
+    @Option(help: ArgumentHelp("The refresh interval.", valueName: "duration"), transform: parseDuration)
     var interval: Duration = .seconds(1)
 
     @OptionGroup(title: "Global options") var options: ClusterOptions
@@ -113,7 +114,7 @@ struct JobFollower {
                 return picture.jobs
             } catch let failure as CommandFailure where failure.status == .unreachable && picture.hasShown {
                 if attempts == 0 {
-                    context.diagnostics.write("godwit: \(oneLine(failure.message)); looking for it again\n")
+                    context.diagnostics.write("godwit: \(oneLine(failure.message)); reconnecting\n")
                 }
                 guard attempts < Self.reconnectLimit else { throw failure }
                 attempts += 1
@@ -217,24 +218,24 @@ private struct WatchPicture {
 struct JobExplain: GodwitCommand {
     static let configuration = CommandConfiguration.ofCommand(
         commandName: "explain",
-        abstract: "Tell a job's story: what was decided, when and why.",
+        abstract: "Show a job's history: what was decided, when and why.",
         discussion: """
-            With --figure the story is also drawn: consumed against desired CPU time, allocation and usage, decisions numbered with \
-            their sentences, as one SVG file. JSON: JobExplainReply.
+            --figure also draws the history as an SVG file: consumed and desired CPU time, allocation, usage, and the \
+            numbered decisions. JSON: JobExplainReply.
             """
     )
 
     @OptionGroup var job: JobArgument
 
     @Option(
-        help: ArgumentHelp("Also draw the story into this SVG file.", valueName: "file"),
+        help: ArgumentHelp("Also draw the history into this SVG file.", valueName: "file"),
         completion: .file(extensions: ["svg"])
     )
     var figure: String?
 
     @Flag(
         name: [.customShort("a"), .long],
-        help: "Tell every decision with its reason, also each change of the CPU that the job gets."
+        help: "Show every decision, including each change of the CPU allocation."
     )
     var all = false
 

@@ -10,7 +10,7 @@ import Methods
 struct DocumentArgument: ParsableArguments {
     @Argument(
         help: ArgumentHelp(
-            "The job's file; - reads standard input. Relative paths in YAML and JSON start at its folder.",
+            "The job file; - reads standard input. Relative paths in YAML and JSON are resolved from its folder.",
             valueName: "file"
         ),
         completion: .file(extensions: ["yaml", "yml", "json", "sbatch", "slurm", "pbs", "sh", "nomad", "hcl"])
@@ -28,7 +28,7 @@ struct DocumentArgument: ParsableArguments {
     @Option(
         name: .customLong("volume"),
         help: ArgumentHelp(
-            "The folder on the nodes that stands for a claim of Kubernetes, or a volume of Nomad or compose; may be repeated.",
+            "The folder on the nodes to use for a Kubernetes claim, or a Nomad or Compose volume; may be repeated.",
             valueName: "name=folder"
         ),
         transform: NamedVolume.init
@@ -46,7 +46,10 @@ struct DocumentArgument: ParsableArguments {
 
     @Option(
         parsing: .unconditionalSingleValue,
-        help: ArgumentHelp("The same with options of qsub, for a PBS script.", valueName: "options")
+        help: ArgumentHelp(
+            "Options of qsub, which override those in a PBS script; may be repeated.",
+            valueName: "options"
+        )
     )
     var qsub: [String] = []
 
@@ -77,19 +80,20 @@ struct JobSubmit: GodwitCommand {
         commandName: "submit",
         abstract: "Submit jobs.",
         discussion: """
-            What the file can say: godwit help job-file. Its `files`, and an image that only this machine has, are sent first; \
-            after a break the same command goes on where it was.
+            For the file format, see: godwit help job-file. The job's `files`, and an image that only this machine \
+            has, are uploaded first; repeating the command resumes an interrupted upload.
 
-            A job whose deadline cannot be met, or whose image or mounted folder is missing, is refused with status 4, unless \
-            --allow-infeasible accepts it all the same. With --wait the command follows the job and ends with its fate: 0 when it \
-            completed, 1 when it failed or was cancelled. JSON: JobSubmitReply, with --wait followed by JobShowReply.
+            A job whose deadline cannot be met, or whose image or mounted folder is missing, is refused with status 4, \
+            unless you give --allow-infeasible. With --wait the exit status is 0 if the job completed, and 1 if it \
+            failed or was cancelled. JSON: JobSubmitReply, with --wait followed by JobShowReply.
 
-            Files of Slurm, PBS, Kubernetes, Marathon, Chronos, Nomad and compose are taken too. What is not carried over is \
-            listed first; what would change the result is refused with status 4 unless --accept names it.
+            Files of Slurm, PBS, Kubernetes, Marathon, Chronos, Nomad and Compose are accepted too. Settings that are \
+            not carried over are listed first; a difference that could change the result is refused with status 4 \
+            unless --accept names it.
 
-            Several files and folders are submitted in order, up to the first that fails: it and the rest are named, and \
-            those before it go on. Their --wait is that of 'godwit job wait'. What follows a script is its arguments, so \
-            several scripts are submitted by their folder.
+            Several files and folders are submitted in order, stopping at the first failure; jobs already submitted \
+            keep running. With several files, --wait behaves like 'godwit job wait'. Words after a script are its \
+            arguments, so submit several scripts by naming their folder.
 
               godwit job submit prepare.yaml train.yaml nightly/
               godwit job submit run.sbatch --image python:3.12 -- data.csv
@@ -101,10 +105,10 @@ struct JobSubmit: GodwitCommand {
     @OptionGroup var document: DocumentArgument
     @OptionGroup var accepted: AcceptedDifferences
 
-    @Flag(help: "Accept the job although its deadline cannot be met or something is missing.")
+    @Flag(help: "Accept the job even if its deadline cannot be met or a path is missing.")
     var allowInfeasible = false
 
-    @Flag(help: "Follow the job and end with its fate.")
+    @Flag(help: "Wait for the job; the exit status is 0 only if it completes.")
     var wait = false
 
     @OptionGroup(title: "Global options") var options: ClusterOptions
@@ -119,7 +123,7 @@ struct JobSubmit: GodwitCommand {
         let reply = try await submission.submit(source, as: file, outcome: "nothing was submitted", in: context)
         try options.print(reply, in: context) { [$0.submissionText(reply)] }
         guard wait else { return .success }
-        let note = "godwit: job \(reply.name) goes on; follow it again with 'godwit job watch \(reply.id)'\n"
+        let note = "godwit: job \(reply.name) keeps running; follow it again with 'godwit job watch \(reply.id)'\n"
         return try await JobFollower(options: options, interruptNote: note).follow(reply.id, in: context)
     }
 }
@@ -128,10 +132,11 @@ struct JobSubmit: GodwitCommand {
 struct JobPlan: GodwitCommand {
     static let configuration = CommandConfiguration.ofCommand(
         commandName: "plan",
-        abstract: "Say whether a job's deadline would hold and why, without submitting it.",
+        abstract: "Check a job file and whether its deadline can be met, without submitting it.",
         discussion: """
-            What the file can say: godwit help job-file. Ends with status 4 when the job is not possible: its deadline cannot be met, or \
-            what it needs is not there. Files of other systems are taken as by 'godwit job submit'. JSON: JobPlanReply.
+            For the file format, see: godwit help job-file. Exits with status 4 if the deadline cannot be met or \
+            something that the job needs is missing. Files of other systems are accepted as by 'godwit job submit'. \
+            See using/deadlines.md in the manual. JSON: JobPlanReply.
             """
     )
 

@@ -13,8 +13,9 @@ struct JobWait: GodwitCommand {
         commandName: "wait",
         abstract: "Wait until jobs have ended.",
         discussion: """
-            Ends with 0 when all completed, 1 when one failed or was cancelled. Here --timeout is the longest wait for all of \
-            them, without a default; then the status is 7, and the jobs go on. JSON: one JobSummary on each line.
+            Exits with 0 if all completed, and 1 if one failed or was cancelled. --timeout limits the whole wait and \
+            has no default here; when it expires the status is 7, and the jobs keep running. JSON: one JobSummary on \
+            each line.
 
               godwit job wait prepare train
               godwit job wait sweep --timeout 2h
@@ -41,7 +42,7 @@ struct JobWait: GodwitCommand {
             group.addTask { try await follower.waitForAll(found, in: context) }
             group.addTask {
                 try await context.sleep(limit)
-                throw CommandFailure(.timedOut, "the time of --timeout is over; what has not ended goes on")
+                throw CommandFailure(.timedOut, "--timeout has expired; jobs that have not ended keep running")
             }
             defer { group.cancelAll() }
             return try await group.next() ?? .timedOut
@@ -114,7 +115,7 @@ extension JobFollower {
                 throw CommandFailure(.failure, "the agent ended the watch of job \(id); see 'godwit job show \(id)'")
             } catch let failure as CommandFailure where failure.status == .unreachable && !Task.isCancelled {
                 if attempts == 0 {
-                    context.diagnostics.write("godwit: \(oneLine(failure.message)); looking for it again\n")
+                    context.diagnostics.write("godwit: \(oneLine(failure.message)); reconnecting\n")
                 }
                 guard attempts < Self.reconnectLimit else { throw failure }
                 attempts += 1

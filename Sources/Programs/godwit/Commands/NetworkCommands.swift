@@ -8,7 +8,7 @@ import SwiftProtobuf
 struct NetworkGroup: ParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "network",
-        abstract: "Let containers reach each other, on all nodes and sites.",
+        abstract: "Manage the overlay network that connects containers across nodes and sites.",
         subcommands: [NetworkShow.self, NetworkEnable.self, NetworkSet.self, NetworkDisable.self]
     )
 }
@@ -18,7 +18,8 @@ struct NetworkShow: GodwitCommand {
     static let configuration = CommandConfiguration.ofCommand(
         commandName: "show",
         abstract: "Show the addresses of sites and nodes.",
-        discussion: "A node is ready when containers can join there. JSON: NetworkReply."
+        discussion: "A node is ready when its containers can join the network. See operating/network.md in the manual. "
+            + "JSON: NetworkReply."
     )
 
     @OptionGroup(title: "Global options") var options: ClusterOptions
@@ -34,18 +35,23 @@ struct NetworkShow: GodwitCommand {
 struct NetworkEnable: GodwitCommand {
     static let configuration = CommandConfiguration.ofCommand(
         commandName: "enable",
-        abstract: "Switch the network on.",
+        abstract: "Enable the overlay network.",
         discussion: """
-            Every node makes its interfaces and routes, and switches IP forwarding on. Jobs join with \
-            `network: {address: automatic}`. JSON: NetworkReply.
+            Every node creates its interfaces and routes, and enables IP forwarding. Jobs join with `network: \
+            {address: automatic}`. JSON: NetworkReply.
             """
     )
 
-    @Option(help: ArgumentHelp("Where sites get their subnets; else 10.208.0.0/12.", valueName: "network"))
+    @Option(
+        help: ArgumentHelp(
+            "The IPv4 range from which sites get their subnets. Default: 10.208.0.0/12.",
+            valueName: "network"
+        )
+    )
     var range: String?
-    @Option(help: ArgumentHelp("The /96 for IPv6; else fd67:6f64:7769::/96.", valueName: "network"))
+    @Option(help: ArgumentHelp("The IPv6 /96 prefix. Default: fd67:6f64:7769::/96.", valueName: "network"))
     var range6: String?
-    @Option(help: ArgumentHelp("80 less than the narrowest line carries; else 1420.", valueName: "bytes"))
+    @Option(help: ArgumentHelp("The smallest underlay MTU minus 80. Default: 1420.", valueName: "bytes"))
     var mtu: UInt32?
     @OptionGroup(title: "Global options") var options: ClusterOptions
 
@@ -61,20 +67,28 @@ struct NetworkEnable: GodwitCommand {
 struct NetworkSet: GodwitCommand {
     static let configuration = CommandConfiguration.ofCommand(
         commandName: "set",
-        abstract: "Give a site its own subnet, or take its other machines in.",
+        abstract: "Set a site's subnet, or connect its LANs to the overlay network.",
         discussion: """
-            --lan and --gateway-address may be repeated, take IPv4 and IPv6, and replace what was set; 'none' takes it \
-            back. The machines of a LAN need a route through a gateway address, and a `godwit site firewall`. JSON: NetworkReply.
+            --lan and --gateway-address may be repeated, accept IPv4 and IPv6, and replace the previous values; 'none' \
+            clears them. Machines on a LAN need a route through a gateway address, and a rule from `godwit site \
+            firewall add`. JSON: NetworkReply.
             """
     )
 
     @Argument(help: "The site.")
     var site: String
-    @Option(help: ArgumentHelp("For its containers and nodes; nothing else may use it.", valueName: "network"))
+    @Option(
+        help: ArgumentHelp(
+            "The subnet for the site's containers and nodes; it must not be used elsewhere.",
+            valueName: "network"
+        )
+    )
     var subnet: String?
-    @Option(help: ArgumentHelp("A network that the site has.", valueName: "network"))
+    @Option(help: ArgumentHelp("A local network of the site.", valueName: "network"))
     var lan: [String] = []
-    @Option(help: ArgumentHelp("A free address of a LAN, which one live gateway holds.", valueName: "address"))
+    @Option(
+        help: ArgumentHelp("A free LAN address, which fails over between the site's gateways.", valueName: "address")
+    )
     var gatewayAddress: [String] = []
     @OptionGroup(title: "Global options") var options: ClusterOptions
 
@@ -98,8 +112,9 @@ struct NetworkSet: GodwitCommand {
 struct NetworkDisable: GodwitCommand {
     static let configuration = CommandConfiguration.ofCommand(
         commandName: "disable",
-        abstract: "Switch the network off, and forget its addresses.",
-        discussion: "Every node removes what it has made. Refused while a job has an address. JSON: NetworkReply."
+        abstract: "Disable the overlay network and release its addresses.",
+        discussion:
+            "Every node removes its interfaces and routes. Refused while a job has an address. JSON: NetworkReply."
     )
 
     @OptionGroup(title: "Global options") var options: ClusterOptions

@@ -8,7 +8,7 @@ import Methods
 struct NodeGroup: ParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "node",
-        abstract: "Look at the machines, and take them out of service.",
+        abstract: "Inspect, label, drain and remove nodes.",
         subcommands: [
             NodeList.self, NodeShow.self, NodeLogs.self, NodeLabel.self, NodeCordon.self, NodeDrain.self,
             NodeUndrain.self,
@@ -21,7 +21,7 @@ struct NodeGroup: ParsableCommand {
 struct NodeList: GodwitCommand {
     static let configuration = CommandConfiguration.ofCommand(
         commandName: "list",
-        abstract: "List the nodes: capacity, what is allocated, what is used.",
+        abstract: "List nodes with their capacity, allocation and usage.",
         discussion: "JSON: NodeListReply."
     )
 
@@ -42,7 +42,7 @@ struct NodeList: GodwitCommand {
 struct NodeShow: GodwitCommand {
     static let configuration = CommandConfiguration.ofCommand(
         commandName: "show",
-        abstract: "Show one node: devices, capabilities with the remedy for each missing one, jobs.",
+        abstract: "Show a node's devices, jobs and features, with a remedy for each missing feature.",
         discussion: "JSON: NodeShowReply."
     )
 
@@ -81,8 +81,8 @@ struct NodeArgument: ParsableArguments {
 struct NodeCordon: GodwitCommand {
     static let configuration = CommandConfiguration.ofCommand(
         commandName: "cordon",
-        abstract: "Let a node take no new jobs; those that it has run on.",
-        discussion: "Ends with 'node undrain'. JSON: NodeCordonReply."
+        abstract: "Stop placing new jobs on a node; its running jobs continue.",
+        discussion: "Undo it with 'node undrain'. JSON: NodeCordonReply."
     )
 
     @OptionGroup var node: NodeArgument
@@ -106,16 +106,17 @@ struct NodeCordon: GodwitCommand {
 struct NodeDrain: GodwitCommand {
     static let configuration = CommandConfiguration.ofCommand(
         commandName: "drain",
-        abstract: "Let a node take no new jobs and hand over those that it has.",
+        abstract: "Cordon a node and migrate its jobs to other nodes.",
         discussion: """
-            Its jobs move to other nodes while they run, a few at a time; one that cannot move leaves with a last checkpoint and goes on from it, or runs to \
-            its end. Returns at once and says what becomes of each; 'node show --watch' follows it. JSON: NodeDrainReply.
+            Jobs are live-migrated a few at a time. A job that cannot migrate is checkpointed and restored elsewhere, \
+            or runs to its end. Returns immediately and prints the plan for each job; follow it with 'node show \
+            --watch'. JSON: NodeDrainReply.
             """
     )
 
     @OptionGroup var node: NodeArgument
 
-    @Flag(help: "Stop the jobs at once instead of moving them.")
+    @Flag(help: "Stop the jobs immediately instead of migrating them.")
     var now = false
 
     @OptionGroup(title: "Global options") var options: ClusterOptions
@@ -145,8 +146,8 @@ struct NodeDrain: GodwitCommand {
 struct NodeUndrain: GodwitCommand {
     static let configuration = CommandConfiguration.ofCommand(
         commandName: "undrain",
-        abstract: "Let a node take jobs again: ends a cordon or a drain.",
-        discussion: "Jobs that have left do not come back by themselves. JSON: NodeUndrainReply."
+        abstract: "Let a cordoned or drained node take jobs again.",
+        discussion: "Jobs that were migrated away do not move back automatically. JSON: NodeUndrainReply."
     )
 
     @OptionGroup var node: NodeArgument
@@ -166,17 +167,17 @@ struct NodeUndrain: GodwitCommand {
 struct NodeLeave: GodwitCommand {
     static let configuration = CommandConfiguration.ofCommand(
         commandName: "leave",
-        abstract: "Let a drained node leave the cluster for good; its agent ends.",
+        abstract: "Make a drained node leave the cluster permanently, and stop its agent.",
         discussion: """
-            The node hands over the lead if it has it, gives up its vote, and is forgotten by the others at once: nobody waits for it. Its agent \
-            starts again only when the file 'left' in its state folder is removed; then it may join anew. Needs the right admin. \
-            JSON: NodeLeaveReply.
+            The node transfers leadership if it is the leader, gives up its vote, and is removed from the membership \
+            immediately. To let it join again, delete the file 'left' in its state folder and start its agent. \
+            Requires the admin role. JSON: NodeLeaveReply.
             """
     )
 
     @OptionGroup var node: NodeArgument
 
-    @Flag(help: "Let the node go although it has the only checkpoints of some jobs.")
+    @Flag(help: "Leave even if the node holds the only checkpoints of some jobs.")
     var force = false
 
     @OptionGroup(title: "Global options") var options: ClusterOptions
@@ -195,20 +196,20 @@ struct NodeLeave: GodwitCommand {
 struct NodeRemove: GodwitCommand {
     static let configuration = CommandConfiguration.ofCommand(
         commandName: "remove",
-        abstract: "Take a node out of the cluster that does not come back.",
+        abstract: "Remove a node that will not come back.",
         discussion: """
-            For a machine that is broken or was stopped for good. A node that answers is not removed unless it was drained; let it leave \
-            by itself with 'node leave'. Its certificate stays good, so that the machine may join anew, unless --revoke. Needs the right \
-            admin. JSON: NodeRemoveReply.
+            Use this for a machine that is broken or permanently stopped. A reachable node must be drained first, and \
+            is better removed with 'node leave'. Without --revoke its certificate stays valid, so the machine can join \
+            again. Requires the admin role. JSON: NodeRemoveReply.
             """
     )
 
     @OptionGroup var node: NodeArgument
 
-    @Flag(help: "Refuse the node's certificates from now on as well.")
+    @Flag(help: "Also revoke the node's certificates.")
     var revoke = false
 
-    @Flag(help: "Remove it although it has the only checkpoints of some jobs.")
+    @Flag(help: "Remove it even if it holds the only checkpoints of some jobs.")
     var force = false
 
     @OptionGroup(title: "Global options") var options: ClusterOptions
@@ -221,8 +222,8 @@ struct NodeRemove: GodwitCommand {
         try options.print(reply, in: context) { _ in
             [
                 reply.revoked
-                    ? "\(node.node) is no longer a node of the cluster, and its certificates are refused"
-                    : "\(node.node) is no longer a node of the cluster; its certificate is still good"
+                    ? "\(node.node) is no longer a node of the cluster, and its certificates are revoked"
+                    : "\(node.node) is no longer a node of the cluster; its certificate is still valid"
             ]
         }
         return .success

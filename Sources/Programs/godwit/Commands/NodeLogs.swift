@@ -11,17 +11,20 @@ struct NodeLogs: GodwitCommand {
         commandName: "logs",
         abstract: "Print the log of a node's agent.",
         discussion: """
-            An agent keeps its last 5,000 lines, or 1 MiB, in memory; what it wrote before a restart is in the \
-            node's journal. Needs the right admin. JSON: one NodeLogsReply on each line.
+            An agent keeps its last 5,000 lines, or 1 MiB, in memory; what it wrote before a restart is in the node's \
+            journal. Requires the admin role. JSON: one NodeLogsReply on each line.
             """
     )
 
     @OptionGroup var node: NodeArgument
 
-    @Flag(name: [.customShort("f"), .long], help: "Go on until the agent stops.")
+    @Flag(name: [.customShort("f"), .long], help: "Keep printing until the agent stops.")
     var follow = false
 
-    @Option(name: [.customShort("n"), .long], help: ArgumentHelp("Only the last lines.", valueName: "count"))
+    @Option(
+        name: [.customShort("n"), .long],
+        help: ArgumentHelp("Only this many lines from the end.", valueName: "count")
+    )
     var tail: UInt32?
 
     @OptionGroup(title: "Global options") var options: ClusterOptions

@@ -16,7 +16,7 @@ struct OutputGroup: ParsableCommand {
         subcommands: [OutputList.self, OutputFetch.self, OutputRetry.self, OutputDiscard.self]
     )
 
-    static let jobHelp: ArgumentHelp = "A job's name or id, that of its array or schedule, or an ID from the list."
+    static let jobHelp: ArgumentHelp = "The name or id of a job, array or schedule, or an ID from 'output list'."
 
     /// Prints a reply, and its warnings as diagnostics.
     static func print(
@@ -36,7 +36,7 @@ struct OutputList: GodwitCommand {
         commandName: "list",
         abstract: "List the output that nodes keep because it could not be stored.",
         discussion: """
-            You see that of your own jobs, an administrator that of all. JSON: KeptOutputReply.
+            Users see the output of their own jobs, and administrators that of all jobs. JSON: KeptOutputReply.
 
               godwit output list
             """
@@ -89,7 +89,7 @@ struct OutputFetch: GodwitCommand {
     @Argument(help: OutputGroup.jobHelp)
     var job: String
 
-    @Argument(help: "Where the folders are made.", completion: .directory)
+    @Argument(help: "The folder in which to create them.", completion: .directory)
     var folder = "."
 
     @OptionGroup(title: "Global options") var options: ClusterOptions
@@ -157,10 +157,10 @@ struct OutputRetry: GodwitCommand {
     @Argument(help: OutputGroup.jobHelp)
     var job: String
 
-    @Option(help: ArgumentHelp("s3://BUCKET/PREFIX in place of the job's output.to.", valueName: "url"))
+    @Option(help: ArgumentHelp("An s3://BUCKET/PREFIX to use instead of the job's output.to.", valueName: "url"))
     var to: String?
 
-    @Option(help: ArgumentHelp("A secret of the job's owner in place of output.login.", valueName: "secret"))
+    @Option(help: ArgumentHelp("A secret of the job's owner to use instead of output.login.", valueName: "secret"))
     var login: String?
 
     @OptionGroup(title: "Global options") var options: ClusterOptions

@@ -8,13 +8,13 @@ import SwiftProtobuf
 struct SiteRoutes: GodwitCommand {
     static let configuration = CommandConfiguration.ofCommand(
         commandName: "routes",
-        abstract: "Show the path that packets take from each gateway to each other site, and why.",
+        abstract: "Show the route from each gateway to each other site, and why it was chosen.",
         discussion: """
-            A * marks the gateway through which its site sends now. JSON: SiteRoutesReply.
+            A * marks the gateway that currently carries its site's traffic. JSON: SiteRoutesReply.
             """
     )
 
-    @Argument(help: "Only those of this gateway or site.", completion: nodeCompletion)
+    @Argument(help: "Only from this gateway or site.", completion: nodeCompletion)
     var from: String?
 
     @OptionGroup var watching: WatchOptions
@@ -34,14 +34,14 @@ struct SiteRoutes: GodwitCommand {
 struct SiteLinks: GodwitCommand {
     static let configuration = CommandConfiguration.ofCommand(
         commandName: "links",
-        abstract: "Show round trip and loss of the links that carry packets between gateways.",
+        abstract: "Show round-trip time and packet loss of the links between gateways.",
         discussion: """
-            LOSS is of what FROM should get from TO. `one way`: FROM hears TO, but is not heard. Gateways that have \
-            never heard each other are left out. JSON: SiteLinksReply.
+            LOSS is measured at FROM, for packets sent by TO. `one way` means that FROM receives from TO, but not the \
+            reverse. Gateways that have never been in contact are omitted. JSON: SiteLinksReply.
             """
     )
 
-    @Argument(help: "Only those of this gateway or site.", completion: nodeCompletion)
+    @Argument(help: "Only from this gateway or site.", completion: nodeCompletion)
     var from: String?
 
     @OptionGroup var watching: WatchOptions

@@ -9,7 +9,7 @@ import SwiftProtobuf
 struct QueueGroup: ParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "queue",
-        abstract: "Bind queues to nodes, and reserve nodes.",
+        abstract: "Manage queues (partitions) and reservations.",
         subcommands: [QueueList.self, QueueSet.self, QueueRemove.self, QueueReserve.self, QueueUnreserve.self]
     )
 }
@@ -35,10 +35,10 @@ struct QueueList: GodwitCommand {
 struct QueueSet: GodwitCommand {
     static let configuration = CommandConfiguration.ofCommand(
         commandName: "set",
-        abstract: "Make or change a queue.",
+        abstract: "Create or change a queue.",
         discussion: """
-            Its jobs run on the nodes that have all its labels; 'godwit node label' gives them. Needs the right \
-            admin. JSON: SharesReply.
+            Its jobs run on the nodes that have all its labels; set those with 'godwit node label'. Requires the admin \
+            role. JSON: SharesReply.
             """
     )
 
@@ -46,33 +46,33 @@ struct QueueSet: GodwitCommand {
     var name: String
 
     @Option(
-        help: ArgumentHelp("What its nodes must have; may be repeated.", valueName: "key=text"),
+        help: ArgumentHelp("A label that the queue's nodes must have; may be repeated.", valueName: "key=text"),
         transform: parseLabel
     )
     var label: [Label] = []
 
-    @Option(help: ArgumentHelp("Take that back; may be repeated.", valueName: "key"))
+    @Option(help: ArgumentHelp("Remove a required label; may be repeated.", valueName: "key"))
     var removeLabel: [String] = []
 
     @Option(parsing: .unconditional, help: ArgumentHelp("Added to the priority of its jobs.", valueName: "number"))
     var priority: Int32?
 
     @Option(
-        help: ArgumentHelp("The longest run of each new job, or 'none'.", valueName: "duration"),
+        help: ArgumentHelp("Maximum time limit of new jobs, or 'none'.", valueName: "duration"),
         transform: Limit.seconds
     )
     var timeLimit: Double?
 
-    @Option(help: ArgumentHelp("Only for such accounts; may be repeated.", valueName: "name"))
+    @Option(help: ArgumentHelp("Allow this account to use the queue; may be repeated.", valueName: "name"))
     var addAccount: [String] = []
 
-    @Option(help: ArgumentHelp("Take that back; without any it is for all.", valueName: "name"))
+    @Option(help: ArgumentHelp("Remove an allowed account; a queue without any is open to all.", valueName: "name"))
     var removeAccount: [String] = []
 
-    @Flag(name: .customLong("default"), inversion: .prefixedNo, help: "It gets the new jobs that name no queue.")
+    @Flag(name: .customLong("default"), inversion: .prefixedNo, help: "Use this queue for jobs that name none.")
     var isDefault: Bool?
 
-    @Flag(inversion: .prefixedNo, help: "It takes jobs and starts none.")
+    @Flag(inversion: .prefixedNo, help: "Accept jobs, but do not start them.")
     var stopped: Bool?
 
     @OptionGroup(title: "Global options") var options: ClusterOptions
@@ -95,7 +95,7 @@ struct QueueRemove: GodwitCommand {
         commandName: "remove",
         abstract: "Remove a queue that no job uses.",
         discussion: """
-            Needs the right admin. JSON: SharesReply.
+            Requires the admin role. JSON: SharesReply.
             """
     )
 
@@ -114,58 +114,67 @@ struct QueueRemove: GodwitCommand {
 struct QueueReserve: GodwitCommand {
     static let configuration = CommandConfiguration.ofCommand(
         commandName: "reserve",
-        abstract: "Keep nodes free for a time, for accounts or for maintenance.",
+        abstract: "Reserve nodes for accounts or for maintenance.",
         discussion: """
-            Whole nodes, unless --cpus, --memory or --gpus say how much of each. Jobs use it with `reservation: \
-            NAME`. It replaces a reservation of the same name. Needs the right admin. JSON: SharesReply.
+            Reserves whole nodes, unless --cpus, --memory or --gpus give an amount per node. Jobs use it with \
+            `reservation: NAME`. It replaces a reservation of the same name. Requires the admin role. JSON: \
+            SharesReply.
             """
     )
 
-    @Argument(help: "What to call the reservation.")
+    @Argument(help: "The reservation's name.")
     var name: String
 
-    @Option(help: ArgumentHelp("This node; may be repeated.", valueName: "name"))
+    @Option(help: ArgumentHelp("Reserve this node; may be repeated.", valueName: "name"))
     var node: [String] = []
 
-    @Option(help: ArgumentHelp("The nodes that have such labels now.", valueName: "key=text"), transform: parseLabel)
+    @Option(
+        help: ArgumentHelp("Reserve the nodes that currently have this label.", valueName: "key=text"),
+        transform: parseLabel
+    )
     var label: [Label] = []
 
-    @Flag(help: "All nodes.")
+    @Flag(help: "Reserve all nodes.")
     var all = false
 
     @Option(
-        help: ArgumentHelp("In how long (2h), or when (2027-01-09T08:00). Default: now.", valueName: "time"),
+        help: ArgumentHelp("The start, as a delay (2h) or a time (2027-01-09T08:00). Default: now.", valueName: "time"),
         transform: QueueReserve.moment
     )
     var from: PastMoment?
 
     @Option(
         name: .customLong("for"),
-        help: ArgumentHelp("For how long.", valueName: "duration"),
+        help: ArgumentHelp("The duration.", valueName: "duration"),
         transform: parseDuration
     )
     var length: Duration
 
-    @Option(help: ArgumentHelp("Whose jobs may use it; may be repeated. Default: maintenance.", valueName: "name"))
+    @Option(
+        help: ArgumentHelp(
+            "An account whose jobs may use it; may be repeated. Default: none, for maintenance.",
+            valueName: "name"
+        )
+    )
     var account: [String] = []
 
-    @Option(help: ArgumentHelp("So many vCPUs of each node.", valueName: "vcpus"), transform: parseVCPUs)
+    @Option(help: ArgumentHelp("vCPUs to reserve on each node.", valueName: "vcpus"), transform: parseVCPUs)
     var cpus: Double?
 
-    @Option(help: ArgumentHelp("So much memory of each node.", valueName: "amount"), transform: parseMemory)
+    @Option(help: ArgumentHelp("Memory to reserve on each node.", valueName: "amount"), transform: parseMemory)
     var memory: ByteCount?
 
-    @Option(help: ArgumentHelp("So many GPUs of each node.", valueName: "count"))
+    @Option(help: ArgumentHelp("GPUs to reserve on each node.", valueName: "count"))
     var gpus: UInt16?
 
-    @Flag(help: "Although a deadline that was admitted needs the nodes.")
+    @Flag(help: "Reserve even if an admitted deadline needs the nodes.")
     var force = false
 
     @OptionGroup(title: "Global options") var options: ClusterOptions
 
     private static func moment(_ text: String) throws -> PastMoment {
         if let moment = try? PastMoment(text) { return moment }
-        throw ArgumentProblem(description: "write in how long (2h), a day (2027-01-09), or a time (2027-01-09T08:00)")
+        throw ArgumentProblem(description: "write a delay (2h), a date (2027-01-09), or a time (2027-01-09T08:00)")
     }
 
     func validate() throws {
@@ -197,7 +206,7 @@ struct QueueUnreserve: GodwitCommand {
         commandName: "unreserve",
         abstract: "End a reservation.",
         discussion: """
-            Jobs that name it go on as any others. Needs the right admin. JSON: SharesReply.
+            Jobs that name it continue as ordinary jobs. Requires the admin role. JSON: SharesReply.
             """
     )
 
@@ -218,17 +227,17 @@ struct QueueUnreserve: GodwitCommand {
 struct NodeLabel: GodwitCommand {
     static let configuration = CommandConfiguration.ofCommand(
         commandName: "label",
-        abstract: "Give a node labels, or take them.",
+        abstract: "Add or remove node labels.",
         discussion: """
-            `constraints.labels` of jobs and queues ask for them; 'godwit node show' lists them. Jobs that run stay. \
-            Needs the right admin. JSON: NodeLabelReply.
+            Queues and a job's `constraints.labels` select nodes by label; 'godwit node show' lists them. Running jobs \
+            are not affected. Requires the admin role. JSON: NodeLabelReply.
             """
     )
 
     @Argument(help: "The node.", completion: nodeCompletion)
     var node: String
 
-    @Argument(help: ArgumentHelp("key=text gives one, key- takes it.", valueName: "label"))
+    @Argument(help: ArgumentHelp("key=value sets a label, and key- removes it.", valueName: "label"))
     var labels: [String]
 
     @OptionGroup(title: "Global options") var options: ClusterOptions
@@ -243,7 +252,7 @@ struct NodeLabel: GodwitCommand {
             } else if text.hasSuffix("-") {
                 request.removeLabels.append(String(text.dropLast()))
             } else {
-                throw ValidationError("'\(text)' is no label: write disk=ssd to give one, disk- to take it")
+                throw ValidationError("'\(text)' is not a label: write disk=ssd to set one, or disk- to remove it")
             }
         }
         return request

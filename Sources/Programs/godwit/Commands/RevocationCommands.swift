@@ -12,13 +12,12 @@ import Transport
 struct AuthorityRevoke: GodwitCommand {
     static let configuration = CommandConfiguration.ofCommand(
         commandName: "revoke",
-        abstract: "Refuse an identity or one certificate from now on, on every agent.",
+        abstract: "Revoke an identity or a single certificate on every agent.",
         discussion: """
-            Open connections end within seconds. Of an identity every certificate is refused that was issued until now; issue a new one to \
-            let its owner in again. A user's schedules and waiting jobs are held; running jobs go on. \
-            A node loses its vote first, unless the others could not decide without it. \
-            A serial number, as 'ca show' prints it, refuses one certificate for ever. Needs the right admin. \
-            JSON: CertificateRevokeReply.
+            Open connections are closed within seconds. Revoking an identity revokes all certificates issued for it so \
+            far; issue a new one to restore access. A user's schedules and waiting jobs are held, and running jobs \
+            continue. A voter is demoted first, unless the others would have no quorum. A serial number, as printed by \
+            'ca show', revokes one certificate permanently. Requires the admin role. JSON: CertificateRevokeReply.
             """
     )
 
@@ -27,10 +26,10 @@ struct AuthorityRevoke: GodwitCommand {
     )
     var subject: String
 
-    @Option(help: ArgumentHelp("Why, for the audit.", valueName: "text"))
+    @Option(help: ArgumentHelp("The reason, for the audit log.", valueName: "text"))
     var reason: String = ""
 
-    @Flag(help: "Also when it is a voter's, and the others cannot decide without that vote.")
+    @Flag(help: "Revoke a voter even if the cluster would lose its quorum.")
     var force = false
 
     @OptionGroup(title: "Global options") var options: ClusterOptions
@@ -62,8 +61,9 @@ struct AuthorityRevoke: GodwitCommand {
             let subject = printable(style.revocationSubject(reply.revocation))
             return [
                 reply.revocation.identity.isEmpty
-                    ? "\(subject) is refused from now on"
-                    : "\(subject): what was issued until \(style.clock(reply.revocation.timeUnixSeconds)) is refused from now on"
+                    ? "\(subject) is revoked"
+                    : "\(subject): certificates issued until \(style.clock(reply.revocation.timeUnixSeconds)) "
+                        + "are revoked"
             ] + Self.jobLines(reply)
         }
         return .success
@@ -113,16 +113,16 @@ struct AuthorityRevoke: GodwitCommand {
 struct AuthorityRevocations: GodwitCommand {
     static let configuration = CommandConfiguration.ofCommand(
         commandName: "revocations",
-        abstract: "List what is refused although its authority vouches for it.",
+        abstract: "List revoked identities and certificates.",
         discussion: """
-            Every command remembers which agents were revoked, and who said so, and does not talk to them any more. \
-            JSON: RevocationListReply.
+            The CLI caches which agents are revoked and which agent reported it, and no longer connects to revoked \
+            agents. JSON: RevocationListReply.
             """
     )
 
     @Option(
         help: ArgumentHelp(
-            "Set aside, on this machine and for good, what this node's agent says is revoked.",
+            "On this machine, permanently ignore revocations reported by this node.",
             valueName: "node"
         )
     )

@@ -11,12 +11,12 @@ import Transport
 struct RunCommand: GodwitCommand {
     static let configuration = CommandConfiguration.ofCommand(
         commandName: "run",
-        abstract: "Run a command in a container, print its output, and end with its exit code.",
+        abstract: "Run a command in a container, print its output, and exit with its exit code.",
         discussion: """
-            Options stand before the image. Mounts are paths of the node; an image that only this machine has is sent. Ctrl-C cancels \
-            the job; a second one leaves at once. A container that a signal ended gives 128 and its number. When there is \
-            no exit code, the status is one of godwit's own and a line says why. JSON: one LogLine on each line; with \
-            --detach, JobSubmitReply.
+            Options go before the image. Mounts are paths on the node; an image that only this machine has is \
+            uploaded. Ctrl-C cancels the job, and a second Ctrl-C exits immediately. If a signal ended the container, \
+            the status is 128 plus its number. Without an exit code, godwit prints the reason and uses one of its own \
+            statuses. JSON: one LogLine on each line; with --detach, JobSubmitReply.
 
               godwit run debian:12-slim echo hello
               godwit run -it debian:12-slim bash
@@ -27,16 +27,16 @@ struct RunCommand: GodwitCommand {
 
     @OptionGroup var job: RunOptions
 
-    @Flag(name: .shortAndLong, help: "Print the job's id and leave.")
+    @Flag(name: .shortAndLong, help: "Print the job's id and exit.")
     var detach = false
 
-    @Flag(help: "Changes nothing: a container is always removed, and the job's record and output are always kept.")
+    @Flag(help: "Ignored: the container is always removed, and the job's record and output are always kept.")
     var rm = false
 
-    @Flag(name: .shortAndLong, help: "Pass standard input on; the output is not kept then.")
+    @Flag(name: .shortAndLong, help: "Forward standard input; the output is then not stored.")
     var interactive = false
 
-    @Flag(name: .shortAndLong, help: "Give the command a terminal; the output is not kept then.")
+    @Flag(name: .shortAndLong, help: "Allocate a terminal; the output is then not stored.")
     var tty = false
 
     @OptionGroup(title: "Global options") var options: ClusterOptions
@@ -44,7 +44,7 @@ struct RunCommand: GodwitCommand {
     @Argument(
         parsing: .captureForPassthrough,
         help: ArgumentHelp(
-            "The image, then what follows its entry point. Default: the image's command.",
+            "The image, then arguments for its entry point. Default: the image's command.",
             valueName: "image command"
         )
     )
@@ -63,7 +63,8 @@ struct RunCommand: GodwitCommand {
         }
         if isAttended, detach || options.outputOptions.output == .json {
             throw ValidationError(
-                "-i and -t need this command to stay, and give no JSON; to come back later start it with -d, and use 'godwit job exec -it JOB sh'"
+                "-i and -t cannot be used with -d or JSON output; to attach later, start the job with -d and "
+                    + "use 'godwit job exec -it JOB sh'"
             )
         }
     }

@@ -18,25 +18,28 @@ struct RunOptions: ParsableArguments {
 
     @Option(
         name: .shortAndLong,
-        help: ArgumentHelp("Set a variable, or pass yours on; may be repeated.", valueName: "name[=text]")
+        help: ArgumentHelp(
+            "Set an environment variable, or pass on your own; may be repeated.",
+            valueName: "name[=text]"
+        )
     )
     var env: [String] = []
 
     @Option(
-        help: ArgumentHelp("A file of yours with one such variable on each line; may be repeated.", valueName: "file"),
+        help: ArgumentHelp("A local file with one environment variable per line; may be repeated.", valueName: "file"),
         completion: .file()
     )
     var envFile: [String] = []
 
     @Option(
         help: ArgumentHelp(
-            "A secret of yours, as a file in /run/secrets or as a variable; may be repeated.",
+            "Provide one of your secrets as a file in /run/secrets or as an environment variable; may be repeated.",
             valueName: "[variable=]name"
         )
     )
     var secret: [String] = []
 
-    @Option(help: ArgumentHelp("When the registry is asked: newer, always or missing.", valueName: "when"))
+    @Option(help: ArgumentHelp("The pull policy: newer, always or missing.", valueName: "when"))
     var pull: String?
 
     @Option(
@@ -46,25 +49,25 @@ struct RunOptions: ParsableArguments {
     )
     var memory: ByteCount?
 
-    @Option(help: ArgumentHelp("The most vCPUs that it uses.", valueName: "vcpus"), transform: parseVCPUs)
+    @Option(help: ArgumentHelp("The maximum number of vCPUs.", valueName: "vcpus"), transform: parseVCPUs)
     var cpus: Double?
 
-    @Option(help: ArgumentHelp("So many whole GPUs.", valueName: "count"))
+    @Option(help: ArgumentHelp("The number of whole GPUs.", valueName: "count"))
     var gpus: UInt8?
 
-    @Option(name: .shortAndLong, help: ArgumentHelp("Where the command starts.", valueName: "folder"))
+    @Option(name: .shortAndLong, help: ArgumentHelp("The working directory.", valueName: "folder"))
     var workdir: String?
 
-    @Option(name: .shortAndLong, help: ArgumentHelp("Who the command runs as.", valueName: "uid[:gid]"))
+    @Option(name: .shortAndLong, help: ArgumentHelp("The user that runs the command.", valueName: "uid[:gid]"))
     var user: String?
 
-    @Option(help: ArgumentHelp("What the container calls itself.", valueName: "name"))
+    @Option(help: ArgumentHelp("The container's host name.", valueName: "name"))
     var hostname: String?
 
     @Option(help: ArgumentHelp("The size of /dev/shm.", valueName: "amount"), transform: parseDockerMemory)
     var shmSize: ByteCount?
 
-    @Option(help: ArgumentHelp("A limit of each process; may be repeated.", valueName: "name=soft[:hard]"))
+    @Option(help: ArgumentHelp("A per-process resource limit; may be repeated.", valueName: "name=soft[:hard]"))
     var ulimit: [String] = []
 
     @Option(help: ArgumentHelp("Add a Linux capability that the node allows; may be repeated.", valueName: "name"))
@@ -73,16 +76,16 @@ struct RunOptions: ParsableArguments {
     @Option(help: ArgumentHelp("Drop a Linux capability, or ALL; may be repeated.", valueName: "name"))
     var capDrop: [String] = []
 
-    @Option(help: ArgumentHelp("The signal that asks it to end.", valueName: "signal"))
+    @Option(help: ArgumentHelp("The signal that stops the container.", valueName: "signal"))
     var stopSignal: String?
 
-    @Option(help: ArgumentHelp("How long after that it is killed.", valueName: "duration"))
+    @Option(help: ArgumentHelp("The grace period between the stop signal and SIGKILL.", valueName: "duration"))
     var stopTimeout: String?
 
-    @Option(help: ArgumentHelp("When it must be done: 1h, '2027-12-19 18:00'. Needs --cpu-time.", valueName: "when"))
+    @Option(help: ArgumentHelp("The deadline: 1h, '2027-12-19 18:00'. Requires --cpu-time.", valueName: "when"))
     var deadline: String?
 
-    @Option(help: ArgumentHelp("The CPU time that it needs until then.", valueName: "duration"))
+    @Option(help: ArgumentHelp("The CPU time that the job needs by its deadline.", valueName: "duration"))
     var cpuTime: String?
 
     func validate() throws {

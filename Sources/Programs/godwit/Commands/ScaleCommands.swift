@@ -10,7 +10,7 @@ import SwiftProtobuf
 struct ScaleGroup: ParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "scale",
-        abstract: "Let machines come and go with the work.",
+        abstract: "Manage autoscaling: start and stop machines as demand changes.",
         subcommands: [
             ScaleStatus.self, ScalePlan.self, ScaleExplain.self, ScaleSet.self, ScaleRemove.self, ScaleStart.self,
             ScaleStop.self, ScalePause.self, ScaleResume.self, ScaleImage.self,
@@ -22,8 +22,8 @@ struct ScaleGroup: ParsableCommand {
 struct ScaleStatus: GodwitCommand {
     static let configuration = CommandConfiguration.ofCommand(
         commandName: "status",
-        abstract: "Show classes, their machines, what they cost, and what is wrong.",
-        discussion: "Days and months are those of UTC. JSON: ScaleReply."
+        abstract: "Show machine classes (node pools), their machines, cost and problems.",
+        discussion: "Days and months are in UTC. See operating/autoscaling.md in the manual. JSON: ScaleReply."
     )
 
     @OptionGroup var watching: WatchOptions
@@ -43,7 +43,7 @@ struct ScaleStatus: GodwitCommand {
 struct ScalePlan: GodwitCommand {
     static let configuration = CommandConfiguration.ofCommand(
         commandName: "plan",
-        abstract: "Show what happens next to machines, and why.",
+        abstract: "Show the next autoscaling actions, and their reasons.",
         discussion: "For a class that is paused it shows what would be done without the pause. JSON: ScaleReply."
     )
 
@@ -58,14 +58,14 @@ struct ScalePlan: GodwitCommand {
 struct ScaleExplain: GodwitCommand {
     static let configuration = CommandConfiguration.ofCommand(
         commandName: "explain",
-        abstract: "Show the decisions about machines, each with its reason and price.",
-        discussion: "What administrators did is in 'godwit cluster events'. JSON: ScaleReply."
+        abstract: "Show past autoscaling decisions, each with its reason and price.",
+        discussion: "Changes by administrators are in 'godwit cluster events'. JSON: ScaleReply."
     )
 
     @Argument(help: ArgumentHelp("Only those about this class or machine.", valueName: "name"))
     var name = ""
 
-    @Option(help: ArgumentHelp("The newest so many, 1 to 10000.", valueName: "count"))
+    @Option(help: ArgumentHelp("Show this many recent decisions, 1 to 10000.", valueName: "count"))
     var last = 50
 
     @OptionGroup(title: "Global options") var options: ClusterOptions
@@ -84,11 +84,12 @@ struct ScaleExplain: GodwitCommand {
 struct ScaleRemove: GodwitCommand {
     static let configuration = CommandConfiguration.ofCommand(
         commandName: "remove",
-        abstract: "Remove a class that has no machines.",
-        discussion: "'scale set CLASS --minimum 0 --maximum 0' lets them go. Needs the right admin. JSON: ScaleReply."
+        abstract: "Remove a machine class that has no machines.",
+        discussion: "'scale set CLASS --minimum 0 --maximum 0' drains and stops its machines. Requires the admin role. "
+            + "JSON: ScaleReply."
     )
 
-    @Argument(help: ArgumentHelp("The class.", valueName: "class"))
+    @Argument(help: ArgumentHelp("The machine class.", valueName: "class"))
     var name: String
 
     @OptionGroup(title: "Global options") var options: ClusterOptions
@@ -105,17 +106,17 @@ struct ScaleRemove: GodwitCommand {
 struct ScaleStart: GodwitCommand {
     static let configuration = CommandConfiguration.ofCommand(
         commandName: "start",
-        abstract: "Start machines, which then stay on.",
+        abstract: "Start machines manually, and keep them running.",
         discussion: """
-            They stay, with or without jobs and budget, until 'scale stop' or 'scale resume' names them. Returns at \
-            once. Needs the right admin. JSON: ScaleReply.
+            They keep running regardless of jobs and budget, until 'scale stop' or 'scale resume' names them. Returns \
+            immediately. Requires the admin role. JSON: ScaleReply.
             """
     )
 
     @Argument(help: ArgumentHelp("A class, or one of its machines.", valueName: "name"))
     var name: String
 
-    @Option(help: ArgumentHelp("So many machines of the class.", valueName: "count"))
+    @Option(help: ArgumentHelp("The number of machines to start.", valueName: "count"))
     var count: UInt32 = 1
 
     @OptionGroup(title: "Global options") var options: ClusterOptions
@@ -131,10 +132,11 @@ struct ScaleStart: GodwitCommand {
 struct ScaleStop: GodwitCommand {
     static let configuration = CommandConfiguration.ofCommand(
         commandName: "stop",
-        abstract: "Drain a machine and stop it; it then stays off.",
+        abstract: "Drain and stop a machine manually, and keep it off.",
         discussion: """
-            Its jobs move to other nodes, or run to their ends; 'node drain --now' does not wait for that. It stays off \
-            until 'scale start' or 'scale resume' names it. Returns at once. Needs the right admin. JSON: ScaleReply.
+            Its jobs migrate to other nodes or run to completion; 'node drain --now' does not wait for that. It stays \
+            off until 'scale start' or 'scale resume' names it. Returns immediately. Requires the admin role. JSON: \
+            ScaleReply.
             """
     )
 
@@ -150,14 +152,14 @@ struct ScaleStop: GodwitCommand {
 struct ScalePause: GodwitCommand {
     static let configuration = CommandConfiguration.ofCommand(
         commandName: "pause",
-        abstract: "Let no machine come or go for the sake of jobs or budgets.",
+        abstract: "Pause autoscaling.",
         discussion: """
-            Machines that are on go on costing money. Those that fail are still removed, and 'scale start' and 'scale \
-            stop' still work. Needs the right admin. JSON: ScaleReply.
+            Running machines still cost money. Failed machines are still removed, and 'scale start' and 'scale stop' \
+            still work. Requires the admin role. JSON: ScaleReply.
             """
     )
 
-    @Argument(help: ArgumentHelp("The class; all without one.", valueName: "class"))
+    @Argument(help: ArgumentHelp("The machine class. Default: all.", valueName: "class"))
     var name = ""
 
     @OptionGroup(title: "Global options") var options: ClusterOptions
@@ -171,14 +173,14 @@ struct ScalePause: GodwitCommand {
 struct ScaleResume: GodwitCommand {
     static let configuration = CommandConfiguration.ofCommand(
         commandName: "resume",
-        abstract: "Leave a class or a machine to the leader again.",
+        abstract: "Return a machine class or a machine to autoscaling.",
         discussion: """
-            Ends what 'scale pause', 'start' and 'stop' began, and the pause of a class after a failure. Needs the \
-            right admin. JSON: ScaleReply.
+            Undoes 'scale pause', 'start' and 'stop', and ends a class's backoff after a failure. Requires the admin \
+            role. JSON: ScaleReply.
             """
     )
 
-    @Argument(help: ArgumentHelp("A class or a machine; all without one.", valueName: "name"))
+    @Argument(help: ArgumentHelp("A machine class or a machine. Default: all.", valueName: "name"))
     var name = ""
 
     @OptionGroup(title: "Global options") var options: ClusterOptions
@@ -192,14 +194,14 @@ struct ScaleResume: GodwitCommand {
 struct ScaleImage: GodwitCommand {
     static let configuration = CommandConfiguration.ofCommand(
         commandName: "image",
-        abstract: "Print the cloud-init text that makes a machine of a class a node.",
+        abstract: "Print the cloud-init user data with which a machine of a class joins the cluster.",
         discussion: """
             Each machine gets it with its own name and certificate. It installs the package that the class's option \
-            'package' names, if there is one. Needs the right admin. JSON: ScaleReply.
+            'package' names, if there is one. Requires the admin role. JSON: ScaleReply.
             """
     )
 
-    @Argument(help: ArgumentHelp("The class.", valueName: "class"))
+    @Argument(help: ArgumentHelp("The machine class.", valueName: "class"))
     var name: String
 
     @OptionGroup(title: "Global options") var options: ClusterOptions

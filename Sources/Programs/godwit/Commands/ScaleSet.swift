@@ -9,10 +9,11 @@ import SwiftProtobuf
 struct ScaleSet: GodwitCommand {
     static let configuration = CommandConfiguration.ofCommand(
         commandName: "set",
-        abstract: "Make or change a class of machines, and show it.",
+        abstract: "Create or change a machine class (node pool), and show it.",
         discussion: """
             A new class needs --provider, --cpus, --memory, and --maximum or --nodes. A provider is a file in \
-            /etc/godwit/providers of an agent. 'none' takes a setting away. Needs the right admin. JSON: ScaleReply.
+            /etc/godwit/providers on an agent; see operating/providers.md in the manual. 'none' removes a setting. \
+            Requires the admin role. JSON: ScaleReply.
             """
     )
 
@@ -20,104 +21,128 @@ struct ScaleSet: GodwitCommand {
     var name: String
 
     @OptionGroup(title: "Machines") var machines: Machines
-    @OptionGroup(title: "How many") var numbers: Numbers
+    @OptionGroup(title: "Number of machines") var numbers: Numbers
     @OptionGroup(title: "Failures and certificates") var limits: Limits
     @OptionGroup(title: "Global options") var options: ClusterOptions
 
     struct Machines: ParsableArguments {
-        @Option(help: ArgumentHelp("Who starts and stops them.", valueName: "name"))
+        @Option(help: ArgumentHelp("The provider that starts and stops the machines.", valueName: "name"))
         var provider: String?
 
         @Option(
-            help: ArgumentHelp("An agent that calls it; may be repeated. Needed if several have it.", valueName: "node")
+            help: ArgumentHelp(
+                "An agent that calls the provider; may be repeated. Required if several agents have it.",
+                valueName: "node"
+            )
         )
         var via: [String] = []
 
-        @Option(help: ArgumentHelp("For the provider; may be repeated.", valueName: "key=text"), transform: parseLabel)
+        @Option(
+            help: ArgumentHelp("An option for the provider; may be repeated.", valueName: "key=text"),
+            transform: parseLabel
+        )
         var option: [Label] = []
 
-        @Option(help: ArgumentHelp("Take one away; may be repeated.", valueName: "key"))
+        @Option(help: ArgumentHelp("Remove one; may be repeated.", valueName: "key"))
         var removeOption: [String] = []
 
-        @Option(help: ArgumentHelp("vCPUs of one, for jobs.", valueName: "vcpus"), transform: parseVCPUs)
+        @Option(help: ArgumentHelp("vCPUs per machine, available to jobs.", valueName: "vcpus"), transform: parseVCPUs)
         var cpus: Double?
 
-        @Option(help: ArgumentHelp("Memory of one, for jobs.", valueName: "amount"), transform: Limit.bytes)
+        @Option(
+            help: ArgumentHelp("Memory per machine, available to jobs.", valueName: "amount"),
+            transform: Limit.bytes
+        )
         var memory: Double?
 
-        @Option(help: ArgumentHelp("GPUs of one.", valueName: "count"))
+        @Option(help: ArgumentHelp("GPUs per machine.", valueName: "count"))
         var gpus: UInt32?
 
-        @Option(help: ArgumentHelp("Their name, for jobs that ask for a model.", valueName: "text"))
+        @Option(help: ArgumentHelp("The GPU model, for jobs that request one.", valueName: "text"))
         var gpuModel: String?
 
-        @Option(help: ArgumentHelp("The memory of each.", valueName: "amount"), transform: Limit.bytes)
+        @Option(help: ArgumentHelp("Memory per GPU.", valueName: "amount"), transform: Limit.bytes)
         var gpuMemory: Double?
 
-        @Option(help: ArgumentHelp("Where they stand. At first the leader's.", valueName: "site"))
+        @Option(help: ArgumentHelp("The machines' site. Initially the leader's.", valueName: "site"))
         var site: String?
 
-        @Option(help: ArgumentHelp("Of their nodes; may be repeated.", valueName: "key=text"), transform: parseLabel)
+        @Option(
+            help: ArgumentHelp("A label for the machines' nodes; may be repeated.", valueName: "key=text"),
+            transform: parseLabel
+        )
         var label: [Label] = []
 
-        @Option(help: ArgumentHelp("Take one away; may be repeated.", valueName: "key"))
+        @Option(help: ArgumentHelp("Remove one; may be repeated.", valueName: "key"))
         var removeLabel: [String] = []
 
-        @Option(help: ArgumentHelp("Machines that have their own agents and certificates.", valueName: "node,..."))
+        @Option(
+            help: ArgumentHelp("Existing machines that have their own agents and certificates.", valueName: "node,...")
+        )
         var nodes: String?
 
-        @Option(help: ArgumentHelp("Where new ones join. At first nodes of their site.", valueName: "host:port,..."))
+        @Option(
+            help: ArgumentHelp(
+                "The addresses that new machines join. Initially nodes of their site.",
+                valueName: "host:port,..."
+            )
+        )
         var join: String?
     }
 
     struct Numbers: ParsableArguments {
-        @Option(help: ArgumentHelp("So many are always on.", valueName: "count"))
+        @Option(help: ArgumentHelp("The minimum number of running machines.", valueName: "count"))
         var minimum: UInt32?
 
-        @Option(help: ArgumentHelp("No more are on; those beyond it are drained.", valueName: "count"))
+        @Option(
+            help: ArgumentHelp("The maximum number of running machines; any excess is drained.", valueName: "count")
+        )
         var maximum: UInt32?
 
-        @Option(help: ArgumentHelp("So many more than the jobs need are on.", valueName: "count"))
+        @Option(help: ArgumentHelp("The number of machines to run in addition to what jobs need.", valueName: "count"))
         var spare: UInt32?
 
-        @Option(help: ArgumentHelp("The same in vCPUs.", valueName: "vcpus"))
+        @Option(help: ArgumentHelp("The same spare capacity, in vCPUs.", valueName: "vcpus"))
         var spareCpus: Double?
 
         @Option(
             help: ArgumentHelp(
-                "One goes after so long without a job. At first its boot, or 1m.",
+                "Stop a machine after this idle time. Initially its boot time, at least 1m.",
                 valueName: "duration"
             ),
             transform: Limit.seconds
         )
         var idle: Double?
 
-        @Flag(inversion: .prefixedNo, help: "Keep the disk of one that goes, and wake it again.")
+        @Flag(inversion: .prefixedNo, help: "Suspend idle machines, keeping their disks, instead of deleting them.")
         var suspend: Bool?
 
         @Option(
-            help: ArgumentHelp("Until one takes jobs, before one was timed. At first 2m.", valueName: "duration"),
+            help: ArgumentHelp(
+                "The expected boot time, used until one is measured. Initially 2m.",
+                valueName: "duration"
+            ),
             transform: parseDuration
         )
         var boot: Duration?
 
-        @Option(help: ArgumentHelp("Of one for an hour.", valueName: "amount"))
+        @Option(help: ArgumentHelp("The price per machine and hour.", valueName: "amount"))
         var price: Double?
 
-        @Option(help: ArgumentHelp("Stands behind amounts; nothing is converted.", valueName: "word"))
+        @Option(help: ArgumentHelp("The label printed after amounts; nothing is converted.", valueName: "word"))
         var currency: String?
 
-        @Option(help: ArgumentHelp("For all of them in a day of UTC.", valueName: "amount"), transform: Limit.number)
+        @Option(help: ArgumentHelp("The class's budget per day (UTC).", valueName: "amount"), transform: Limit.number)
         var dayBudget: Double?
 
-        @Option(help: ArgumentHelp("The same for a month.", valueName: "amount"), transform: Limit.number)
+        @Option(help: ArgumentHelp("The class's budget per month (UTC).", valueName: "amount"), transform: Limit.number)
         var monthBudget: Double?
     }
 
     struct Limits: ParsableArguments {
         @Option(
             help: ArgumentHelp(
-                "One that has not joined by then has failed. At first 3 times --boot, or 10m.",
+                "A machine that has not joined after this time has failed. Initially 3 times --boot, at least 10m.",
                 valueName: "duration"
             ),
             transform: Limit.seconds
@@ -125,19 +150,19 @@ struct ScaleSet: GodwitCommand {
         var bootLimit: Double?
 
         @Option(
-            help: ArgumentHelp("An order to stop is then repeated. At first 5m.", valueName: "duration"),
+            help: ArgumentHelp("Repeat a stop request after this time. Initially 5m.", valueName: "duration"),
             transform: parseDuration
         )
         var shutdownLimit: Duration?
 
         @Option(
-            help: ArgumentHelp("After a failure; doubles up to 15m. At first 30s.", valueName: "duration"),
+            help: ArgumentHelp("The backoff after a failure; doubles up to 15m. Initially 30s.", valueName: "duration"),
             transform: parseDuration
         )
         var pause: Duration?
 
         @Option(
-            help: ArgumentHelp("Of their certificates. At first 30d.", valueName: "duration"),
+            help: ArgumentHelp("The lifetime of the machines' certificates. Initially 30d.", valueName: "duration"),
             transform: parseDuration
         )
         var certificateLife: Duration?

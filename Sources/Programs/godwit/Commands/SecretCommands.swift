@@ -22,12 +22,14 @@ struct SecretSet: GodwitCommand {
         commandName: "set",
         abstract: "Store a secret, or replace it.",
         discussion: """
-            It is asked for on a terminal, or read from standard input without its last line end; a file is taken as it \
-            is. At most 64 KiB. It is sealed, and no command shows it again; your jobs name it in `secrets`, `login` and \
-            `registryLogin`, and get it when their container starts. JSON: SecretListReply.
+            The value is prompted for on a terminal, or read from standard input without its final newline; a file is \
+            stored unchanged. The limit is 64 KiB. The secret is encrypted, and no command shows it again; your jobs \
+            name it in `secrets`, `login` and `registryLogin`, and get it when their container starts. JSON: \
+            SecretListReply.
 
-            The login for a registry or a URL is USER:PASSWORD. That for storage has the lines AWS_ACCESS_KEY_ID=... and \
-            AWS_SECRET_ACCESS_KEY=..., and may have AWS_ENDPOINT_URL=https://..., AWS_REGION=... and AWS_SESSION_TOKEN=...
+            The login for a registry or a URL is USER:PASSWORD. A login for S3 storage has the lines \
+            AWS_ACCESS_KEY_ID=... and AWS_SECRET_ACCESS_KEY=..., and may have AWS_ENDPOINT_URL=https://..., \
+            AWS_REGION=... and AWS_SESSION_TOKEN=...
 
               godwit secret set db-password
               godwit secret set results --file s3.env
@@ -37,7 +39,7 @@ struct SecretSet: GodwitCommand {
     @Argument(help: "Up to 128 letters, digits and -_.")
     var name: String
 
-    @Option(help: "Read it from this file.", completion: .file())
+    @Option(help: "Read the value from this file.", completion: .file())
     var file: String?
 
     @OptionGroup(title: "Global options") var options: ClusterOptions
@@ -45,7 +47,9 @@ struct SecretSet: GodwitCommand {
     func validate() throws {
         // Not quoted: it may be NAME=VALUE.
         if !SecretUse.isName(name) {
-            throw ValidationError("A name has only letters, digits and -_.; the secret itself is no argument")
+            throw ValidationError(
+                "A name has only letters, digits and -_.; the secret itself cannot be given as an argument"
+            )
         }
     }
 
@@ -79,7 +83,7 @@ struct SecretList: GodwitCommand {
             """
     )
 
-    @Flag(help: "Those of all users; needs the right admin.")
+    @Flag(help: "List the secrets of all users; requires the admin role.")
     var all = false
 
     @OptionGroup(title: "Global options") var options: ClusterOptions
@@ -104,9 +108,10 @@ struct SecretList: GodwitCommand {
 struct SecretRemove: GodwitCommand {
     static let configuration = CommandConfiguration.ofCommand(
         commandName: "remove",
-        abstract: "Forget a secret.",
+        abstract: "Delete a secret.",
         discussion: """
-            Containers and checkpoints that have it keep it; no job that names it starts any more. JSON: SecretListReply.
+            Existing containers and checkpoints keep their copy; jobs that name it can no longer start. JSON: \
+            SecretListReply.
 
               godwit secret remove db-password
             """
@@ -115,7 +120,7 @@ struct SecretRemove: GodwitCommand {
     @Argument(help: "The secret's name.")
     var name: String
 
-    @Option(help: ArgumentHelp("That of another user; needs the right admin.", valueName: "name"))
+    @Option(help: ArgumentHelp("Delete another user's secret; requires the admin role.", valueName: "name"))
     var user: String?
 
     @OptionGroup(title: "Global options") var options: ClusterOptions

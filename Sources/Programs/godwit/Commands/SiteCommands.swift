@@ -9,7 +9,7 @@ import SwiftProtobuf
 struct SiteGroup: ParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "site",
-        abstract: "Look at sites and the ways between them, and set their limits.",
+        abstract: "Inspect and configure sites, routes, firewall rules and VPN clients.",
         subcommands: [
             SiteList.self, SiteShow.self, SiteRoutes.self, SiteLinks.self, SiteTrace.self, SiteSet.self,
             SiteRuleGroup.self, GuestGroup.self,
@@ -21,8 +21,9 @@ struct SiteGroup: ParsableCommand {
 struct SiteList: GodwitCommand {
     static let configuration = CommandConfiguration.ofCommand(
         commandName: "list",
-        abstract: "List the sites as the agent that answers reaches them.",
-        discussion: "GOES ON is how long a site's jobs run when it is cut off. JSON: SiteListReply."
+        abstract: "List the sites, and how the agent that answers reaches them.",
+        discussion: "TIMEOUT is the partition timeout: how long a site's jobs keep running when it is cut off. See "
+            + "operating/sites.md in the manual. JSON: SiteListReply."
     )
 
     @OptionGroup var watching: WatchOptions
@@ -43,7 +44,7 @@ struct SiteShow: GodwitCommand {
     static let configuration = CommandConfiguration.ofCommand(
         commandName: "show",
         abstract: "Show a site with its nodes and its links to other sites.",
-        discussion: "A link carries both ways, whichever end dialled. JSON: SiteShowReply."
+        discussion: "A link carries traffic in both directions, whichever end opened it. JSON: SiteShowReply."
     )
 
     @Argument(help: "The site's name.")
@@ -66,17 +67,18 @@ struct SiteShow: GodwitCommand {
 struct SiteTrace: GodwitCommand {
     static let configuration = CommandConfiguration.ofCommand(
         commandName: "trace",
-        abstract: "Show each hop between two nodes or sites, its round trip, and why this way.",
+        abstract: "Trace the route between two nodes or sites, with round-trip times.",
         discussion: """
-            A site stands for one of its gateways. First comes the way of the agents' own traffic. While the cluster's \
-            network is on, one packet then follows the path of the containers'. JSON: SiteTraceReply.
+            A site name stands for one of its gateways. The route of the agents' own traffic is shown first. If the \
+            overlay network is enabled, a probe packet then traces the route of container traffic. JSON: \
+            SiteTraceReply.
             """
     )
 
-    @Argument(help: "The node or site at which the way begins.", completion: nodeCompletion)
+    @Argument(help: "The source node or site.", completion: nodeCompletion)
     var from: String
 
-    @Argument(help: "The node or site at which it ends.", completion: nodeCompletion)
+    @Argument(help: "The destination node or site.", completion: nodeCompletion)
     var to: String
 
     @OptionGroup var watching: WatchOptions

@@ -9,10 +9,11 @@ import SwiftProtobuf
 struct SiteRuleGroup: ParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "firewall",
-        abstract: "Say who may talk to whom in the cluster's network.",
+        abstract: "Manage the firewall rules (network policy) of the overlay network.",
         discussion: """
-            Without a rule, containers reach each other and the internet; a site's other machines and guests neither \
-            reach them nor are reached. The newest rule that fits decides.
+            By default containers can reach each other and the internet, and traffic between containers and LAN \
+            machines or VPN clients is blocked. The newest matching rule applies. See operating/network.md in the \
+            manual.
             """,
         subcommands: [SiteRuleAdd.self, SiteRuleList.self, SiteRuleRemove.self]
     )
@@ -22,20 +23,20 @@ struct SiteRuleGroup: ParsableCommand {
 struct SiteRuleAdd: GodwitCommand {
     static let configuration = CommandConfiguration.ofCommand(
         commandName: "add",
-        abstract: "Let somebody begin to talk to another; answers need no rule.",
+        abstract: "Add a rule that allows or denies new connections; replies always pass.",
         discussion: """
-            Either end is containers, vpn, site:NAME, vpn:NAME, job:[USER/]NAME, a network or an address. `--to names` \
-            lets a site's resolver ask for the names below godwit. JSON: SiteRule.
+            The source and destination are each containers, vpn, site:NAME, vpn:NAME, job:[USER/]NAME, a network or an \
+            address. `--to names` lets a site's resolver query the DNS zone godwit. JSON: SiteRule.
             """
     )
 
-    @Option(help: ArgumentHelp("Who begins.", valueName: "who"))
+    @Option(help: ArgumentHelp("The source of connections.", valueName: "who"))
     var from: String
-    @Option(help: ArgumentHelp("Who answers.", valueName: "who"))
+    @Option(help: ArgumentHelp("The destination of connections.", valueName: "who"))
     var to: String
     @Option(help: "443 (TCP), 5000-5009/udp or ping; may be repeated (default: all).")
     var port: [String] = []
-    @Flag(help: "Forbid it instead.")
+    @Flag(help: "Deny the connections instead of allowing them.")
     var deny = false
     @OptionGroup(title: "Global options") var options: ClusterOptions
 
@@ -53,7 +54,7 @@ struct SiteRuleAdd: GodwitCommand {
 struct SiteRuleList: GodwitCommand {
     static let configuration = CommandConfiguration.ofCommand(
         commandName: "list",
-        abstract: "List the rules; the first that fits decides.",
+        abstract: "List the rules; the first match applies.",
         discussion: "JSON: SiteRuleListReply."
     )
 
@@ -63,7 +64,7 @@ struct SiteRuleList: GodwitCommand {
         let reply = try await options.withConnection(in: context) { try await $0.call(.siteRuleList) }
         try options.print(reply, in: context) {
             (reply.rules.isEmpty ? [] : $0.ruleTable(reply.rules)) + [
-                "without a rule, only containers talk: to each other and to the internet"
+                "by default, only containers can connect: to each other and to the internet"
             ]
         }
         return .success
@@ -74,11 +75,11 @@ struct SiteRuleList: GodwitCommand {
 struct SiteRuleRemove: GodwitCommand {
     static let configuration = CommandConfiguration.ofCommand(
         commandName: "remove",
-        abstract: "Remove a rule; connections that needed it stand still.",
-        discussion: "JSON: SiteRuleListReply, with the rules that are left."
+        abstract: "Remove a rule; connections that relied on it stop passing traffic.",
+        discussion: "JSON: SiteRuleListReply, with the remaining rules."
     )
 
-    @Argument(help: "Its number in `godwit site firewall list`.")
+    @Argument(help: "The rule's number in `godwit site firewall list`.")
     var number: UInt32
     @OptionGroup(title: "Global options") var options: ClusterOptions
 

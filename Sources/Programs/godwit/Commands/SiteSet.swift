@@ -10,11 +10,12 @@ import SwiftProtobuf
 struct SiteSet: GodwitCommand {
     static let configuration = CommandConfiguration.ofCommand(
         commandName: "set",
-        abstract: "Set how long a site's jobs go on when it is cut off, or the limit of a link.",
+        abstract: "Set a site's partition timeout, or the bandwidth limit of a link.",
         discussion: """
-            The time has a price: when a node of the site is lost, its jobs wait as long before they start elsewhere. \
-            It comes into force when the nodes know it, so it cannot help a site that is cut off already. \
-            JSON: SiteSetReply.
+            The partition timeout is how long a site's jobs keep running when it is cut off. A longer timeout also \
+            delays failover: the jobs of a lost node there wait as long before they restart elsewhere. It takes effect \
+            once the site's nodes have received it, so it cannot help a site that is already cut off. JSON: \
+            SiteSetReply.
             """
     )
 
@@ -22,7 +23,7 @@ struct SiteSet: GodwitCommand {
     var site: String
     @Option(
         help: ArgumentHelp(
-            "How long its jobs go on: up to 24h, or 'default' for cluster.partitionTimeout.",
+            "The partition timeout: up to 24h, or 'default' for cluster.partitionTimeout.",
             valueName: "duration"
         ),
         transform: { $0 == "default" ? .zero : try parseDuration($0) }
@@ -30,7 +31,7 @@ struct SiteSet: GodwitCommand {
     var partitionTimeout: Duration?
     @Option(help: ArgumentHelp("The site at the other end of the link.", valueName: "site"))
     var link: String?
-    @Option(help: ArgumentHelp("What the link may carry each way, or 'none'.", valueName: "Mbit/s"))
+    @Option(help: ArgumentHelp("The link's bandwidth limit in each direction, or 'none'.", valueName: "Mbit/s"))
     var limit: String?
     @OptionGroup(title: "Global options") var options: ClusterOptions
 
@@ -55,13 +56,15 @@ struct SiteSet: GodwitCommand {
             var lines = link.map { ["the link between \(site) and \($0) has \(limit)"] } ?? []
             guard partitionTimeout != nil else { return lines }
             lines += [
-                "the jobs of \(site) go on for \(style.length(reply.partitionTimeoutSeconds)) when it is cut off",
-                "the price: those of a lost node there wait \(style.length(reply.lossDelaySeconds)) before they start elsewhere",
+                "the jobs of \(site) keep running for \(style.length(reply.partitionTimeoutSeconds)) when it is "
+                    + "cut off",
+                "the jobs of a lost node there wait \(style.length(reply.lossDelaySeconds)) before they restart "
+                    + "elsewhere",
             ]
             guard !reply.inForce else { return lines }
             let nodes =
                 reply.waitsFor.isEmpty ? "" : "; it waits for " + oneLine(reply.waitsFor.joined(separator: ", "))
-            return lines + ["not in force until the nodes know it or are lost\(nodes)"]
+            return lines + ["not in effect until the nodes have received it or are lost\(nodes)"]
         }
         return .success
     }

@@ -14,7 +14,7 @@ let nodeCompletion = CompletionKind.shellCommand("godwit completions nodes 2>/de
 /// The job that a command is about.
 struct JobArgument: ParsableArguments {
     @Argument(
-        help: ArgumentHelp("The job's name or id; the beginning of an id is enough.", valueName: "job"),
+        help: ArgumentHelp("The job's name or id; an id prefix is enough.", valueName: "job"),
         completion: jobCompletion
     )
     var job: String
@@ -155,11 +155,11 @@ extension ClusterOptions {
 
 /// Repeats a question.
 struct WatchOptions: ParsableArguments {
-    @Flag(name: [.customShort("w"), .long], help: "Ask again and again, and show what changes.")
+    @Flag(name: [.customShort("w"), .long], help: "Refresh the output until interrupted.")
     var watch = false
 
     @Option(
-        help: ArgumentHelp("The time between two questions of --watch.", valueName: "duration"),
+        help: ArgumentHelp("The refresh interval of --watch.", valueName: "duration"),
         transform: parseDuration
     )
     var interval: Duration = .seconds(1)
@@ -185,6 +185,11 @@ extension Presentation {
             default: 0
             }
         guard age > 2 else { return [] }
-        return ["As of \(length(age)) ago, or older: the agent that answers hears no leader. 'godwit status' says why."]
+        return [
+            """
+            As of \(length(age)) ago, or older: the agent that answers has no contact with a leader. 'godwit status' \
+            says why.
+            """
+        ]
     }
 }

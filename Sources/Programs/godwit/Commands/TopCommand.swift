@@ -7,11 +7,14 @@ import Methods
 struct TopCommand: GodwitCommand {
     static let configuration = CommandConfiguration.ofCommand(
         commandName: "top",
-        abstract: "Show what the nodes and jobs use, the busiest first.",
-        discussion: "JSON: JobListReply, the job that uses the most first."
+        abstract: "Show the resource usage of nodes and jobs, busiest first.",
+        discussion: "JSON: JobListReply, busiest job first."
     )
 
-    @Option(name: [.customShort("n"), .long], help: ArgumentHelp("Only so many jobs; 0 for all.", valueName: "count"))
+    @Option(
+        name: [.customShort("n"), .long],
+        help: ArgumentHelp("Show at most this many jobs; 0 for all.", valueName: "count")
+    )
     var limit: UInt32 = 0
 
     @OptionGroup var watching: WatchOptions

@@ -10,7 +10,7 @@ import TLS
 struct TrustGroup: ParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "trust",
-        abstract: "Say which authorities the agents trust beside the one of their identity files.",
+        abstract: "Manage the CAs that agents trust in addition to the one in their identity files.",
         subcommands: [TrustAdd.self, TrustList.self, TrustRemove.self]
     )
 }
@@ -19,16 +19,16 @@ struct TrustGroup: ParsableCommand {
 struct TrustAdd: GodwitCommand {
     static let configuration = CommandConfiguration.ofCommand(
         commandName: "add",
-        abstract: "Trust another authority of this cluster, so that a site can keep its own.",
+        abstract: "Trust another CA for this cluster, for example a site's own.",
         discussion: """
-            All agents take it over within seconds, without a restart. With --site it vouches for the nodes of that site and for nobody else. \
-            Nodes and users of either authority must trust the other one before they first connect: issue them with 'ca issue --trust'. Needs \
-            the right admin. JSON: AuthorityAddReply.
+            All agents apply the change within seconds, without a restart. With --site the CA is trusted only for that \
+            site's nodes. Nodes and users of each CA must trust the other before they first connect: issue them with \
+            'ca issue --trust'. Requires the admin role. JSON: AuthorityAddReply.
             """
     )
 
     @Argument(
-        help: ArgumentHelp("The authority's certificate, as 'ca init' wrote it.", valueName: "ca.crt"),
+        help: ArgumentHelp("The CA's certificate, as 'ca init' wrote it.", valueName: "ca.crt"),
         completion: .file(extensions: ["crt", "pem"])
     )
     var file: String
@@ -59,8 +59,8 @@ struct TrustAdd: GodwitCommand {
 struct TrustList: GodwitCommand {
     static let configuration = CommandConfiguration.ofCommand(
         commandName: "list",
-        abstract: "List the authorities that are trusted, and which nodes live on them.",
-        discussion: "Nodes are those that are connected to the agent that answers. JSON: AuthorityListReply."
+        abstract: "List the trusted CAs, and the nodes that use each.",
+        discussion: "Only nodes connected to the agent that answers are listed. JSON: AuthorityListReply."
     )
 
     @OptionGroup(title: "Global options") var options: ClusterOptions
@@ -78,22 +78,22 @@ struct TrustList: GodwitCommand {
 struct TrustRemove: GodwitCommand {
     static let configuration = CommandConfiguration.ofCommand(
         commandName: "remove",
-        abstract: "Trust an authority no longer, and shut out whom it vouches for.",
+        abstract: "Stop trusting a CA and all certificates that it issued.",
         discussion: """
-            Open connections end within seconds. Refused while nodes live on it, unless --force, and always for the authority of the agent \
-            that leads. Needs the right admin. JSON: AuthorityRemoveReply.
+            Open connections are closed within seconds. Removing a CA that nodes still use needs --force; the leader's \
+            own CA cannot be removed. Requires the admin role. JSON: AuthorityRemoveReply.
             """
     )
 
     @Argument(
         help: ArgumentHelp(
-            "The beginning of its fingerprint, as 'ca trust list' and 'ca show' print it.",
+            "A prefix of the CA's fingerprint, as printed by 'ca trust list' and 'ca show'.",
             valueName: "fingerprint"
         )
     )
     var fingerprint: String
 
-    @Flag(help: "Shut out the nodes that live on it.")
+    @Flag(help: "Remove it even if nodes still use it; they are disconnected.")
     var force = false
 
     @OptionGroup(title: "Global options") var options: ClusterOptions
@@ -107,7 +107,7 @@ struct TrustRemove: GodwitCommand {
             let nodes = reply.authority.nodes.joined(separator: ", ")
             return [
                 "\(printable(reply.authority.subject)) is not trusted any more"
-                    + (nodes.isEmpty ? "" : "; shut out: \(printable(nodes))")
+                    + (nodes.isEmpty ? "" : "; disconnected: \(printable(nodes))")
             ]
         }
         return .success
@@ -118,11 +118,12 @@ struct TrustRemove: GodwitCommand {
 struct AuthorityIntermediate: GodwitCommand {
     static let configuration = CommandConfiguration.ofCommand(
         commandName: "intermediate",
-        abstract: "Make an authority below this one, with which an agent renews the certificates of nodes.",
+        abstract: "Create an intermediate CA, with which an agent issues and renews node certificates.",
         discussion: """
-            It vouches for nodes only, of one site with --site. Copy the folder to one or two well-kept agents and name it there as \
-            identity.issuer; from then on nodes get their next certificate half-way through the life of the present one. 'ca revoke' with \
-            its serial number takes it back, with all that it has issued.
+            It can sign only node certificates, and with --site only for one site. Copy the folder to one or two \
+            well-protected agents and set identity.issuer there. Nodes then renew their certificates automatically, \
+            halfway through their lifetime. 'ca revoke' with its serial number revokes it and all certificates that it \
+            issued.
             """
     )
 
@@ -130,7 +131,7 @@ struct AuthorityIntermediate: GodwitCommand {
     var site: String?
 
     @Option(
-        help: ArgumentHelp("How long it is valid. Default: 1825d.", valueName: "duration"),
+        help: ArgumentHelp("The validity period. Default: 1825d.", valueName: "duration"),
         transform: parseDuration
     )
     var lifetime: Duration?

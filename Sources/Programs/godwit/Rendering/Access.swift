@@ -28,7 +28,7 @@ extension Presentation {
         }
         if !addresses.isEmpty { add("addresses", lines: addresses) }
         fields.add("default image", reply.defaultImage)
-        fields.add("nodes' programs", reply.runsOnNodes ? "open to jobs" : "")
+        fields.add("node software", reply.runsOnNodes ? "available to jobs" : "")
         add("may vote", names: reply.allowedVoters.isEmpty ? ["any node"] : reply.allowedVoters, .plain)
         add("unconfined jobs", names: reply.unconfinedJobs, .plain)
         return fields.lines(self)

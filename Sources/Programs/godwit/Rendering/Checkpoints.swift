@@ -62,7 +62,7 @@ extension Presentation {
             fields.add(
                 "copies",
                 "\(holders.count) of \(reply.replicas + 1), "
-                    + (reply.isSafe ? "outlives a node" : "does not outlive a node yet"),
+                    + (reply.isSafe ? "survives the loss of a node" : "would not survive the loss of a node yet"),
                 reply.isSafe ? .plain : .warning
             )
         }
@@ -83,7 +83,7 @@ extension Presentation {
             .init(title: "STATE"),
             .init(title: "CHECKED", isRight: true),
             .init(title: "DAMAGED", isRight: true, isOptional: true),
-            .init(title: "WHAT FOLLOWS", minimumWidth: 12, isOptional: true),
+            .init(title: "ACTION", minimumWidth: 12, isOptional: true),
         ])
         table.rows = reply.holders.map { holder in
             let tone: Tone =
@@ -115,8 +115,8 @@ extension Presentation {
             guard holder.state == "damaged" else { return [] }
             if holder.damaged.isEmpty { return ["\(printable(holder.node)): \(oneLine(holder.problem))"] }
             let named = holder.damaged.map { region in
-                "\(printable(holder.node)): region \(region.region) of \(printable(region.file)), \(bytes(region.length)) "
-                    + "from byte \(region.offset) on, is not what was written"
+                "\(printable(holder.node)): region \(region.region) of \(printable(region.file)), "
+                    + "\(bytes(region.length)) from byte \(region.offset) on, does not match its checksum"
             }
             let rest = holder.damagedCount - min(holder.damagedCount, UInt64(named.count))
             return rest > 0 ? named + ["\(printable(holder.node)): and \(count(rest, "more region"))"] : named

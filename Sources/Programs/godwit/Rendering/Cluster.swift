@@ -19,7 +19,7 @@ extension Presentation {
         if verdict != nil { fields.add("voters", ClusterVerdict.voters(reply.health)) }
         if !reply.voters.isEmpty {
             let names = reply.voters.joined(separator: ", ")
-            fields.add(verdict == nil ? "voters" : "", "\(names): trusted like the authority")
+            fields.add(verdict == nil ? "voters" : "", "\(names): as trusted as the CA")
         }
         let teller = reply.health.answeredBy.isEmpty ? "" : "\(reply.health.answeredBy) answers: "
         fields.add("agent", "\(teller)\(reply.agentVersion), up \(length(reply.uptimeSeconds))")
@@ -147,7 +147,7 @@ extension Presentation {
     private func processorLines(_ processor: WireProcessor) -> [String] {
         var facts = [processor.architecture]
         if processor.stateBytes > 0 { facts.append("\(processor.stateBytes) bytes of state") }
-        facts.append(processor.criu.isEmpty ? "no CRIU that works" : "CRIU \(processor.criu)")
+        facts.append(processor.criu.isEmpty ? "no working CRIU" : "CRIU \(processor.criu)")
         let room = width.map { max(20, $0 - 2) }
         let features = wrapped(printable(processor.features.joined(separator: " ")), to: room)
         return ([printable(facts.joined(separator: ", "))] + features).map { "  " + $0 }

@@ -10,15 +10,17 @@ extension Presentation {
             wrapped(text.filter { $0 != "`" }, to: width - indent).map { String(repeating: " ", count: indent) + $0 }
         }
         var lines = indented(
-            "A job file says in YAML or JSON what to run. A name and an image are enough; this one has a deadline, too:",
+            "A job file describes a job in YAML or JSON. Only a name and an image are required; this example "
+                + "also has a deadline:",
             0
         )
         lines += [""] + JobKey.example.split(separator: "\n").map { "  \($0)" } + [""]
         lines += indented(
-            "`godwit job plan FILE` checks a file and says whether its deadline can be kept; nothing is submitted.",
+            "`godwit job plan FILE` checks a file and reports whether its deadline can be met, without "
+                + "submitting it. See using/jobs.md in the manual.",
             0
         )
-        lines += ["", paint("HOW VALUES ARE WRITTEN", .strong)]
+        lines += ["", paint("VALUE FORMATS", .strong)]
         for (kind, spellings) in JobKey.values { lines += indented("\(kind): \(spellings)", 2) }
         for topic in JobKey.Topic.allCases {
             lines += ["", paint(topic.rawValue.uppercased(), .strong)]

@@ -68,17 +68,17 @@ extension Presentation {
             ? job.stateText : "\(job.stateText): \(job.explanation)"
         fields.add("state", says, job.stateTone)
         fields.add("output", oneLine(job.outputWarning), .warning)
-        fields.add("in line", estimateText(job.estimate))
+        fields.add("queue position", estimateText(job.estimate))
         fields.add("node", job.node.isEmpty ? "" : job.node + dot + "incarnation \(job.incarnation)")
         if reply.hasMigration {
             let migration = reply.migration
             let by = migration.by.isEmpty ? "" : " for \(migration.by)"
             let phase =
                 switch migration.phase {
-                case "preparing": "is being prepared there"
+                case "preparing": "is being prepared on the destination"
                 case "prepared": "is being dumped"
-                case "handedOver": "is about to run there"
-                default: "fetches the rest"
+                case "handedOver": "is about to resume on the destination"
+                default: "fetches its remaining memory (post-copy)"
                 }
             fields.add(
                 "move",
@@ -90,7 +90,7 @@ extension Presentation {
             let indices = shortened(tasks.indices, to: 400, usesUnicode: usesUnicode)
             fields.add(printable(tasks.end), "\(count(tasks.count, "task")): \(indices)", .bad)
         }
-        fields.add("next turn", job.counts.nextTurnUnixSeconds > 0 ? moment(job.counts.nextTurnUnixSeconds) : "")
+        fields.add("next run", job.counts.nextTurnUnixSeconds > 0 ? moment(job.counts.nextTurnUnixSeconds) : "")
         fields.add("address", job.address)
         addTerms(of: job, to: &fields)
         fields.add("retries", job.retries > 0 ? String(job.retries) : "")
@@ -249,7 +249,7 @@ extension Presentation {
         var fields = FieldList()
         fields.add("why", admission.reason)
         fields.add("node", node)
-        if estimate.startUnixSeconds > 0 { fields.add("in line", estimateText(estimate)) }
+        if estimate.startUnixSeconds > 0 { fields.add("queue position", estimateText(estimate)) }
         if admission.deadlineUnixSeconds > 0 {
             let (time, zone) = (clock(admission.deadlineUnixSeconds), calendar.date(admission.deadlineUnixSeconds).zone)
             fields.add("deadline", "\(time) \(zone) (\(distance(to: admission.deadlineUnixSeconds)))")

@@ -3,7 +3,7 @@ import JobModel
 import ControlMessages
 
 extension Presentation {
-    private static let noClasses = "no classes of machines; 'godwit scale set' makes one"
+    private static let noClasses = "no machine classes; 'godwit scale set' creates one"
 
     /// Classes, machines and problems.
     func scaleStatus(_ reply: WireScaleReply) -> [String] {
@@ -27,7 +27,7 @@ extension Presentation {
             .init(title: "SINCE", isRight: true, isOptional: true), .init(title: "JOBS", isRight: true),
         ]
         machines.columns += [
-            .init(title: "BY HAND", isOptional: true), .init(title: "WHY", minimumWidth: 20, isOptional: true),
+            .init(title: "MANUAL", isOptional: true), .init(title: "WHY", minimumWidth: 20, isOptional: true),
         ]
         machines.rows = reply.machines.map { machine in
             let since = machine.sinceUnixSeconds > 0 ? distance(to: machine.sinceUnixSeconds) : ""
@@ -43,11 +43,11 @@ extension Presentation {
         func pairs(_ all: [String: String]) -> String { all.map { "\($0)=\($1)" }.sorted().joined(separator: ", ") }
         let gpus = one.gpus > 0 ? ", \(count(one.gpus, "GPU")) \(one.gpuModel)" : ""
         let spare = one.spare > 0 || one.spareVcpus > 0 ? "; spare: \(one.spare), \(vcpus(one.spareVcpus)) vCPUs" : ""
-        let idle = one.hasIdleSeconds ? length(one.idleSeconds) : "as long as a start takes, a minute at least,"
+        let idle = one.hasIdleSeconds ? length(one.idleSeconds) : "its boot time, at least a minute,"
         var fields = FieldList()
         fields.add("provider", "\(one.provider), called by \(one.via.joined(separator: ", "))")
         fields.add("options", pairs(one.options))
-        fields.add("each has", "\(vcpus(one.vcpus)) vCPUs, \(size(one.memoryBytes))\(gpus)")
+        fields.add("per machine", "\(vcpus(one.vcpus)) vCPUs, \(size(one.memoryBytes))\(gpus)")
         fields.add("site", one.site)
         fields.add("labels", pairs(one.labels))
         fields.add("nodes", one.nodes.joined(separator: ", "))
@@ -55,17 +55,18 @@ extension Presentation {
         fields.add("machines", "\(one.minimum) to \(one.maximum)\(spare)\(one.isPaused ? "; paused" : "")")
         fields.add("boot", "\(length(one.bootSeconds)); given up after \(length(one.bootLimitSeconds))")
         fields.add(one.suspends ? "suspended" : "destroyed", "after \(idle) without a job")
-        for (name, cost) in zip(["an hour", "today", "this month"], costs(one)) { fields.add(name, cost) }
+        for (name, cost) in zip(["per hour", "today", "this month"], costs(one)) { fields.add(name, cost) }
         return [paint(printable(name), .strong)] + fields.lines(self) + problems(reply)
     }
 
     /// What happens next, and what the machines cost meanwhile.
     func scalePlan(_ reply: WireScaleReply) -> [String] {
         guard !reply.classes.isEmpty else { return [Self.noClasses] }
-        var sentences = reply.plan.isEmpty ? ["No machine comes or goes while the work stays as it is."] : reply.plan
+        var sentences =
+            reply.plan.isEmpty ? ["No machine will be started or stopped unless demand changes."] : reply.plan
         for one in reply.classes {
             let paid = paidCount(one, reply)
-            if one.isPaused { sentences.append("Class \(one.name) is paused: nothing of this is done to it.") }
+            if one.isPaused { sentences.append("Class \(one.name) is paused, so these actions are not carried out.") }
             guard paid > 0, one.price > 0 else { continue }
             sentences.append("Class \(one.name) costs \(money(Double(paid) * one.price, one)) an hour now.")
         }
@@ -74,7 +75,7 @@ extension Presentation {
 
     /// Decisions, oldest first.
     func scaleStory(_ reply: WireScaleReply) -> [String] {
-        guard !reply.events.isEmpty else { return ["nothing was decided about machines"] }
+        guard !reply.events.isEmpty else { return ["no autoscaling decisions yet"] }
         return reply.events.flatMap { event in
             let time = clock(event.timeUnixSeconds)
             return wrapped(oneLine(event.sentence), to: width.map { max(20, $0 - time.count - 2) }).enumerated().map {

@@ -6,7 +6,7 @@ import ControlMessages
 extension Presentation {
     /// Members as a table.
     func memberTable(_ reply: WireClusterMembersReply) -> [String] {
-        guard !reply.members.isEmpty else { return ["no members; an agent of a cluster of one says so itself"] }
+        guard !reply.members.isEmpty else { return ["no members: a single-node cluster does not gossip"] }
         var table = Table(columns: [
             .init(title: "NODE", minimumWidth: 8),
             .init(title: "SITE", minimumWidth: 6, dropOrder: 3),
@@ -70,7 +70,9 @@ extension Presentation {
         let waiting = reply.commitIndex >= reply.appliedIndex ? reply.commitIndex - reply.appliedIndex : 0
         let unapplied = waiting == 0 ? "" : ", \(waiting) of them not applied yet"
         fields.add("log", "\(reply.commitIndex) entries committed\(unapplied)")
-        if reply.answeredBy != reply.leader { fields.add("told by", "\(reply.answeredBy), which does not lead") }
+        if reply.answeredBy != reply.leader {
+            fields.add("reported by", "\(reply.answeredBy), which is not the leader")
+        }
         var table = Table(columns: [
             .init(title: "MEMBER", dropOrder: 2),
             .init(title: "NODE", minimumWidth: 8),
@@ -119,7 +121,7 @@ extension Presentation {
         var seen = by.isEmpty ? "" : event.source == "membership" ? " (seen by \(by))" : isUser ? " (\(by))" : ""
         if !event.agent.isEmpty {
             let place = event.address.isEmpty ? "" : " at \(printable(event.address))"
-            seen = " (\(by)\(place), \(event.onWordOfAgent ? "on the word of" : "through") \(printable(event.agent)))"
+            seen = " (\(by)\(place), \(event.onWordOfAgent ? "as claimed by" : "through") \(printable(event.agent)))"
         }
         return "\(clock(event.timeUnixSeconds))  \(paint(padded(source, 10), .faint))  "
             + "\(paint(padded(kind, 9), tone))  \(sentence)\(seen)"
@@ -135,7 +137,7 @@ extension Presentation {
         table.rows = reply.keys.map { key in
             [
                 .init(String(key.id), .strong),
-                .init(key.isPrimary ? "seals and opens" : "opens", key.isPrimary ? .good : .plain),
+                .init(key.isPrimary ? "encrypts and decrypts" : "decrypts", key.isPrimary ? .good : .plain),
                 .init(key.createdUnixSeconds > 0 ? distance(to: key.createdUnixSeconds) : unknown),
                 .init(key.nodeCount > 0 ? "\(key.nodeCount) of \(reply.nodeCount)" : unknown),
             ]

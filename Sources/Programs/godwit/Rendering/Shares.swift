@@ -6,13 +6,13 @@ extension Presentation {
     /// Accounts as a table.
     func accountTable(_ reply: WireSharesReply) -> [String] {
         let note = "usage counts half after \(length(reply.halfLifeSeconds))"
-        guard !reply.accounts.isEmpty else { return ["no accounts; 'godwit account set' makes one", note] }
+        guard !reply.accounts.isEmpty else { return ["no accounts; 'godwit account set' creates one", note] }
         var table = Table(columns: [.init(title: "NAME", minimumWidth: 10)])
         table.columns += ["WEIGHT", "SHARE", "USAGE", "VCPUS", "MEMORY", "GPUS", "JOBS", "WAITING"].map {
             .init(title: $0, isRight: true, isOptional: true)
         }
         table.columns += [
-            .init(title: "LONGEST RUN", isRight: true, dropOrder: 0, isOptional: true),
+            .init(title: "TIME LIMIT", isRight: true, dropOrder: 0, isOptional: true),
             .init(title: "MEMBERS", minimumWidth: 10, dropOrder: 1, isOptional: true),
         ]
         table.rows = reply.accounts.map { account in
@@ -41,7 +41,7 @@ extension Presentation {
         )
         for (name, value) in holdings(account) { fields.add(name, value) }
         fields.add("waiting", count(account.waitingJobs, "job"))
-        fields.add("longest run", limit(account.longestRunSeconds))
+        fields.add("time limit", limit(account.longestRunSeconds))
         fields.add("priority", "at most \(account.highestPriority)")
         return [paint(printable(name), .strong)] + fields.lines(self)
     }
@@ -62,7 +62,7 @@ extension Presentation {
     /// Queues and reservations.
     func queues(_ reply: WireSharesReply) -> [String] {
         var table = Table(columns: [.init(title: "QUEUE"), .init(title: "STATE")])
-        table.columns += ["NODES", "RUNNING", "WAITING", "PRIORITY", "LONGEST RUN"].map {
+        table.columns += ["NODES", "RUNNING", "WAITING", "PRIORITY", "TIME LIMIT"].map {
             .init(title: $0, isRight: true, isOptional: true)
         }
         table.columns += ["LABELS", "ACCOUNTS"].map { .init(title: $0, minimumWidth: 10, isOptional: true) }
@@ -81,7 +81,7 @@ extension Presentation {
 
     /// Reservations as a table.
     func reservationTable(_ reservations: [WireReservation]) -> [String] {
-        var table = Table(columns: ["RESERVATION", "FROM", "UNTIL", "OF EACH"].map { .init(title: $0) })
+        var table = Table(columns: ["RESERVATION", "FROM", "UNTIL", "PER NODE"].map { .init(title: $0) })
         table.columns += ["FOR", "NODES"].map { .init(title: $0, minimumWidth: 11) }
         table.rows = reservations.map { one in
             let gpus = one.each.gpus > 0 ? ", \(whole(one.each.gpus)) GPUs" : ""
@@ -104,7 +104,7 @@ extension Presentation {
         }
         if reply.unchangedCount > 0 { lines.append("nothing changed for \(count(reply.unchangedCount, "job"))") }
         if !reply.pending.isEmpty {
-            lines.append("not in force until their nodes have done it: \(reply.pending.joined(separator: ", "))")
+            lines.append("not in effect until their nodes have applied it: \(reply.pending.joined(separator: ", "))")
         }
         if reply.refusedCount > 0 {
             lines += ["not \(done): \(count(reply.refusedCount, "job"))"] + reply.refusals.map { "  " + $0 }
@@ -119,7 +119,7 @@ extension Presentation {
         fields.add("reservation", job.reservation)
         fields.add("priority", job.priority == 0 ? "" : "\(job.priority)")
         fields.add(
-            "longest run",
+            "time limit",
             limit(job.longestRunSeconds) + (job.runSeconds > 0 ? ", \(length(job.runSeconds)) used" : "")
         )
     }

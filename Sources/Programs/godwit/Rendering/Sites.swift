@@ -14,7 +14,7 @@ extension Presentation {
             .init(title: "GATEWAYS", minimumWidth: 10, dropOrder: 1),
             .init(title: "ROUND TRIP", isRight: true, isOptional: true),
             .init(title: "THROUGH", minimumWidth: 8, isOptional: true),
-            .init(title: "GOES ON", isRight: true, dropOrder: 2),
+            .init(title: "TIMEOUT", isRight: true, dropOrder: 2),
         ])
         table.rows = reply.sites.map { site in
             let since = site.cutOffSinceUnixSeconds > 0 ? " since \(clock(site.cutOffSinceUnixSeconds))" : ""
@@ -53,7 +53,7 @@ extension Presentation {
             lines += [""] + hopTable(reply.packetHops, titles: ("PACKET AT", "ANSWERED IN"))
         }
         guard !reply.packetWhy.isEmpty else { return lines }
-        return lines + paragraph((reply.packetHops.isEmpty ? "Packets have no way. " : "") + reply.packetWhy)
+        return lines + paragraph((reply.packetHops.isEmpty ? "Packets have no route. " : "") + reply.packetWhy)
     }
 
     private func hopTable(_ hops: [WireSiteHop], titles: (node: String, time: String)) -> [String] {
@@ -105,7 +105,7 @@ extension Presentation {
     }
 
     private func gatewayLines(_ table: Table, silent: [String]) -> [String] {
-        (table.rows.isEmpty ? ["No gateway hears another site."] : table.lines(self))
+        (table.rows.isEmpty ? ["No gateway is in contact with another site."] : table.lines(self))
             + (silent.isEmpty ? [] : paragraph("No answer from \(silent.joined(separator: ", "))."))
     }
 
