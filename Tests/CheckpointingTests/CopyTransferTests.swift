@@ -122,7 +122,7 @@ struct CopyTransferTests {
         var transfer = CopyTransfer(sources: [], now: Self.start)
         #expect(
             transfer.drainEffects() == [
-                .hangUp, .discard, .finished(.failed(.unreachable(reason: "no node that is there has it"))),
+                .hangUp, .discard, .finished(.failed(.unreachable(reason: "no active node has it"))),
             ]
         )
     }

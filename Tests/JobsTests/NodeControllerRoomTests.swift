@@ -58,7 +58,7 @@ struct NodeControllerRoomTests {
 
         let second = try await bench.submit(Self.own("second"))
         let waiting = try await bench.until(second, "it says why") { $0.message.hasPrefix("Waits for a node") }
-        #expect(waiting.message.contains("has given away all addresses of its range 10.42.0.7-10.42.0.7"))
+        #expect(waiting.message.contains("has no free address in its range 10.42.0.7-10.42.0.7"))
         #expect(await bench.controller.runners[second]?.claim == nil, "a job that waits keeps no room")
         bench.host.end(bench.key(first), .exited(code: 0))
         await bench.gone(first)
@@ -220,7 +220,7 @@ struct NodeControllerRoomTests {
         _ = try await bench.running(Bench.specification("first"))
         let second = try await bench.submit(Bench.specification("second"))
         let waiting = try await bench.until(second, "it says why") { $0.message.hasPrefix("Waits for a node") }
-        #expect(waiting.message == "Waits for a node: knot runs as many jobs as it may.")
+        #expect(waiting.message == "Waits for a node: knot has reached its limit of jobs.")
         await bench.stop()
     }
 

@@ -33,7 +33,7 @@ struct ChoiceTests {
                 "node4 is cordoned",
                 "node5 is being drained",
                 "node6 takes only jobs that name it or its role",
-                "node7 does not answer at the moment",
+                "node7 is suspect (it does not answer)",
             ]
         )
         #expect(
@@ -149,7 +149,7 @@ struct ChoiceTests {
         }
         #expect(choice.node == Bench.node(2))
         #expect(choice.keepsDeadline == false)
-        #expect(choice.reason.contains("none of 2 nodes can keep its deadline"))
+        #expect(choice.reason.contains("none of 2 nodes can meet its deadline"))
     }
 
     /// Mean rates say no, the schedule says yes: the short one first, then the long one.
@@ -168,7 +168,7 @@ struct ChoiceTests {
         #expect(choice.keepsDeadline == true)
         #expect(
             choice.reason
-                == "Goes to node1, the only node that can run it now (0.50 of 1.00 vCPUs promised)."
+                == "Goes to node1, the only node that can run it now (0.50 of 1.00 vCPUs allocated)."
         )
     }
 

@@ -73,7 +73,7 @@ struct MigrationPlanTests {
         #expect(accelerated.move(1)?.to == nil && accelerated.move(1)?.reason.contains("it uses GPUs") == true)
         var waiting = Bench.threeNodes()
         waiting.job(2)
-        #expect(waiting.move(2)?.reason.contains("only a running job moves") == true)
+        #expect(waiting.move(2)?.reason.contains("only a running job can migrate") == true)
     }
 
     @Test func aDrainMovesAFewAtATimeAndAbortsWhatTakesTooLong() {
@@ -87,7 +87,7 @@ struct MigrationPlanTests {
         #expect(DrainPlan().commands(bench.state, now: Bench.at(4)).isEmpty, "who can move needs no checkpoint")
         let messages = bench.departures(at: 4)
         #expect(messages.prefix(2).allSatisfy { $0.hasSuffix(" prepares for it") })
-        #expect(messages.suffix(2) == ["waits for its turn", "waits for its turn"])
+        #expect(messages.suffix(2) == ["waits for other migrations to finish", "waits for other migrations to finish"])
         let late = plan.commands(bench.state, now: Bench.at(3) + Migration.preparationLimit + .seconds(1))
         #expect(late.count { if case .migration(.abortMigration) = $0 { true } else { false } } == 2)
     }

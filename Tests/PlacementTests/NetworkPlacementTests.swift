@@ -67,7 +67,9 @@ struct NetworkPlacementTests {
             $0.network = .init(); $0.constraints.nodes = [Bench.node(2)]
         }
         #expect(full.node == nil)
-        #expect(full.refusals.contains { $0.description.contains("all addresses of its range 10.42.0.10-10.42.0.11") })
+        #expect(
+            full.refusals.contains { $0.description.contains("no free address in its range 10.42.0.10-10.42.0.11") }
+        )
         // A job that has its address goes where that is, whatever else is free.
         bench.apply(
             .job(

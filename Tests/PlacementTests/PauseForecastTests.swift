@@ -55,7 +55,7 @@ struct PauseForecastTests {
         bench.movedJob(2, at: 10, stoodStill: 0.5, .mebibytes(64))
         bench.movedJob(3, at: 20, stoodStill: 2, .mebibytes(64))
         let same = bench.pause(of: 2, .mebibytes(64))
-        #expect(same == PauseForecast.Pause(duration: .milliseconds(500), source: ", by its own last move,"))
+        #expect(same == PauseForecast.Pause(duration: .milliseconds(500), source: ", judging by its last migration,"))
         let more = bench.pause(of: 2, .mebibytes(1064)).duration
         #expect(more > .seconds(5) && more < .seconds(15), "\(more)")
     }
@@ -68,7 +68,9 @@ struct PauseForecastTests {
             let pause = bench.pause(of: 1, .mebibytes(64))
             #expect(pause.duration < last)
             #expect(
-                pause.source == (number == 2 ? ", by the one move there was," : ", by the last \(number - 1) moves,")
+                pause.source
+                    == (number == 2
+                        ? ", judging by the only migration so far," : ", judging by the last \(number - 1) migrations,")
             )
             last = pause.duration
         }

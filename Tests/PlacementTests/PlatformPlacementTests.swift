@@ -80,9 +80,11 @@ struct PlatformPlacementTests {
         bench.node(2, kind: 2) { platform in
             switch number {
             case 0:
-                (platform.architecture, text) = ("arm64", "has arm64 processors, and the job's memory is of amd64")
+                (platform.architecture, text) = (
+                    "arm64", "has arm64 processors, and the job's memory image is for amd64"
+                )
             case 1: (platform.stateSize, text) = (1000, "saves 1000 bytes of a processor's state")
-            case 2: (platform.criu, text) = (nil, "has no CRIU that works")
+            case 2: (platform.criu, text) = (nil, "has no working CRIU")
             case 3: (platform.criu, text) = (.init(3, 17), "has CRIU 3.17, which is older than the 4.2")
             case 5:
                 (platform.largePageBytes, text) = (
@@ -104,7 +106,7 @@ struct PlatformPlacementTests {
         bench.node(1, kind: 1) { $0.criu = nil }
         bench.node(2, kind: 1)
         bench.runningJob(1, on: 1)
-        #expect(bench.move(1).reason.hasPrefix("It cannot be moved: node node1 has no CRIU that works"))
+        #expect(bench.move(1).reason.hasPrefix("It cannot be migrated: node node1 has no working CRIU"))
     }
 
     @Test func whoSaysNothingIsNotCompared() {
@@ -170,7 +172,7 @@ struct PlatformPlacementTests {
         bench.plan(at: 101)
         let waiting = bench.state.job(Bench.id(1))
         #expect(waiting?.message.contains("node1 has processors without avx512f, avx512vl, which the job") == true)
-        #expect(waiting?.message.contains("Add one that can, bring node2 back, or begin the job anew") == true)
+        #expect(waiting?.message.contains("Add a compatible node, bring node2 back, or restart the job") == true)
         #expect(bench.plan(at: 9_000).isEmpty, "the same is said once")
         bench.apply(
             .node(
@@ -186,7 +188,7 @@ struct PlatformPlacementTests {
         #expect(
             job?.message
                 == "Waits for a node that can go on from checkpoint 1: node1 has processors without avx512f, avx512vl, which the "
-                + "job may be using. Add one that can, or begin the job anew with `godwit job restore \(job?.specification.name ?? "") "
+                + "job may be using. Add a compatible node, or restart the job with `godwit job restore \(job?.specification.name ?? "") "
                 + "--from-beginning`."
         )
         #expect(bench.plan(at: 99_000).isEmpty, "the same is said once")

@@ -71,8 +71,8 @@ struct RescuePlanTests {
         #expect(steps.map(\.way) == [.move(to: Bench.node(2))])
         #expect(
             steps.first?.reason
-                == "Node node1 cannot keep all its deadlines, 828 CPU s have no room there whatever the allocations are. This job moves to"
-                + " node node2, which keeps its deadline: the cheapest way, with a pause of about 2.0 s for 100 MiB."
+                == "Node node1 cannot meet all its deadlines: it lacks 828 s of CPU time. This job is the cheapest to migrate."
+                + " It meets its deadline on node node2, after a pause of about 2.0 s for 100 MiB."
         )
     }
 
@@ -189,7 +189,7 @@ struct RescuePlanTests {
         #expect(steps.map(\.way) == [.move(to: Bench.node(2))])
         #expect(
             steps.first?.reason
-                == "job-3 (job3aaaaaaaa) waits with a deadline and needs the room that this job has on node node1 without one. It moves to"
+                == "job-3 (job3aaaaaaaa) has a deadline and needs the capacity that this job, which has none, uses on node node1. It migrates to"
                 + " node node2, with a pause of about 32 s."
         )
     }
@@ -206,7 +206,7 @@ struct RescuePlanTests {
         #expect(steps.map(\.job) == [Bench.id(3), Bench.id(2)])
         #expect(steps.allSatisfy { $0.way == .preempt(for: Bench.id(5)) })
         #expect(
-            steps.last?.reason.hasSuffix("It ends with a checkpoint and goes on from that when there is room again.")
+            steps.last?.reason.hasSuffix("It is preempted with a checkpoint and resumes when capacity is free.")
                 == true
         )
     }

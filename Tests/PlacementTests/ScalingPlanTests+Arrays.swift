@@ -78,7 +78,7 @@ extension ScalingPlanTests {
         #expect(cloud.state.job(second)?.node?.rawValue == (maximum == 1 ? "a-1" : "node1"))
         check(
             cloud.state.job(second)?.admission?.reason,
-            has: maximum == 1 ? "On time with one more `a`" : "not promised"
+            has: maximum == 1 ? "On time with one more `a`" : " guarantee"
         )
     }
 
@@ -124,7 +124,7 @@ extension ScalingPlanTests {
         cloud.run(250)
         #expect(cloud.notes.count == 1, "\(cloud.notes)")
         check(cloud.notes.first, has: cause)
-        check(cloud.notes.first, has: "On the nodes that are there or on their way it ends at ")
+        check(cloud.notes.first, has: "On the running and booting nodes it ends at ")
     }
 
     @Test mutating func everyLateArrayIsToldAndOneWithAHeldTaskIsNot() throws {
@@ -153,7 +153,7 @@ extension ScalingPlanTests {
         cloud.run(30)
         if isTurn { array = array.child(1) }
         let judged = try #require(cloud.state.job(array))
-        check(judged.admission?.reason, has: maximum == 2 ? "On time with two more `a`" : "not promised")
+        check(judged.admission?.reason, has: maximum == 2 ? "On time with two more `a`" : " guarantee")
         #expect(judged.hasPromise == (maximum == 2) && !judged.awaitsAdmission)
         #expect(cloud.state.jobs(in: .children(of: array)).allSatisfy { $0.hasPromise == judged.hasPromise })
         cloud.run(380)

@@ -317,7 +317,7 @@ struct ScalingPlanTests {
         cloud.fault = .refuses
         let job = cloud.submit(due: (400, 160))
         cloud.run(30)
-        check(cloud.state.job(job)?.admission?.reason, has: "refuses a-1: quota. No machine can come in time.")
+        check(cloud.state.job(job)?.admission?.reason, has: "refuses a-1: quota. No machine can be started in time.")
         check(job, isOn: "node1")
     }
 
@@ -327,7 +327,7 @@ struct ScalingPlanTests {
         let job = cloud.submit(due: (400, 5000))
         cloud.set { ($0.price, $0.dayBudget) = (1, 0) }
         cloud.run(20, "")
-        check(cloud.state.job(job)?.admission?.reason, has: "No machine can come in time.")
+        check(cloud.state.job(job)?.admission?.reason, has: "No machine can be started in time.")
     }
 
     @Test mutating func aJobWithAReservationIsPromisedNoMachine() {

@@ -58,7 +58,7 @@ struct SchedulerTests {
         bench.expect(
             "Goes",
             "Waits for vCPUs: it needs 4.00",
-            "Waits for its turn: what is free on node1 is kept for 'job-2'",
+            "Waits for a job ahead of it: the free capacity on node1 is kept for 'job-2'",
             "Goes",
             "Goes"
         )
@@ -93,7 +93,7 @@ struct SchedulerTests {
         bench.node(2)
         bench.reserve(from: 1000)
         for (seconds, expected) in [
-            (800.0, []), (980, ["ends with a checkpoint", "moves to node node2"]), (1000, ["it is stopped"]),
+            (800.0, []), (980, ["preempted with a checkpoint", "migrates to node node2"]), (1000, ["it is stopped"]),
             (1001, []),
         ] {
             let commands = ReservationPlan.commands(bench.state, now: Bench.at(seconds))

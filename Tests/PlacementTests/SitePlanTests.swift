@@ -102,9 +102,10 @@ struct SitePlanTests {
         #expect(hear(1, at: 14).isEmpty)
         let told = hear(1, at: 15)
         #expect(
-            told.map { $0.hasPrefix("Site south is cut off since \(Bench.at(10)). The job goes on there for 30") } == [
-                true
-            ]
+            told.map { $0.hasPrefix("Site south is cut off since \(Bench.at(10)). The job keeps running there for 30") }
+                == [
+                    true
+                ]
         )
         (liveness, plan) = (Self.leadership(at: 20), SitePlan())
         #expect(hear(1, at: 21).isEmpty)

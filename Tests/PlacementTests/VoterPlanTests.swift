@@ -71,7 +71,7 @@ struct VoterPlanTests {
         #expect(members.settle() == [])
         #expect(
             VoterPlan().next(members, leader: 1).reason
-                == "One node has answered for less than 1 min; who does for longer may vote."
+                == "One node has answered for less than 1 min; a node may become a voter after that time."
         )
         members.change(2) { $0.standing = .live(.seconds(60)) }
         #expect(members.settle() == [.promote([2, 3])])

@@ -73,7 +73,7 @@ struct SiteSettingsTests {
             cut(false)
             try await ClusterBench.until { far.host.running.count == 1 }
             let story = try await explain(at: near).decisions.map(\.sentence).joined(separator: "\n")
-            for words in ["goes on there for 1 h", "Site west is back", "its site west is cut off"] {
+            for words in ["keeps running there for 1 h", "Site west is back", "its site west is cut off"] {
                 #expect(story.contains(words))
             }
         }

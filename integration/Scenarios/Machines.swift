@@ -137,7 +137,7 @@ private struct Story {
         try identity.save(to: work + "/burst-3.pem")
         for index in 0..<6 { try FileSystem.removeAll("\(work)/hold-\(index)") }
         try await cluster.expectWords("6 done", from: "job show burst", asking: endpoint)
-        try await cluster.expectWords("Machine burst-1 may go in", from: "scale plan", asking: endpoint)
+        try await cluster.expectWords("Machine burst-1 may be stopped in", from: "scale plan", asking: endpoint)
         // A job that comes first calls the going off.
         try FileSystem.replace(work + "/hold-", with: "")
         try FileSystem.createFolder(work + "/results")
@@ -217,7 +217,7 @@ private struct Story {
         try await node(of: "stay", after: second)
         try await cluster.expectMachines(["on"], of: "burst", asking: endpoint)
         try FileSystem.replace(work + "/reclaimed", with: "")
-        try await cluster.expectWords("its provider takes it back", from: "scale explain \(second)", asking: endpoint)
+        try await cluster.expectWords("its provider reclaims it", from: "scale explain \(second)", asking: endpoint)
         let seen = try await run.eventually("all output of the job") {
             counts(try await endpoint.ask { try await $0.output("stay") })
         }

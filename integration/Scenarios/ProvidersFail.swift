@@ -91,7 +91,11 @@ private struct Story {
             told.contains("with one more `refuses`; without it no node can run it"),
             "the user was told: \(told)"
         )
-        let story = try await cluster.expectWords("No machine can come in time", from: "job explain due", asking: agent)
+        let story = try await cluster.expectWords(
+            "No machine can be started in time",
+            from: "job explain due",
+            asking: agent
+        )
         try expect(story.contains("the quota is used up"), "the user was not told why: \(story)")
         try await cluster.expectStatus("Class refuses tries again", "the quota is used up", asking: agent)
 
@@ -109,7 +113,7 @@ private struct Story {
         let ways = ["twice", "never", "late"]
         for way in ways { try await set(way, "--minimum 1 --boot-limit 8s --pause 1h") }
         for way in ways {
-            try await cluster.expectWords("\(way)-1 has gone", from: "scale explain \(way)", asking: agent)
+            try await cluster.expectWords("\(way)-1 was destroyed", from: "scale explain \(way)", asking: agent)
             try await cluster.expectWords("has not joined within 8", from: "scale explain \(way)-1", asking: agent)
         }
         let tokens = try starts(of: "twice").map(\.token)

@@ -97,7 +97,7 @@ struct QueueOrder: Scenario {
         try await job("first", is: "running")
         try await comesToSay(
             "job explain --all first",
-            "Reservation 'repair' needs its room",
+            "Reservation 'repair' needs its capacity",
             "Restored from checkpoint"
         )
         try await agent.ask { try await $0.cancel("first") }

@@ -97,12 +97,13 @@ struct DeadlinesAreSaved: Scenario {
         }
         let text = try await cluster.done("job explain \(moved)", asking: asked)
         try expect(
-            text.contains("Node \(asked.name) cannot keep all its deadlines") && text.contains("the cheapest way"),
+            text.contains("Node \(asked.name) cannot meet all its deadlines")
+                && text.contains("the cheapest to migrate"),
             "the story of \(moved) does not say why it moved: \(text)"
         )
         let told = try await asked.ask { try await $0.decisions(moved) }
         chapter(
-            "\(moved) is on \(place). " + (told.first { $0.sentence.contains("cannot keep") }?.sentence ?? "")
+            "\(moved) is on \(place). " + (told.first { $0.sentence.contains("cannot meet") }?.sentence ?? "")
         )
         for job in jobs {
             let fate = try await run.eventually("the deadline of job \(job)", within: .seconds(90)) {

@@ -14,7 +14,7 @@ extension Presentation {
         let start = min(max(now, estimate.startUnixSeconds), 9e9)
         let when = "expected to start \(estimate.isRough ? "roughly " : "")at \(moment(start))"
         let by = estimate.overtakenBy.map(printable).joined(separator: ", ")
-        return "position \(estimate.position), \(estimate.startUnixSeconds > 0 ? when : "with no start in sight")"
+        return "position \(estimate.position), \(estimate.startUnixSeconds > 0 ? when : "with no estimated start")"
             + (by.isEmpty ? "" : "; overtaken by \(by)")
     }
 }

@@ -53,7 +53,7 @@ package enum CopyTransferFailure: Sendable, Equatable {
     package var reason: String {
         switch self {
         case .damaged(let reason), .unreachable(let reason), .declined(let reason): reason
-        case .cancelled: "nobody wants it any more"
+        case .cancelled: "it is no longer needed"
         }
     }
 }
@@ -115,7 +115,7 @@ package struct CopyTransfer: Sendable {
     private var next = 0
     private var number = 0
     private var damage: String?
-    private var trouble = "no node that is there has it"
+    private var trouble = "no active node has it"
     private var effects: [CopyTransferEffect] = []
 
     /// Begins with the first source; each may be there once.

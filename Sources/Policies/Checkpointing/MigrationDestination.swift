@@ -209,7 +209,7 @@ package struct MigrationDestinationOperation: Sendable {
         case (.stopping, .stopped):
             effects.append(.removeWorkFiles)
             finish(.failed(reason: reason.isEmpty ? "the job is not this node's any more" : reason))
-        case (.fetching, .sourceLost): giveUp("the source was lost before all had come", now: now)
+        case (.fetching, .sourceLost): giveUp("the source was lost before all data had arrived", now: now)
         case (.fetching, .withdrawn(let why)), (.awaiting, .withdrawn(let why)), (.restoring, .withdrawn(let why)):
             giveUp(why, now: now)
         case (_, .failed(let failed, let why, let isFinal)) where failed == phase:
@@ -271,7 +271,8 @@ package struct MigrationDestinationOperation: Sendable {
     /// What is lost of the frames, peers send again; the job runs.
     private mutating func frameless(_ why: String) {
         effects += [
-            .hangUp, .warn("What arrived for its address at the source is lost, its peers send it again: \(why)"),
+            .hangUp,
+            .warn("Packets that reached the source during the migration are lost, and must be retransmitted: \(why)"),
         ]
     }
 

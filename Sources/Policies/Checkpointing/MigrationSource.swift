@@ -245,7 +245,9 @@ package struct MigrationSourceOperation: Sendable {
         case .handingOver:
             // Nothing can be done about it here: whoever thawed now might run what runs elsewhere.
             effects.append(
-                .warn("Whether job \(request.job) was handed over is not known for want of a leader; it stands still.")
+                .warn(
+                    "Whether job \(request.job) was handed over is unknown, because there is no leader; it stays frozen."
+                )
             )
             self.deadline = nil
         case .holding, .givingUp, .finished: self.deadline = nil
@@ -339,7 +341,7 @@ package struct MigrationSourceOperation: Sendable {
         effects += phase == .thawing ? [.restoreQuota, .thaw] : [.stop]
         if attempts == 3 {
             effects.append(
-                .warn("The container of job \(request.job) could not be let go in \(attempts - 1) attempts.")
+                .warn("The container of job \(request.job) could not be resumed in \(attempts - 1) attempts.")
             )
         }
         deadline = now + limits.thawAttempt

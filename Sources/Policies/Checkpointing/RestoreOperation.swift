@@ -232,7 +232,7 @@ package struct RestoreOperation: Sendable {
         guard let deadline, now >= deadline else { return }
         switch state {
         case .verifying:
-            stepFailed(.unavailable(reason: "looking at the images took longer than \(limits.verify.text)"), now: now)
+            stepFailed(.unavailable(reason: "verifying the images took longer than \(limits.verify.text)"), now: now)
         case .extracting:
             stepFailed(.unavailable(reason: "extracting the images took too long; is the disk busy?"), now: now)
         case .restoring:

@@ -64,20 +64,21 @@ extension Fleet {
             switch order.reason {
             case .jobs(let first, let count, let ready):
                 "job \(first)\(count > 1 ? " and \(count - 1) more" : "") would still wait when it is ready, in \(text(ready))"
-            case .deadline(let job, let ready): "it keeps the deadline of job \(job), and is ready in \(text(ready))"
+            case .deadline(let job, let ready):
+                "job \(job) needs it to meet its deadline, and it is ready in \(text(ready))"
             case .maximum: "\(settings.name) has a maximum of \(settings.maximum)"
             case .renewal: "its certificate is to be renewed"
-            case .reclaimed: "its provider takes it back"
+            case .reclaimed: "its provider reclaims it"
             case .failed: "its provider says that it has failed"
             case .minimum: "\(settings.name) has a minimum of \(settings.minimum)"
-            case .spare: "\(settings.name) keeps room spare"
+            case .spare: "\(settings.name) keeps spare capacity"
             case .idle(let seconds): "it has had no job for \(text(seconds))"
             case .notJoined(let seconds): "it has not joined within \(text(seconds))"
             case .lost: "it is lost"
             case .notStopped(let seconds): "it has not stopped within \(text(seconds))"
             case .budgetSpent: "the budget of \(settings.name) is spent"
-            case .budgetRenewed: "\(settings.name) may pay for it again"
-            case .asked: "that was asked for"
+            case .budgetRenewed: "the budget of \(settings.name) allows it again"
+            case .asked: "an administrator asked for it"
             }
         let verb = order.action.rawValue
         let price = settings.price > 0 ? " (\(settings.price.documentText)\(settings.currency) an hour)" : ""

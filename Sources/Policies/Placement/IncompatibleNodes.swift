@@ -37,8 +37,8 @@ package struct IncompatibleNodes: Sendable {
 
     var explanation: String {
         let list = nodes.prefix(3).map { "\($0.node) \($0.obstacle.text)" }.joined(separator: "; ")
-        let others = nodes.count > 3 ? "; so it is with \(nodes.count - 3) more" : ""
-        return "\(list)\(others). Add one that can, \(lost.map { "bring \($0) back, " } ?? "")"
-            + "or begin the job anew with `godwit job restore \(jobName) --from-beginning`."
+        let others = nodes.count > 3 ? "; \(nodes.count - 3) more are incompatible" : ""
+        return "\(list)\(others). Add a compatible node, \(lost.map { "bring \($0) back, " } ?? "")"
+            + "or restart the job with `godwit job restore \(jobName) --from-beginning`."
     }
 }

@@ -26,18 +26,18 @@ package struct MigrationPlan: Sendable {
         guard !job.state.isFinal else { return "it has ended" }
         guard job.state == .running else {
             return
-                "it is \(job.state.rawValue), and only a running job moves; `godwit job show \(name)` tells when it runs"
+                "it is \(job.state.rawValue), and only a running job can migrate; see `godwit job show \(name)`"
         }
         if let migration = job.migration {
-            return "it is on its way from \(migration.source) to \(migration.destination) already"
+            return "it is already migrating from \(migration.source) to \(migration.destination)"
         }
-        if job.request != nil { return "another request is being carried out; wait for its end" }
+        if job.request != nil { return "another request is in progress; wait until it has finished" }
         if job.specification.checkpoint.recovery == .fail {
             return
-                "it says `checkpoint.recovery: fail`, so it must not go on from an image of itself; submit it with `restore`"
+                "it has `checkpoint.recovery: fail`, which forbids restoring it; submit it with `restore`"
         }
         if job.specification.resources.gpus > 0 {
-            return "it uses GPUs, whose memory cannot be moved; cancel it and submit it again, or let it end here"
+            return "it uses GPUs, whose memory cannot be migrated; cancel it and submit it again, or let it end here"
         }
         return nil
     }
@@ -56,13 +56,13 @@ package struct MigrationPlan: Sendable {
         among nodes: [NodeView],
         now: Timestamp
     ) -> Choice {
-        if let obstacle = Self.obstacle(to: job) { return Choice(reason: "It cannot be moved: \(obstacle).") }
-        guard let source = job.node else { return Choice(reason: "It cannot be moved: nobody knows its node.") }
+        if let obstacle = Self.obstacle(to: job) { return Choice(reason: "It cannot be migrated: \(obstacle).") }
+        guard let source = job.node else { return Choice(reason: "It cannot be migrated: its node is unknown.") }
         let views = nodes.filter { $0.record.node != source }
         let origin = nodes.first { $0.record.node == source }?.record
         if let platform = origin?.platform, platform.criu == nil {
             return Choice(
-                reason: "It cannot be moved: node \(source) has no CRIU that works; `godwitd doctor` tells there why."
+                reason: "It cannot be migrated: node \(source) has no working CRIU; run `godwitd doctor` there."
             )
         }
         let candidate = PlacementCandidate(job, now: now).leaving(origin)
@@ -171,22 +171,22 @@ package struct MigrationPlan: Sendable {
                 switch migration.phase {
                 case .preparing: "node \(migration.destination) prepares for it"
                 case .prepared: "is being dumped for node \(migration.destination)"
-                case .handedOver: "stands still until node \(migration.destination) has it"
-                case .running: "runs on node \(migration.destination), which fetches the rest"
+                case .handedOver: "is frozen until node \(migration.destination) has restored it"
+                case .running: "runs on node \(migration.destination), which fetches the rest of its memory"
                 }
             return (migration.destination, what, false)
         }
         if job.request?.isMovingAway == true, job.state == .running || job.state == .checkpointing {
-            return (nil, "leaves with a last checkpoint, to go on elsewhere", false)
+            return (nil, "stops with a final checkpoint and resumes on another node", false)
         }
         guard job.state == .running else { return (nil, "is \(job.state.rawValue)", false) }
         let choice = choose(job, among: nodes, now: now)
         guard choice.to != nil else { return (nil, choice.reason, job.request == nil) }
         if let failed = job.failedMigrations, failed.pauseEnd > now {
             return (
-                nil, "the last try failed, the next is due in \((failed.pauseEnd - now).text): \(failed.reason)", false
+                nil, "the last attempt failed, the next is in \((failed.pauseEnd - now).text): \(failed.reason)", false
             )
         }
-        return (nil, "waits for its turn", false)
+        return (nil, "waits for other migrations to finish", false)
     }
 }

@@ -217,13 +217,13 @@ extension Placement {
         } else if count == 1 {
             why = "the only node that can run it now"
         } else if !selection.keepsDeadline {
-            why = "where it will be least late: none of \(count) nodes can keep its deadline"
+            why = "where it will be least late: none of \(count) nodes can meet its deadline"
         } else if record.machineRank != nil, job.spread != .sites {
-            why = "since nodes that stay are filled first, and then one machine after the other"
+            why = "since permanent nodes are filled first, then autoscaled machines in order"
         } else if let size = preferredSize(for: job, among: nodes.lazy.map(\.means)), node.means.vcpus >= size {
             why = "which has more of the vCPUs that it asks for than some other nodes"
         } else {
-            let what = job.deadline == nil || job.pinned != nil ? "can run it" : "keep its deadline"
+            let what = job.deadline == nil || job.pinned != nil ? "can run it" : "can meet its deadline"
             switch job.spread {
             case .nodes: why = "the least busy of \(keeping) nodes that \(what)"
             case .sites: why = "the least busy of \(keeping) nodes that \(what), at the site with the fewest such jobs"
@@ -231,6 +231,6 @@ extension Placement {
             }
         }
         let late = count == 1 && !selection.keepsDeadline ? " It will probably miss its deadline." : ""
-        return "Goes to \(record.node), \(why) (\(promise) promised).\(late)"
+        return "Goes to \(record.node), \(why) (\(promise) allocated).\(late)"
     }
 }

@@ -33,16 +33,17 @@ package enum PlatformObstacle: Sendable, Equatable {
     /// What is said after the name of a node.
     package var text: String {
         switch self {
-        case .architecture(let found, let wanted): "has \(found) processors, and the job's memory is of \(wanted)"
+        case .architecture(let found, let wanted):
+            "has \(found) processors, and the job's memory image is for \(wanted)"
         case .pages(let found, let wanted):
             "has pages of \(found >> 10) KiB, and the job's memory is in pages of \(wanted >> 10) KiB"
         case .processor(let missing):
             "has processors without \(Self.list(missing)), which the job may be using"
         case .state(let found, let wanted):
             "saves \(found) bytes of a processor's state, and the job's memory may hold \(wanted)"
-        case .criu(nil, _): "has no CRIU that works, so it cannot go on from a job's memory"
+        case .criu(nil, _): "has no working CRIU, so it cannot restore a job"
         case .criu(let found?, let wanted):
-            "has CRIU \(found), which is older than the \(wanted.map { "\($0)" } ?? "one") that the job's memory is written by"
+            "has CRIU \(found), which is older than the \(wanted.map { "\($0)" } ?? "one") that wrote the job's memory image"
         case .kernel(let found, let wanted): "runs kernel \(found), and the job has run under \(wanted)"
         }
     }

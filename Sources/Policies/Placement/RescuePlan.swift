@@ -214,9 +214,9 @@ package struct RescuePlan: Sendable {
                     Step(
                         job: job.record.id,
                         way: .move(to: target),
-                        reason: "Node \(scene.view.record.node) cannot keep all its deadlines, "
-                            + "\(excess.text(decimals: 0)) CPU s have no room there whatever the allocations are. This job "
-                            + "moves to node \(target), which keeps its deadline: the cheapest way, with a pause of about "
+                        reason: "Node \(scene.view.record.node) cannot meet all its deadlines: "
+                            + "it lacks \(excess.text(decimals: 0)) s of CPU time. This job "
+                            + "is the cheapest to migrate. It meets its deadline on node \(target), after a pause of about "
                             + "\(pause.duration.text)\(pause.source) for \(size)."
                     )
                 ],
@@ -339,10 +339,10 @@ package struct RescuePlan: Sendable {
                 Step(
                     job: victim.record.id,
                     way: target.map { .move(to: $0) } ?? .preempt(for: record.id),
-                    reason: "\(record.specification.name) (\(record.id)) waits with a deadline and needs the room that "
-                        + "this job has on node \(node.node) without one. "
-                        + (target.map { "It moves to node \($0), with a pause of about \(pause.duration.text)." }
-                            ?? "It ends with a checkpoint and goes on from that when there is room again.")
+                    reason: "\(record.specification.name) (\(record.id)) has a deadline and needs the capacity that "
+                        + "this job, which has none, uses on node \(node.node). "
+                        + (target.map { "It migrates to node \($0), with a pause of about \(pause.duration.text)." }
+                            ?? "It is preempted with a checkpoint and resumes when capacity is free.")
                 )
             )
             if target == nil { option.preemptions += 1 }

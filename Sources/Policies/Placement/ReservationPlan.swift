@@ -25,7 +25,7 @@ package enum ReservationPlan {
                 let left = (reservation.start - now).inSeconds
                 guard left <= 30 + bytes / Double(50 << 20) else { continue }
                 let why =
-                    "Reservation '\(reservation.name)' needs its room on node \(node.node) from \(reservation.start.secondsText) on."
+                    "Reservation '\(reservation.name)' needs its capacity on node \(node.node) from \(reservation.start.secondsText) on."
                 for job in jobs where asked.insert(job.id).inserted {
                     if job.state == .queued { commands.append(.job(.unassign(job: job.id, reason: why, time: now))) }
                     guard job.state == .running, job.request == nil, job.migration == nil else { continue }
@@ -55,15 +55,15 @@ package enum ReservationPlan {
             !plan.isBusy(to, state), let target = views.firstIndex(where: { $0.record.node == to })
         {
             views[target].add(PlacementCandidate(job, now: now))
-            let reason = "\(why) It moves to node \(to), and so need not wait."
+            let reason = "\(why) The job migrates to node \(to) and keeps running."
             return .migration(.beginMigration(MigrationOrder(job: job.id, to: to, by: nil, reason: reason, time: now)))
         }
         if job.mayMoveAway(at: now), job.specification.resources.gpus == 0, !isDue || job.failedCheckpoints ?? 0 == 0 {
-            let reason = "\(why) It ends with a checkpoint and goes on from that when there is room again."
+            let reason = "\(why) It is preempted with a checkpoint and resumes when capacity is free."
             return .migration(.makeWay(job: job.id, checkpoints: true, reason: reason, time: now))
         }
         guard isDue, job.specification.checkpoint.recovery != .fail else { return nil }
-        let reason = "\(why) No checkpoint can be taken of it, so it is stopped."
+        let reason = "\(why) The job cannot be checkpointed, so it is stopped."
         return .migration(.makeWay(job: job.id, checkpoints: false, reason: reason, time: now))
     }
 

@@ -109,8 +109,8 @@ package struct CutOff: Sendable {
     private func fate(of job: JobRecord) -> String {
         let there =
             job.specification.onPartition == .continue
-            ? "The job goes on there, as its `onPartition` says."
-            : "The job goes on there for \(fencing.partitionTimeout.text) from then, and is ended unless contact is back."
+            ? "The job keeps running there, because it has `onPartition: continue`."
+            : "The job keeps running there for \(fencing.partitionTimeout.text) from then, and is frozen unless contact returns."
         let fate = job.specification.checkpoint.recovery == .fail ? "fails" : "may start elsewhere"
         return "\(there) After \(fencing.lossDelay.text) without contact it \(fate)."
     }

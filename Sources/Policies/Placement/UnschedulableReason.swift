@@ -87,7 +87,7 @@ package enum UnschedulableReason: Sendable, Equatable {
         case .absent(.joining): "is joining"
         case .absent(.lost): "is lost"
         case .absent(let state): "is \(state.rawValue)"
-        case .suspect: "does not answer at the moment"
+        case .suspect: "is suspect (it does not answer)"
         case .cordoned: "is cordoned"
         case .reserved: "is reserved"
         case .draining: "is being drained"
@@ -105,14 +105,14 @@ package enum UnschedulableReason: Sendable, Equatable {
             "does not have the job's checkpoint, which is on \(holders.map { "node \($0)" }.joined(separator: " and "))"
         case .platform(let obstacle): obstacle.text
         case .vcpus: "has no vCPUs for jobs"
-        case .pinned(let total, let wanted): "has \(total) vCPUs, \(wanted) are to be held for the job"
+        case .pinned(let total, let wanted): "has \(total) vCPUs, the job is pinned to \(wanted)"
         case .tooSmall(let total, let wanted): "has \(total) vCPUs, the job requires \(wanted)"
         case .memory(let free, _, let wanted): "has \(free) of memory free, \(wanted) asked"
         case .disk(let free, _, let wanted): "has \(free) of its disk free, \(wanted) asked"
         case .devices(let free, _, let wanted): "has \(free) GPUs free, \(wanted) asked"
         case .bridge: "has no bridge for containers with an address of their own (network.bridge)"
         case .subnet(let subnet, let wanted): "has its bridge in \(subnet), which does not include \(wanted)"
-        case .addresses(let range): "has given away all addresses of its range \(range)"
+        case .addresses(let range): "has no free address in its range \(range)"
         }
     }
 

@@ -305,7 +305,7 @@ package struct VoterPlan: Sendable, Equatable {
         let settling = members.count { !$0.isVoter && $0.standing.isLive && !isStable($0, leader) }
         if settling > 0 {
             let who = settling == 1 ? "One node has" : "\(settling) nodes have"
-            return "\(who) answered for less than \(settle.text); who does for longer may vote."
+            return "\(who) answered for less than \(settle.text); a node may become a voter after that time."
         }
         return voters.count == 1
             ? "One voter is right for this cluster." : "\(voters.count) voters are right for this cluster."

@@ -59,14 +59,14 @@ package indirect enum WaitReason: Sendable {
     private var subject: String {
         switch self {
         case .reservationPending: "its reservation"
-        case .reservationFull: "room in its reservation"
+        case .reservationFull: "capacity in its reservation"
         case .nodeReserved(let node, let name, _, _): "the end of reservation '\(name)' of \(node)"
         case .queueStopped: "its queue"
         case .quota: "its quota"
         case .vcpus, .guaranteedVCPUs: "vCPUs"
         case .jobLimit, .machine: "a node"
-        case .priority: "its turn"
-        case .machineForDeadline: "a machine that keeps its deadline"
+        case .priority: "a job ahead of it"
+        case .machineForDeadline: "a machine to meet its deadline"
         case .scalingBlocked(let shortage, _): shortage.subject
         case .fullDisk: "disk space"
         case .obstacles(let nodes): nodes.shortage?.resource.rawValue ?? "a node"
@@ -81,15 +81,15 @@ package indirect enum WaitReason: Sendable {
         case .reservationFull: "."
         case .nodeReserved(_, _, nil, let end): ", at \(end.secondsText)."
         case .nodeReserved(_, _, let start?, let end):
-            ", at \(end.secondsText). If it can end before \(start.secondsText), say so with `timeLimit`."
+            ", at \(end.secondsText). It can start now if it ends before \(start.secondsText): set a `timeLimit`."
         case .queueStopped(let queue): ": '\(queue)' is stopped."
         case .quota(let account, let limit): ": account '\(account)' may have \(limit) at once."
         case .vcpus(let needed, let free, let node): ": it needs \(needed); \(node) has the most free, \(free)."
-        case .guaranteedVCPUs: ": admitted deadlines need those that are to be held for it."
-        case .jobLimit(let node): ": \(node) runs as many jobs as it may."
-        case .priority(nil): ": what is free is kept for a job before it."
+        case .guaranteedVCPUs: ": jobs with admitted deadlines need the vCPUs that it would hold."
+        case .jobLimit(let node): ": \(node) has reached its limit of jobs."
+        case .priority(nil): ": the free capacity is kept for a job that comes first in the queue."
         case .priority(let other?):
-            ": what is free on \(other.node) is kept for '\(other.name)', which this job might delay."
+            ": the free capacity on \(other.node) is kept for '\(other.name)', which this job might delay."
         case .machineForDeadline: "; `godwit scale status` shows it."
         case .machine(let classes, let status):
             ": it needs a machine of class \(classes.joined(separator: " or ")).\(status.sentences)"

@@ -78,7 +78,7 @@ extension QoSController {
             return "The deadline can be kept, \(reserve) \(more): \(needs), and \(VCPUCount(available)) are free."
         }
         guard end.isFinite else {
-            return "The deadline cannot be kept: \(needs), and the deadlines and held shares of other jobs leave none "
+            return "The deadline cannot be kept: \(needs), and the deadlines and pinned vCPUs of other jobs leave none "
                 + "for a year."
         }
         let length = Duration.seconds(end + configuration.deadlineGuard.inSeconds)
@@ -88,7 +88,7 @@ extension QoSController {
                 + " \(VCPUCount(demand.limit)). \(earliest)"
         }
         return
-            "The deadline cannot be kept: \(needs), and the deadlines and held shares of other jobs leave \(VCPUCount(available)). \(earliest)"
+            "The deadline cannot be kept: \(needs), and the deadlines and pinned vCPUs of other jobs leave \(VCPUCount(available)). \(earliest)"
     }
 }
 

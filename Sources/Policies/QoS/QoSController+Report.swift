@@ -130,8 +130,8 @@ extension QoSController {
                     time: now,
                     job: job.id,
                     kind: .warned,
-                    sentence: "It needs more than was declared: \(consumedText(job)), and it goes on. Up to"
-                        + " \(Duration.seconds(work.most).text) of CPU time more are planned for.",
+                    sentence: "It needs more than was declared: \(consumedText(job)), and it is still running. Up to"
+                        + " \(Duration.seconds(work.most).text) of further CPU time is planned.",
                     numbers: [.init(name: "plannedCPUSeconds", value: work.most)]
                 )
             )
@@ -258,7 +258,7 @@ extension QoSController {
         if let told {
             verb = "\(outcome.allocation > told ? "Raised" : "Lowered") from \(VCPUCount(told)) to \(amount) vCPUs"
         } else {
-            verb = "Begins with \(amount) vCPUs"
+            verb = "Starts with \(amount) vCPUs"
         }
         // The number before tells a change by the policy from one by a user.
         var numbers: [Decision.Number] = [
@@ -282,16 +282,16 @@ extension QoSController {
 
     private func reason(_ job: JobView, _ outcome: Outcome, _ situation: Situation) -> String {
         switch outcome.cause {
-        case .paper: return "the published rule says so"
-        case .pinned where job.isHeldForArray == true: return "the admitted deadline of its array counts on them"
+        case .paper: return "the paper policy says so"
+        case .pinned where job.isHeldForArray == true: return "the admitted deadline of its array needs them"
         case .pinned: return "it was set by hand"
         case .bestEffort(let held):
             return
                 "it has no deadline, and jobs with deadlines need \(VCPUCount(held)) of \(VCPUCount(situation.capacity)) vCPUs"
         case .surrendered where job.hasNoPromise == true:
-            return "its deadline could not be promised, so it gets what the others leave"
-        case .surrendered: return "its deadline cannot be kept beside the others, so it gets what they leave"
-        case .overdue: return "its deadline has passed, so it gets what the others leave"
+            return "its deadline was not admitted, so it gets only idle CPU"
+        case .surrendered: return "its deadline cannot be met together with the others, so it gets only idle CPU"
+        case .overdue: return "its deadline has passed, so it gets only idle CPU"
         case .kept(let needed, let quantile):
             guard let work = outcome.work else { return "its deadline is kept" }
             let remaining = work.work(0.5)
@@ -300,7 +300,7 @@ extension QoSController {
             let reserve = (work.work(quantile) / remaining - 1) * 100
             if reserve >= 1 { text += ", with \(reserve.text(decimals: 0)) % in reserve" }
             if outcome.allocation > needed + 0.05 {
-                text += "; \(VCPUCount(needed)) would do, and the rest is spare"
+                text += "; \(VCPUCount(needed)) would be enough, and the rest is spare capacity"
             } else if let limit = job.cpuLimit, outcome.allocation > limit.rawValue - 0.05 {
                 text += "; its own CPU limit is \(limit) vCPUs"
             } else if outcome.allocation < (work.required ?? 0) - 0.05 {

@@ -285,7 +285,7 @@ package struct QoSController: Sendable, Codable, Equatable {
                     job: job.id,
                     kind: .resized,
                     sentence:
-                        "\(verb) from \(VCPUCount(share)) to \(VCPUCount(outcome.allocation)) vCPUs by the published rule: \(reason).",
+                        "\(verb) from \(VCPUCount(share)) to \(VCPUCount(outcome.allocation)) vCPUs by the paper policy: \(reason).",
                     numbers: numbers + [
                         .init(name: "previousVCPUs", value: share),
                         .init(name: "allocationVCPUs", value: outcome.allocation),

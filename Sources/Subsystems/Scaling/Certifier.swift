@@ -37,20 +37,20 @@ struct Certifier: Sendable {
     /// Answers a newcomer, as often as it asks with the same key.
     func enrol(_ request: WireEnrolRequest, _ call: RPCCall) async throws -> WireCertifyReply {
         guard case .newcomer(_, _, let name, let token) = call.peer else {
-            throw RPCFailure(.forbidden, "\(call.peer) is no new machine")
+            throw RPCFailure(.forbidden, "\(call.peer) is not a new machine")
         }
         let (pem, key): ([UInt8], String)
         pem = [UInt8](request.request)
         do { key = try publicKey(inRequest: pem) } catch { throw RPCFailure(.invalid, "\(error)") }
         // What is refused anyway stays out of the log.
         let command = Command.machine(.enrol(name, token: token, key: key, time: means.now()))
-        guard await means.replica.isUpToDate() else { throw RPCFailure(.unavailable, "no leader is sure of itself") }
+        guard await means.replica.isUpToDate() else { throw RPCFailure(.unavailable, "no leader has a quorum") }
         var trial = await means.replica.state
         let isKnown = trial.machines[name]?.key == key
         if let refusal = trial.apply(command).refusal { throw refusal }
         if !isKnown, let refusal = try await means.replica.propose(command).refusal { throw refusal }
         guard let record = trial.machines[name], let settings = trial.machines.settings(of: name) else {
-            throw RPCFailure(.conflict, "the cluster does not wait for machine \(name)")
+            throw RPCFailure(.conflict, "the cluster does not expect machine \(name)")
         }
         return try await ask(pem, for: record, settings, isNewcomer: false)
     }
@@ -136,6 +136,6 @@ extension ScalingMeans {
             if isThere(state) { return state }
             try await Task.sleep(for: .milliseconds(20))
         }
-        throw RPCFailure(.unavailable, "node \(facts.node) knows of no such order", wasNotBegun: true)
+        throw RPCFailure(.unavailable, "node \(facts.node) knows of no such machine start", wasNotBegun: true)
     }
 }

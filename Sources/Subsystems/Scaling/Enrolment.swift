@@ -30,7 +30,9 @@ package struct Enrolment: Sendable {
     ///
     /// `tell` hears each new reason for which it goes on asking.
     package func run(at seeds: [PeerAddress], tell: (String) -> Void) async throws -> IdentityBundle {
-        guard !seeds.isEmpty else { throw RPCFailure(.invalid, "name agents to ask, with cluster.join or --join") }
+        guard !seeds.isEmpty else {
+            throw RPCFailure(.invalid, "specify the agents to contact, with cluster.join or --join")
+        }
         let pending = try PendingCertificate(of: bundle, for: node, keyFile: keyFile)
         var (pause, told) = (Duration.milliseconds(100), Set<String>())
         while WallClock.now() < bundle.certificate.notAfter {

@@ -35,7 +35,7 @@ extension ScalingMeans {
         guard await !replica.votes(caller) else { return }
         throw RPCFailure(
             .forbidden,
-            "node \(caller) does not vote, and only a leader orders machines",
+            "node \(caller) is not a voter, and only a leader starts and stops machines",
             wasNotBegun: true
         )
     }

@@ -35,7 +35,7 @@ struct OutputFetch: Sendable {
             }
             group.addTask(name: "scale.output.limit") {
                 try await Task.sleep(for: Self.timeLimit)
-                throw RPCFailure(.unavailable, "its output has not come within \(Self.timeLimit.text)")
+                throw RPCFailure(.unavailable, "its output was not fetched within \(Self.timeLimit.text)")
             }
             defer { group.cancelAll() }
             try await group.next()

@@ -33,7 +33,7 @@ struct ProviderCalls: Sendable {
         fill(&request)
         let all = await means.replica.state.agents(for: settings)
         let agents = all.filter { $0 == means.facts.node } + all.filter { $0 != means.facts.node }
-        guard !agents.isEmpty else { throw ProviderError(.uncertain, "no agent with the provider is there") }
+        guard !agents.isEmpty else { throw ProviderError(.uncertain, "no agent with the provider is available") }
         let (agent, reply): (NodeID, WireProviderReply)
         agent = agents[attempt % agents.count]
         do {

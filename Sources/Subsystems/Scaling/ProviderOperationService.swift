@@ -247,7 +247,7 @@ actor ProviderOperationService: Service {
         }
         var complaint = own.first { inventory.isAstray($0, now: now) }.map {
             "Machine \($0.name) runs although it was stopped, and has not joined. Stop it at provider "
-                + "\(settings.provider) unless somebody works on it."
+                + "\(settings.provider) unless somebody is using it."
         }
         for mark in inventory.orphans(in: await means.replica.state.machines) {
             let name = ProviderCalls.plain(mark.name)
@@ -269,8 +269,8 @@ actor ProviderOperationService: Service {
             ($0.machine, $0.token) = (orphan.name, orphan.token)
         }
         let sentence =
-            "Destroy an orphan \(name.prefix(70)) of provider \(settings.provider): it has this cluster's mark, and "
-            + "nothing waits for it."
+            "Destroy an orphan \(name.prefix(70)) of provider \(settings.provider): it has this cluster's tag, but "
+            + "the cluster did not ask for it."
         means.logger.notice("scale.decided", metadata: ["reason": "\(sentence)"])
         let reason = Reason(.machineChanged, node: NodeID(rawValue: String(name.prefix(70))))
         let entry = Command.trust(

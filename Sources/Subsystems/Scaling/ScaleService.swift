@@ -64,15 +64,15 @@ struct ScaleService: Sendable {
             let names = agents.prefix(5).map(\.node.rawValue).joined(separator: ", ")
             throw Refusal(
                 .conflict,
-                "Several agents have provider \(settings.provider): \(names). Name one with --via, or all whose files "
-                    + "mean the same machines."
+                "Several agents have provider \(settings.provider): \(names). Name one with --via, or all whose provider "
+                    + "files describe the same machines."
             )
         }
         return agents.map(\.node)
     }
 
     private func remedy(_ settings: ClassSettings) -> String {
-        "Write /etc/godwit/providers/\(settings.provider.prefix(70)).yaml on a node that stays, and restart its agent."
+        "Write /etc/godwit/providers/\(settings.provider.prefix(70)).yaml on a permanent node, and restart its agent."
     }
 
     func act(_ request: WireScaleActRequest, _ call: RPCCall) async throws -> WireScaleReply {
@@ -114,7 +114,7 @@ struct ScaleService: Sendable {
             if settings.maximum > 0, let obstacle = state.obstacle(to: settings) { lines.append(obstacle) }
             // Once nobody has wanted a machine for a while, the last failure is only history.
             if let history, let complaint = history.complaint, now.seconds < history.pausedUntil + 900 {
-                lines.append("Class \(name) tries again after growing pauses. \(complaint)")
+                lines.append("Class \(name) tries again with exponential backoff. \(complaint)")
             }
             let budgets = [
                 ("day", settings.dayBudget, spent[name]?.day), ("month", settings.monthBudget, spent[name]?.month),
@@ -124,7 +124,7 @@ struct ScaleService: Sendable {
             for case (let period, let budget?, let amount?) in budgets where amount >= 0.8 * budget {
                 lines.append(
                     "Class \(name) has spent \(amount < budget ? "most" : "all") of its \(settings.money(budget)) for the \(period), "
-                        + "and then has no machines beyond its minimum. `godwit scale set \(name)` raises that."
+                        + "and runs only its minimum once that is spent. Raise the budget with `godwit scale set \(name)`."
                 )
             }
         }
@@ -139,7 +139,7 @@ struct ScaleService: Sendable {
         else {
             throw RPCFailure(
                 .unavailable,
-                "only the leader has a plan, and node \(means.facts.node) knows none; try again"
+                "only the leader has a plan, and node \(means.facts.node) knows no leader; try again"
             )
         }
         observation.ignoresPauses = true

@@ -47,8 +47,8 @@ struct ArrayDeadlines: Sendable {
             guard isPast || !runs && !isHalted && inventory.course(of: array, demand)?.end == .infinity else {
                 return nil
             }
-            let cause = isPast ? "Its deadline has passed" : "No node with the vCPUs for a task is there or on its way"
-            let sentence = "\(cause); its tasks wait for their turns like any others."
+            let cause = isPast ? "Its deadline has passed" : "No node with the vCPUs for a task is running or booting"
+            let sentence = "\(cause); its tasks are queued like any others."
             return .machine(.withdrawPromise(job: array.id, sentence: sentence, end: nil, time: inventory.now))
         }
     }
@@ -59,9 +59,9 @@ struct ArrayDeadlines: Sendable {
         else { return nil }
         told.insert(array.id)
         let estimator = (end < 9e9 ? Timestamp(seconds: end) : nil).map {
-            "On the nodes that are there or on their way it ends at \($0.secondsText), \(($0 - deadline).text) late."
+            "On the running and booting nodes it ends at \($0.secondsText), \(($0 - deadline).text) late."
         }
-        let sentence = "\(cause) \(estimator ?? "No node that is there or on its way can run its tasks.")"
+        let sentence = "\(cause) \(estimator ?? "No running or booting node can run its tasks.")"
         return .job(.note([Decision(time: inventory.now, job: array.id, kind: .deadlineAtRisk, sentence: sentence)]))
     }
 

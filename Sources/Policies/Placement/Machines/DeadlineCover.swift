@@ -171,12 +171,14 @@ extension Placement {
             case .machine(let number, _, let isNew) = cover.cover(job, stretch: MachineInventory.stretched)
         else { return nil }
         let (settings, time) = (inventory.settings(of: number), cover.time(of: job, on: number))
-        let plan = isNew ? inventory.offer([(number, time)]) : "\(inventory.records[number].name), which comes anyway"
+        let plan =
+            isNew
+            ? inventory.offer([(number, time)]) : "\(inventory.records[number].name), which is already being started"
         let end =
             without.flatMap { $0 > deadline ? $0 : nil }
             ?? cover.timeWithoutMachines(of: job).map { now + .seconds($0) }
         let otherwise =
-            end.map { $0 > deadline ? "\(($0 - deadline).text) late" : "not surely on time" } ?? "no node can run it"
+            end.map { $0 > deadline ? "\(($0 - deadline).text) late" : "possibly late" } ?? "no node can run it"
         return AdmissionSummary(
             verdict: .feasibleAfterScaling,
             reason: "On time with \(plan); without it \(otherwise).",

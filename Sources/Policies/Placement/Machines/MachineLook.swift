@@ -51,10 +51,14 @@ struct MachineLook {
             audit(record, "Machine \(record.name) cannot be suspended: \(why)")
             carryOut(inventory.fleet.destroy(number, because: .failed, now: now.seconds))
         case (.stopping, .gone), (.stopping, .suspended):
-            receive(.stopped, of: number, "Machine \(record.name) \(record.suspends ? "is suspended" : "has gone").")
+            receive(
+                .stopped,
+                of: number,
+                "Machine \(record.name) \(record.suspends ? "is suspended" : "was destroyed")."
+            )
         case (.on, .suspended) where !isThere, (.draining, .suspended) where !isThere:
             inventory.records[number].hand = .stopped
-            settle(number, as: .suspended, "Machine \(record.name) was stopped at its provider, and stays so.")
+            settle(number, as: .suspended, "Machine \(record.name) was stopped at its provider, and stays stopped.")
         case (.on, let report), (.draining, let report):
             // Jobs may run on in a site that is cut off.
             let isExcused =
@@ -83,7 +87,7 @@ struct MachineLook {
         }
         if isKnown { inventory.records[number].hand = .started }
         inventory.fleet.adopt(number, now: now.seconds)
-        settle(number, as: .on, "Machine \(record.name) \(isKnown ? "was started by somebody, and stays" : "is") on.")
+        settle(number, as: .on, "Machine \(record.name) \(isKnown ? "was started by hand, and stays" : "is") on.")
     }
 
     private mutating func fail(_ news: Machine.News, _ number: Int, _ words: String) {
@@ -189,15 +193,15 @@ struct MachineLook {
     /// Whether nothing is lost with a machine that is draining.
     private mutating func mayGo(_ record: MachineRecord) -> Bool {
         func hinder(_ what: String) -> Bool {
-            hindrances.append("Machine \(record.name) goes when \(what).")
+            hindrances.append("Machine \(record.name) is stopped when \(what).")
             return false
         }
         if let job = state.jobsLeft(on: record.name).first {
-            return hinder("its jobs have moved or ended, such as '\(job.specification.name)'")
+            return hinder("its jobs have migrated or ended, such as '\(job.specification.name)'")
         }
-        if observation.voters.contains(record.name) { return hinder("it does not vote any more") }
+        if observation.voters.contains(record.name) { return hinder("it is no longer a voter") }
         if let job = state.jobs(in: .checkpointOn(record.name)).first(where: { needsCheckpoint($0, on: record.name) }) {
-            return hinder("a node that stays has a copy of the checkpoint of '\(job.specification.name)'")
+            return hinder("a permanent node has a copy of the checkpoint of '\(job.specification.name)'")
         }
         let keepsOutput = state.node(record.name)?.labels.contains(NodeRecord.keptOutputLabel) == true
         if keepsOutput, state.version < NodeRecord.keptOutputMovesSince {
@@ -229,7 +233,7 @@ struct MachineLook {
         for (number, var record) in inventory.records.enumerated() {
             if record.power == .draining, !going.contains(number) {
                 record.power = .on
-                record.reason = "Keep \(record.name): it is wanted again."
+                record.reason = "Keep \(record.name): it is needed again."
                 audit(record, record.reason)
             }
             if record.power.isPaid, record.token.isEmpty { record.token = try token() }

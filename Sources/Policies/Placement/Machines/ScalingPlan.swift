@@ -105,7 +105,7 @@ package struct ScalingPlan: Sendable {
             if case .machine(let number, _, _) = way {
                 let (name, end) = (look.inventory.records[number].name, now + .seconds(cover.time(of: job, on: number)))
                 awaited[record.id] = (name, old?.isLate ?? false)
-                outcome.estimator.append("Job '\(record.specification.name)' waits for \(name), to keep its deadline.")
+                outcome.estimator.append("Job '\(record.specification.name)' waits for \(name), to meet its deadline.")
                 if let failure {
                     tell(.warned, "\(failure) With \(name) the job is still on time: \(end.secondsText).")
                 }
@@ -119,8 +119,8 @@ package struct ScalingPlan: Sendable {
                 tell(.deadlineAtRisk, "Machine \(name) comes too late; the job ends at \(end.secondsText) at best.")
             } else {
                 let end = alone.map { now + .seconds($0) }
-                let rest = end.map { "It runs on the nodes that are there, until about \($0.secondsText)." }
-                let sentence = [failure, "No machine can come in time.", rest ?? "It waits for a node."]
+                let rest = end.map { "It runs on the existing nodes, until about \($0.secondsText)." }
+                let sentence = [failure, "No machine can be started in time.", rest ?? "It waits for a node."]
                 let text = sentence.compactMap(\.self).joined(separator: " ")
                 outcome.commands.append(.machine(.withdrawPromise(job: record.id, sentence: text, end: end, time: now)))
             }
@@ -188,9 +188,9 @@ package struct ScalingPlan: Sendable {
             if record.power == .booting {
                 let limit = text(until: (record.since + settings.effectiveBootLimit).seconds)
                 let ready = text(until: fleet.readiness(of: number, now: now))
-                lines.append("Machine \(record.name) is expected in \(ready), and given up in \(limit).")
+                lines.append("Machine \(record.name) is expected in \(ready), and times out in \(limit).")
             } else if record.power == .on, end > now, end < .infinity, !settings.isPaused {
-                lines.append("Machine \(record.name) may go in \(text(until: end)), unless a job wants it.")
+                lines.append("Machine \(record.name) may be stopped in \(text(until: end)), unless a job needs it.")
             }
         }
         for kind in inventory.classes.indices where fleet.isPaused(kind, now: now) {

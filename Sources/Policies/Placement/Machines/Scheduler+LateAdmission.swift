@@ -27,7 +27,7 @@ extension Scheduler {
         if let plan, plan.verdict.isPromise {
             return (.machine(.admitDeadline(job: id, sentence: plan.reason, end: plan.predictedEnd, time: now)), true)
         }
-        let sentence = (plan.map { $0.reason + " " } ?? "") + "Its deadline is aimed at, not promised."
+        let sentence = (plan.map { $0.reason + " " } ?? "") + "Its deadline is a target, not a guarantee."
         return (.machine(.admitDeadline(job: id, sentence: sentence, end: nil, time: now)), false)
     }
 
@@ -55,7 +55,7 @@ extension Scheduler {
                 if Placement.array(lateIn: after, since: before, suspects: suspects, now: now) == nil { return command }
                 after = before
             }
-            let sentence = "No machine is started for its deadline, which is in danger and not promised."
+            let sentence = "No machine is started for its deadline, which is at risk and not guaranteed."
             return .machine(.admitDeadline(job: job.id, sentence: sentence, end: nil, time: now))
         }
     }

@@ -17,7 +17,7 @@ extension ClusterState {
         }
         let promises = Set((all + promisedArrays(at: now)).map(\.id))
         let sentence =
-            "Its deadline is promised no longer: it has lost time by request, and other deadlines were admitted."
+            "Its deadline is no longer guaranteed: a user's request delayed it, and other deadlines were admitted meanwhile."
         return own.filter { promises.contains($0.id) && promises.count > 1 }.map {
             .machine(.withdrawPromise(job: $0.id, sentence: sentence, end: nil, time: now))
         }

@@ -133,7 +133,7 @@ struct FlowSubmitter: Sendable {
             }
             sentences.append(plan.reason)
         }
-        if job.objective != nil { sentences.append("Its deadline is aimed at, not promised.") }
+        if job.objective != nil { sentences.append("Its deadline is a target, not a guarantee.") }
         if !sentences.isEmpty {
             result.admission = AdmissionSummary(verdict: .bestEffort, reason: sentences.joined(separator: " "))
         }
