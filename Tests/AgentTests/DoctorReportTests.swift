@@ -34,13 +34,13 @@ struct DoctorReportTests {
                          costs: Containers cannot run.
                          remedy: Boot with "cgroup_enable=memory".
 
-                1 of 3 capabilities are there; 1 that containers need are missing.
+                1 of 3 capabilities are available; 1 that containers need are missing.
 
                 """
         )
         #expect(
             DoctorReport.table([Self.reports[0], Self.reports[1]]).hasSuffix(
-                "\n1 of 2 capabilities are there; containers can run here.\n"
+                "\n1 of 2 capabilities are available; containers can run here.\n"
             )
         )
     }
@@ -56,7 +56,7 @@ struct DoctorReportTests {
     }
 
     @Test func anEmptyReportIsStillOne() throws {
-        #expect(DoctorReport.table([]) == "\n0 of 0 capabilities are there; containers can run here.\n")
+        #expect(DoctorReport.table([]) == "\n0 of 0 capabilities are available; containers can run here.\n")
         #expect(DoctorReport.json([]) == "[]\n")
     }
 }

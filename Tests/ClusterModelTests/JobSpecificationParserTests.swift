@@ -298,7 +298,7 @@ struct JobContentTests {
     }
 
     @Test func environmentNamesAreUsable() {
-        expectProblem(minimal.with("env", ["A=B": "x"]), at: "env.A=B", "has no =")
+        expectProblem(minimal.with("env", ["A=B": "x"]), at: "env.A=B", "or contain =")
         expectProblem(minimal.with("env", ["A": "1", "A": "2"]), at: "env.A", "occurs twice")
         expectProblem(minimal.with("env", ["A=1"]), at: "env", "write it like env: {THREADS: 4}")
         expectProblem(minimal.with("env", ["A": ["x"]]), at: "env.A", "found a list")
@@ -406,8 +406,8 @@ struct JobObjectiveTests {
             "write 2026-01-31T18:00:00Z for UTC"
         )
         let faults = [
-            "31.01.2026 18:00": "neither a moment such as 2027-12-19 18:00 nor a length of time",
-            "1/31/2026": "neither a moment such as 2027-12-19 18:00 nor a length of time",
+            "31.01.2026 18:00": "neither a time such as 2027-12-19 18:00 nor a duration",
+            "1/31/2026": "neither a time such as 2027-12-19 18:00 nor a duration",
             "2026-02-03": "has no time of day; write 2026-02-03 18:00",
             "2026-02-30 18:00": "'2026-02-30' is not a date",
             "2026-01-31 18:00 CET": "a time zone like +01:00", "2200-01-01T10:00:00Z": "more than 10 years ahead",

@@ -14,7 +14,7 @@ import Testing
 struct SavedDocumentTests {
     private func problem(_ line: UInt32, _ column: UInt32, _ path: String = "objective.deadline") -> WireDocumentProblem
     {
-        .with { ($0.line, $0.column, $0.path, $0.message) = (line, column, path, "not a length of time") }
+        .with { ($0.line, $0.column, $0.path, $0.message) = (line, column, path, "not a duration") }
     }
 
     private func zoned(_ text: String, _ problem: WireDocumentProblem, minutes: Int = 60) -> String? {

@@ -36,10 +36,10 @@ package struct RevocationFile: Sendable {
         if let first = witnesses.first {
             return RPCFailure(
                 .forbidden,
-                "the certificate of node \(node) was revoked, on the word of "
-                    + "\(witnesses.map(\.rawValue).joined(separator: " and ")) (kept in \(path)): ask another agent, or "
-                    + "have an administrator give it a new one with `godwit ca issue`; if that word is false, set it "
-                    + "aside with `godwit ca revocations --distrust \(first)`"
+                "the certificate of node \(node) was revoked, according to "
+                    + "\(witnesses.map(\.rawValue).joined(separator: " and ")) (kept in \(path)): ask another agent, "
+                    + "or have an administrator give it a new one with `godwit ca issue`; if that report is false, "
+                    + "ignore it with `godwit ca revocations --distrust \(first)`"
             )
         }
         if heard.isNews(agent.revocationsDigest, from: node) { await learn(from: agent) }

@@ -60,8 +60,8 @@ extension Submission {
                 } else if Self.needsUpgrade(failure), leftOut.isDisjoint(with: ForeignJob.newerKeys) {
                     leftOut.formUnion(ForeignJob.newerKeys)
                     let note =
-                        "until all nodes are upgraded, the time limit kills a job without a grace, a cancellation "
-                        + "signals only its first process, and it may get fewer CPUs than it asks for"
+                        "until all nodes are upgraded, the time limit kills a job without a grace period, a "
+                        + "cancellation signals only its first process, and it may get fewer CPUs than it asks for"
                     report(.remarks([Remark(note: note)]))
                 } else if failure.code == .forbidden, job.isScript, job.has("user"), leftOut.insert("user").inserted {
                     // Where administrators gave the user an account, the script runs as that, whatever its number.

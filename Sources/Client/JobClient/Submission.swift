@@ -87,7 +87,7 @@ package struct Submission {
         if let job = try await foreignJob() { return try await ask(about: job, attempt) }
         if let option = conversion.givenOption {
             throw SubmissionFailure.usage(
-                "\(option) for files of other systems, and \(source.name) is none; write it there"
+                "\(option) only for files of other systems, and \(source.name) is not one; set it in the job file"
             )
         }
         do {

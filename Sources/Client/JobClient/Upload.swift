@@ -71,6 +71,6 @@ struct Upload: Sendable {
             }
             call.finish()
         }
-        throw RPCFailure(.unavailable, "the agent has not said that it has it")
+        throw RPCFailure(.unavailable, "the agent did not confirm the upload")
     }
 }

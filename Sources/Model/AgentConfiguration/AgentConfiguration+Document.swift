@@ -105,7 +105,7 @@ extension AgentConfiguration {
                 DocumentProblem(
                     place: DocumentPlace(line: 1, column: 1),
                     path: name,
-                    message: "unknown variable of the environment; \(remedy)"
+                    message: "unknown environment variable; \(remedy)"
                 )
             )
         }
@@ -144,9 +144,10 @@ extension AgentConfiguration {
     package func documentText(role: NodeRole) -> String {
         let defaults = AgentConfiguration(role: role)
         var lines = wrapped(
-            "Configuration of godwitd on a \(role.rawValue). Every key is written with its default; a key that is left out has it too. "
-                + "The environment overrides this file (GODWIT_LISTEN_PORT for listen.port), and --set listen.port=7420 overrides both. "
-                + "`godwitd config check FILE` tells what is wrong with a file. Lengths of time: 500ms, 90s, 1h30m. Bytes: 512MiB, 2GiB.",
+            "Configuration of godwitd on a \(role.rawValue). Every key is shown with its default, which also "
+                + "applies if the key is omitted. The environment overrides this file (GODWIT_LISTEN_PORT for "
+                + "listen.port), and --set listen.port=7420 overrides both. `godwitd config check FILE` reports "
+                + "errors in a file. Durations: 500ms, 90s, 1h30m. Bytes: 512MiB, 2GiB.",
             prefix: "# "
         )
         for section in ConfigurationSection.allCases {

@@ -15,14 +15,14 @@ extension ConfigurationField {
             "urls",
             \.notify.urls,
             like: "https://chat.example.org/hooks/",
-            "Any user's job may have its end posted to these URLs and to those below them."
+            "URL prefixes that any user's job may use for its webhook."
         ) { NotifyRules.isURL($0) ? $0 : nil },
         .texts(
             .notify,
             "mailDomains",
             \.notify.mailDomains,
             like: "example.org",
-            "Any user's job may have its end mailed to addresses of these domains; \"*\" allows all."
+            "Mail domains that any user's job may send notifications to; \"*\" allows all."
         ) { $0 == "*" || NotifyRules.isAddress("a@" + $0) ? $0.lowercased() : nil },
     ]
 
@@ -31,7 +31,8 @@ extension ConfigurationField {
             .identity,
             "bundle",
             \.identity.bundle,
-            "Private key, certificate and trusted authorities in one PEM file, from `godwit ca issue`; only root may read it."
+            "The identity file (private key, certificate and trusted CAs) from `godwit ca issue`; it must be "
+                + "readable only by root."
         ),
         Self(
             section: .identity,
@@ -39,8 +40,9 @@ extension ConfigurationField {
             unit: "absolute path",
             range: "or nothing",
             effect:
-                "Folder with ca.crt and ca.key, from `godwit ca intermediate`, with which this agent renews the certificates of nodes half-way "
-                + "through their lives; only root may read it. On one or two well-kept agents, gateways or voters; nothing on all others."
+                "Folder with the ca.crt and ca.key from `godwit ca intermediate`, with which this agent issues "
+                + "and renews node certificates; it must be readable only by root. Set it only on one or two "
+                + "well-protected gateways or voters."
         ) {
             $0.identity.issuer.isEmpty ? "\"\"" : yamlScalar($0.identity.issuer, isQuoted: true)
         } read: { node, path, configuration, reader in
@@ -54,7 +56,7 @@ extension ConfigurationField {
             .listen,
             "address",
             \.listen.address,
-            "The address to listen on; \"::\" takes every one, of IPv4 as well."
+            "The address to listen on; \"::\" means all IPv6 and IPv4 addresses."
         ),
         .integer(
             .listen,
@@ -62,7 +64,7 @@ extension ConfigurationField {
             \.listen.port,
             0...65535,
             "TCP port",
-            "The port to listen on; 0 takes a free one and logs it."
+            "The port to listen on; 0 picks a free one and logs it."
         ),
         .integer(
             .listen,
@@ -70,7 +72,7 @@ extension ConfigurationField {
             \.listen.secondPort,
             0...65535,
             "TCP port",
-            "A further port, such as 443 for sites that may dial no other; 0 is none."
+            "An additional port, such as 443 for sites whose firewall allows no other; 0 disables it."
         ),
         .integer(
             .listen,
@@ -78,7 +80,7 @@ extension ConfigurationField {
             \.listen.tunnelPort,
             1...65535,
             "UDP port",
-            "Carries all packets between a gateway and other sites or guests, while the cluster's network is on."
+            "The WireGuard port for overlay traffic between a gateway and other sites or VPN clients."
         ),
     ]
 
@@ -88,8 +90,8 @@ extension ConfigurationField {
             key: "join",
             unit: "list of HOST[:PORT]",
             range: "at most \(ClusterConfiguration.joinLimit)",
-            effect: "Agents of the cluster to join, any that answers will do; none makes a new cluster of one. "
-                + "A member finds the others again by itself."
+            effect: "Agents of the cluster to join; one that answers is enough. An empty list creates a single-node "
+                + "cluster. An existing member finds its peers without it."
         ) {
             "[" + $0.cluster.join.map { yamlScalar($0.description, isQuoted: true) }.joined(separator: ", ") + "]"
         } read: { node, path, configuration, reader in
@@ -101,8 +103,8 @@ extension ConfigurationField {
             unit: "HOST[:PORT]",
             range: "or nothing",
             effect:
-                "Where the others reach this agent, when that is not the listen address; nothing means that address, "
-                + "or the machine's first that is not loopback."
+                "The address at which other agents reach this one. If empty, the listen address, or the "
+                + "machine's first address that is not loopback."
         ) {
             $0.cluster.advertise.map { yamlScalar($0.description, isQuoted: true) } ?? "\"\""
         } read: { node, path, configuration, reader in
@@ -121,7 +123,7 @@ extension ConfigurationField {
             \.cluster.proxy,
             unit: "HOST:PORT",
             example: "proxy.example.org:3128",
-            "The HTTP proxy through which this agent dials other sites."
+            "The HTTP proxy through which this agent connects to other sites."
         ) { (try? PeerAddress($0)).flatMap { $0.port == nil ? nil : $0 } },
         .optional(
             .cluster,
@@ -129,7 +131,7 @@ extension ConfigurationField {
             \.cluster.proxyCredentials,
             unit: "an absolute path",
             example: "/etc/godwit/proxy",
-            "File with USER:PASSWORD for that proxy; only root may read it."
+            "File with USER:PASSWORD for that proxy; it must be readable only by root."
         ) { $0.hasPrefix("/") ? $0 : nil },
         .optional(
             .cluster,
@@ -137,41 +139,42 @@ extension ConfigurationField {
             \.cluster.tunnelAddress,
             unit: "IPv4 ADDRESS[:PORT]",
             example: "192.0.2.1:51820",
-            "Where other sites reach listen.tunnelPort, if not under that number at the address that they dial."
+            "The address at which other sites reach listen.tunnelPort, if a NAT maps it to another address or port."
         ) { (try? PeerAddress($0)).flatMap { IPv4Address($0.host) == nil ? nil : $0 } },
         .duration(
             .cluster,
             "tunnelKeyPeriod",
             \.cluster.tunnelKeyPeriod,
             .seconds(5) ... .seconds(720 * 3600),
-            "How often a gateway replaces its key of WireGuard."
+            "How often a gateway rotates its WireGuard key."
         ),
         .duration(
             .cluster,
             "partitionTimeout",
             \.cluster.partitionTimeout,
             .seconds(5) ... .seconds(3600),
-            "How long jobs run on a node that hears no leader before they are frozen, unless they say `onPartition: continue`; a lost node's jobs "
-                + "start elsewhere a little later. The same on every node."
+            "How long a node's jobs keep running without contact to a leader before they are frozen, unless "
+                + "they set `onPartition: continue`. A lost node's jobs restart elsewhere shortly after. Use the same "
+                + "value on every node."
         ),
         .choice(
             .cluster,
             "voter",
             \.cluster.voter,
-            "Whether this agent may vote; never for machines that come and go, or have a slow disk."
+            "Whether this agent may become a Raft voter; use never for autoscaled machines and slow disks."
         ),
         .duration(
             .cluster,
             "voterAfter",
             \.cluster.voterAfter,
             .seconds(1) ... .seconds(3600),
-            "How long a node must have answered without a break before this agent, when it leads, gives it a vote."
+            "How long a node must have been reachable before this agent, as leader, promotes it to voter."
         ),
         .choice(
             .gossip,
             "profile",
             \.gossip.profile,
-            "What the network between agents is like; auto takes lan while all are of one site, else wan."
+            "The gossip timing profile; auto uses lan while all nodes are at one site, and otherwise wan."
         ),
     ]
 
@@ -180,7 +183,8 @@ extension ConfigurationField {
             .folders,
             "state",
             \.folders.state,
-            "Jobs, decisions, checkpoints, images, containers and their output; must survive a reboot, so put it on a disk."
+            "Holds the cluster state, checkpoints, images, containers and their output; it must be on "
+                + "persistent storage."
         ),
         .path(.folders, "runtime", \.folders.runtime, "The runtime's state of running containers; a tmpfs is best."),
     ]
@@ -190,7 +194,7 @@ extension ConfigurationField {
             .cgroup,
             "parent",
             \.cgroup.parent,
-            "Path of the cgroup that all containers stand in, below each controller's root."
+            "The parent cgroup of all containers, relative to each controller's root."
         ),
         .optional(
             .network,
@@ -198,8 +202,8 @@ extension ConfigurationField {
             \.network.bridge,
             unit: "name of an interface",
             example: "br0",
-            "The bridge that these containers join. You make it, and it may join machines; the agent adds the containers' interfaces and "
-                + "changes nothing else of it. Without one, such jobs go to other nodes."
+            "The bridge that these containers join. You create it, and it may span machines; the agent only "
+                + "adds the containers' interfaces. Without a bridge, such jobs are placed on other nodes."
         ) { isInterfaceName($0) ? $0 : nil },
         .optional(
             .network,
@@ -207,7 +211,7 @@ extension ConfigurationField {
             \.network.subnet,
             unit: "ADDRESS/LENGTH",
             example: "10.42.0.0/16",
-            "The IPv4 network that the bridge is in; the same on all nodes that it joins, so that jobs can move."
+            "The bridge's IPv4 subnet; use the same on all nodes that it spans, so that jobs can migrate."
         ) { text in IPv4Prefix(text).flatMap { (8...30).contains($0.length) && $0.network == $0 ? $0 : nil } },
         .optional(
             .network,
@@ -215,7 +219,7 @@ extension ConfigurationField {
             \.network.range,
             unit: "FIRST-LAST",
             example: "10.42.1.0-10.42.1.255",
-            "Addresses of the subnet that jobs get that name none; nothing means the whole subnet. Nobody else may use them."
+            "The addresses that are assigned automatically; if empty, the whole subnet. Nothing else may use them."
         ) { IPv4Range($0) },
         .optional(
             .network,
@@ -223,22 +227,22 @@ extension ConfigurationField {
             \.network.gateway,
             unit: "IPv4 address",
             example: "10.42.0.1",
-            "The containers' way to other networks, within the subnet; nothing means that they reach the subnet only."
+            "The containers' default gateway, within the subnet; if empty, they reach only the subnet."
         ) { IPv4Address($0) },
         .bytes(
             .network,
             "holdBuffer",
             \.network.holdBuffer,
             .kibibytes(64) ... .gibibytes(1),
-            "What arrives for a container while a checkpoint has it frozen is held in this much memory and given to it afterwards; over that "
-                + "the oldest is dropped."
+            "The buffer for packets that arrive while a container is frozen for a checkpoint; when it is full, "
+                + "the oldest are dropped."
         ),
         .path(.programs, "runc", \.programs.runc, "The OCI runtime, 1.1 or newer.", isAbsolute: false),
         .path(
             .programs,
             "criu",
             \.programs.criu,
-            "Checkpoint and restore, 4.2 or newer; `godwitd doctor` says what it can do.",
+            "CRIU, 4.2 or newer, for checkpoint and restore; `godwitd doctor` checks it.",
             isAbsolute: false
         ),
         Self(
@@ -246,7 +250,7 @@ extension ConfigurationField {
             key: "shim",
             unit: "absolute path",
             range: "or nothing",
-            effect: "The supervisor of one container; nothing means godwit-shim beside godwitd."
+            effect: "The per-container supervisor; if empty, godwit-shim next to godwitd."
         ) {
             $0.programs.shim.isEmpty ? "\"\"" : yamlScalar($0.programs.shim, isQuoted: true)
         } read: { node, path, configuration, reader in
@@ -258,7 +262,7 @@ extension ConfigurationField {
         },
         .path(.programs, "umoci", \.programs.umoci, "Unpacks OCI images.", isAbsolute: false),
         .path(.programs, "skopeo", \.programs.skopeo, "Fetches images from registries.", isAbsolute: false),
-        .path(.programs, "sendmail", \.programs.sendmail, "Takes the mails about the ends of jobs.", isAbsolute: false),
+        .path(.programs, "sendmail", \.programs.sendmail, "Sends mail notifications about jobs.", isAbsolute: false),
         .flag(.metrics, "enabled", \.metrics.isEnabled, "Whether metrics are served at http://ADDRESS:PORT/metrics."),
         .address(.metrics, "address", \.metrics.address, "The address to serve metrics on."),
         .integer(
@@ -267,7 +271,7 @@ extension ConfigurationField {
             \.metrics.port,
             0...65535,
             "TCP port",
-            "The port to serve metrics on; 0 takes a free one and logs it."
+            "The port to serve metrics on; 0 picks a free one and logs it."
         ),
     ]
 }

@@ -8,37 +8,37 @@ extension ConfigurationField {
             "period",
             \.sampling.period,
             .milliseconds(100) ... .seconds(60),
-            "Time between two readings of a container; shorter reacts sooner and costs more CPU."
+            "The interval between samples of a container; a shorter one reacts sooner and uses more CPU."
         ),
         .duration(
             .sampling,
             "recordPeriod",
             \.sampling.recordPeriod,
             .milliseconds(100) ... .seconds(3600),
-            "Time between two samples that are kept for `job explain`; they thin out with age."
+            "The interval between samples stored for `job explain`; older samples are thinned out."
         ),
         .duration(
             .qos,
             "controlPeriod",
             \.qos.controlPeriod,
             .milliseconds(100) ... .seconds(3600),
-            "Time between two decisions about all jobs; a start, an end or a resize is decided at once."
+            "The interval between allocation passes; a job's start, end or resize triggers one immediately."
         ),
         .vcpus(
             .qos,
             "capacity",
             \.qos.capacity,
             0...4096,
-            "vCPUs that jobs may be given; 0 means every one of the node, less the reserve."
+            "vCPUs available to jobs; 0 means all of the node's vCPUs minus the reserve."
         ),
-        .vcpus(.qos, "reserve", \.qos.reserve, 0...4096, "vCPUs kept for the system and the agent."),
+        .vcpus(.qos, "reserve", \.qos.reserve, 0...4096, "vCPUs reserved for the system and the agent."),
         .number(
             .qos,
             "workUncertainty",
             \.qos.workUncertainty,
             0...0.95,
             "fraction of the declared work",
-            "How wrong declared work may be; more keeps more deadlines and promises fewer."
+            "The safety margin on declared work; a larger one misses fewer deadlines and admits fewer jobs."
         ),
         .duration(
             .qos,
@@ -52,7 +52,7 @@ extension ConfigurationField {
             "minimumAllocation",
             \.qos.minimumAllocation,
             0.01...64,
-            "What every running job is guaranteed, so that it can answer, flush and end."
+            "The minimum allocation of a running job, so that it can respond, flush and exit."
         ),
         .duration(
             .qos,
@@ -68,14 +68,15 @@ extension ConfigurationField {
             .checkpoints,
             "tmpfs",
             \.checkpoints.tmpfs,
-            "Where images are dumped before they are compressed; in memory, so that the container is frozen briefly."
+            "The staging folder for uncompressed dumps; a tmpfs keeps the freeze short."
         ),
         .bytes(
             .checkpoints,
             "spaceLimit",
             \.checkpoints.spaceLimit,
             disk,
-            "Compressed images that may be kept. From nine tenths on the oldest that nobody needs go; a checkpoint over it is refused."
+            "The disk space for compressed checkpoints. Above 90 %, the oldest unneeded ones are deleted; a "
+                + "checkpoint that would exceed it is refused."
         ),
         .bytes(
             .checkpoints,
@@ -98,49 +99,51 @@ extension ConfigurationField {
             \.checkpoints.concurrency,
             1...64,
             "checkpoints",
-            "Checkpoints that may be taken at once; others wait."
+            "The maximum number of concurrent checkpoints; others wait."
         ),
         .bytes(
             .checkpoints,
             "copyRate",
             \.checkpoints.copyRate,
             disk,
-            "Sent to other nodes that keep copies of checkpoints, each second and all together; 0 means no bound. A job that waits for one is not held back."
+            "Total bandwidth per second for replicating checkpoints; 0 means no limit. A copy that a job is "
+                + "waiting for is not throttled."
         ),
         .bytes(
             .checkpoints,
             "migrationRate",
             \.checkpoints.migrationRate,
             disk,
-            "Sent for jobs that move to other nodes while they run, each second and all together; 0 means no bound."
+            "Total bandwidth per second for live migrations; 0 means no limit."
         ),
         .duration(
             .checkpoints,
             "scrubPeriod",
             \.checkpoints.scrubPeriod,
             .zero ... .seconds(366 * 86400),
-            "In which every checkpoint is read once, so that one that a disk has damaged is found and fetched anew; 0s means never."
+            "The period in which every checkpoint is scrubbed once, so that damaged copies are replaced; 0s "
+                + "disables scrubbing."
         ),
         .bytes(
             .checkpoints,
             "scrubRate",
             \.checkpoints.scrubRate,
             disk,
-            "Read for that each second; 0 means no bound."
+            "Bytes read per second for scrubbing; 0 means no limit."
         ),
         .bytes(
             .images,
             "cacheLimit",
             \.images.cacheLimit,
             disk,
-            "Unpacked images that may be kept; the longest unused go first."
+            "The disk space for unpacked images; the least recently used are evicted first."
         ),
         .duration(
             .images,
             "pullTimeout",
             \.images.pullTimeout,
             .seconds(1)...day,
-            "Longest that fetching and unpacking one image may take."
+            "The timeout for pulling and unpacking one image."
         ),
         .bytes(
             .containerLogs,
@@ -155,18 +158,18 @@ extension ConfigurationField {
             \.containerLogs.fileCount,
             1...100,
             "files",
-            "Log files kept for each container, the present one included."
+            "Log files kept for each container, the current one included."
         ),
     ]
 
     static let ending: [ConfigurationField] = [
-        .choice(.log, "level", \.log.level, "The least important messages that are written."),
-        .choice(.log, "format", \.log.format, "Lines for people, or one JSON object a line for programs."),
+        .choice(.log, "level", \.log.level, "The minimum log level."),
+        .choice(.log, "format", \.log.format, "Plain text, or one JSON object per line."),
         .path(
             .machines,
             "providers",
             \.machines.providers,
-            "Folder with a file NAME.yaml for each provider that this agent may call; read at its start, if it is there."
+            "Folder with a file NAME.yaml for each provider that this agent may call; read at startup, if it exists."
         ),
         .optional(
             .machines,
@@ -174,21 +177,22 @@ extension ConfigurationField {
             \.machines.noticeAddress,
             unit: "a URL",
             example: "http://169.254.169.254",
-            "On a spot machine of EC2: where it is said that the machine is taken back, so that its jobs leave in time."
+            "On an EC2 spot instance: the metadata URL that is polled for interruption notices, so that the "
+                + "node is drained in time."
         ) { $0.hasPrefix("http://") || $0.hasPrefix("https://") ? $0 : nil },
         .duration(
             .shutdown,
             "grace",
             \.shutdown.grace,
             .zero ... .seconds(600),
-            "Longest that requests in flight may take to end."
+            "How long the agent waits for requests in flight when it stops."
         ),
         .duration(
             .shutdown,
             "checkpointTime",
             \.shutdown.checkpointTime,
             .zero ... .seconds(1500),
-            "Longest that a shutdown or reboot of the machine waits for the checkpoints of its jobs; 0s takes none."
+            "How long a shutdown or reboot waits for checkpoints of the node's jobs; 0s disables them."
         ),
         .flag(.limits, "schedulesJobs", \.limits.schedulesJobs, "Whether containers are started on this node."),
         .integer(
@@ -197,7 +201,7 @@ extension ConfigurationField {
             \.limits.jobs,
             1...250_000,
             "jobs",
-            "Jobs that have not ended; a submission over it is refused."
+            "The maximum number of jobs that have not ended; further submissions are refused."
         ),
         .integer(
             .limits,
@@ -205,28 +209,29 @@ extension ConfigurationField {
             \.limits.containers,
             1...100_000,
             "jobs",
-            "Jobs that have a container on this node at once; more wait."
+            "The maximum number of containers on this node; further jobs wait."
         ),
         .bytes(
             .limits,
             "disk",
             \.limits.disk,
             disk,
-            "What `resources.disk` of all jobs may add up to; 0 is what is free when the agent starts."
+            "The total `resources.disk` of this node's jobs; 0 means the free space when the agent starts."
         ),
         .bytes(
             .limits,
             "fileCache",
             \.limits.fileCache,
             disk,
-            "Files of jobs that are kept for the next that wants them; the longest unused go first."
+            "The size of the cache of job input files; the least recently used are evicted first."
         ),
         Self(
             section: .limits,
             key: "capabilities",
             unit: "list of names such as IPC_LOCK",
             range: "",
-            effect: "Linux capabilities that any user's job may add on this node. Many make its root the node's root."
+            effect: "Linux capabilities that any user's job may add on this node. Many of them let a container gain "
+                + "root on the node."
         ) {
             "[" + $0.limits.capabilities.joined(separator: ", ") + "]"
         } read: { node, path, configuration, reader in
@@ -246,14 +251,14 @@ extension ConfigurationField {
             \.limits.archivedJobs,
             0...10_000_000,
             "jobs",
-            "Archived jobs that this agent keeps on its disk; the oldest are forgotten first."
+            "The maximum number of archived jobs on this agent's disk; the oldest are deleted first."
         ),
         .duration(
             .limits,
             "endedRetention",
             \.limits.endedRetention,
             .zero ... .seconds(3650 * 86400),
-            "How long an ended job is remembered, archived or not."
+            "The retention time of ended jobs, archived or not."
         ),
         .integer(
             .limits,
@@ -261,7 +266,7 @@ extension ConfigurationField {
             \.limits.connections,
             1...65536,
             "connections",
-            "Open connections of the control plane; one more is refused."
+            "The maximum number of control plane connections; further ones are refused."
         ),
         .integer(
             .limits,
@@ -269,7 +274,7 @@ extension ConfigurationField {
             \.limits.snapshotEntries,
             16...1_000_000,
             "log entries",
-            "Changes after which the whole state is written anew; fewer start faster, more write less."
+            "Log entries between two snapshots; fewer make startup faster, and more reduce disk writes."
         ),
     ]
 }

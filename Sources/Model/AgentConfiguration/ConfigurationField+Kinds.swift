@@ -148,7 +148,7 @@ extension ConfigurationField {
         _ effect: String
     ) -> Self {
         let bounds = "\(range.lowerBound.documentText)...\(range.upperBound.documentText)"
-        return Self(section: section, key: key, unit: "length of time", range: bounds, effect: effect) {
+        return Self(section: section, key: key, unit: "duration", range: bounds, effect: effect) {
             $0[keyPath: property].documentText
         } read: { node, path, configuration, reader in
             if let value = reader.duration(node, path: path, in: range) { configuration[keyPath: property] = value }

@@ -5,7 +5,7 @@ package struct ConfigurationField: Sendable {
     package let section: ConfigurationSection
     /// Its name within the section, as documents spell it: `controlPeriod`.
     package let key: String
-    /// What a value is, for people: `a path`, `TCP port`, `length of time`.
+    /// What a value is, for people: `a path`, `TCP port`, `duration`.
     package let unit: String
     /// Which values are allowed; empty when the unit says it.
     package let range: String

@@ -11,26 +11,28 @@ package enum ConfigurationSection: String, Sendable, CaseIterable {
     /// What the section is about, one line.
     package var summary: String {
         switch self {
-        case .identity: "Who this agent is. Site and role are what the certificate says, not what is written here."
+        case .identity: "The agent's identity. Its site and role come from the certificate."
         case .listen: "Where the control plane listens, for users and for other agents (TLS 1.3, client certificates)."
-        case .cluster: "The cluster that this agent belongs to. Which one it is says the certificate."
-        case .gossip: "How agents notice that one of them is gone (UDP, the port of the control plane)."
-        case .folders: "Where the agent keeps things. Folders are made when they are missing."
-        case .cgroup: "Where containers stand in the cgroup tree."
-        case .network: "The network of containers that ask for an address of their own (`network` in a job)."
-        case .programs: "Programs that the agent runs. A name without / is looked for in PATH."
+        case .cluster: "Cluster membership. The cluster's name comes from the certificate."
+        case .gossip: "Failure detection between agents (UDP, on the control plane's port)."
+        case .folders: "The agent's folders. They are created if missing."
+        case .cgroup: "The containers' place in the cgroup tree."
+        case .network: "The bridge network for containers that request their own address (`network` in a job file)."
+        case .programs: "Programs that the agent runs. A name without / is looked up in PATH."
         case .metrics: "Prometheus metrics. They are not protected: keep them on a loopback address."
-        case .sampling: "How often CPU time, memory and devices are read."
-        case .qos: "How CPU is given to jobs."
+        case .sampling: "How often CPU time, memory and devices are sampled."
+        case .qos: "How CPU is allocated to jobs."
         case .checkpoints: "Checkpoints that are kept on this node."
         case .images: "Container images that are kept on this node."
         case .containerLogs: "Standard output and error of containers."
         case .log: "The agent's own log, on standard error."
-        case .machines: "Machines that come and go (`godwit scale`)."
+        case .machines: "Autoscaling (`godwit scale`)."
         case .notify:
-            "Where the ends of jobs may be told. The leader sends, so set the same on all agents that may vote."
-        case .shutdown: "How the agent ends. Containers outlive it; its next start takes them over."
-        case .limits: "Bounds of what the agent takes on."
+            "Allowed destinations of job notifications. The leader sends them, so use the same values on all "
+                + "eligible voters."
+        case .shutdown:
+            "Shutdown. Containers keep running when the agent stops, and it adopts them when it starts again."
+        case .limits: "Limits on jobs, connections and storage."
         }
     }
 }

@@ -196,9 +196,9 @@ package struct DocumentReader {
         return number
     }
 
-    /// Reads a length of time of a range.
+    /// Reads a duration of a range.
     package mutating func duration(_ node: DocumentNode, path: String, in range: ClosedRange<Duration>) -> Duration? {
-        quantity(node, path, "a length of time such as 90s or 1h30m", range, \.documentText) {
+        quantity(node, path, "a duration such as 90s or 1h30m", range, \.documentText) {
             text throws(QuantityTextError) in
             try Duration(text: text)
         }

@@ -16,7 +16,7 @@ package struct QuantityTextError: Error, Sendable, Equatable, CustomStringConver
 // MARK: Durations
 
 extension Duration {
-    /// Reads a length of time: `90s`, `1h30m`, `1.5h`, `500ms`, `48:00:00` and `2-00:00:00` (hours, minutes, seconds,
+    /// Reads a duration: `90s`, `1h30m`, `1.5h`, `500ms`, `48:00:00` and `2-00:00:00` (hours, minutes, seconds,
     /// and days before them), ISO 8601 `PT2M` (days, hours, minutes, seconds), or a plain number of seconds.
     ///
     /// Lengths are at least 0 and at most 100 years of 365 days; a fraction is exact to the nanosecond.
@@ -32,7 +32,7 @@ extension Duration {
         } else {
             nanoseconds = try Self.units(trimmed)
         }
-        guard nanoseconds >= 0 else { throw QuantityTextError("'\(text)' is negative; a length of time is at least 0") }
+        guard nanoseconds >= 0 else { throw QuantityTextError("'\(text)' is negative; a duration is at least 0") }
         guard nanoseconds <= 100 * 365 * 86400 * Self.second else {
             throw QuantityTextError("'\(text)' is longer than 100 years")
         }
@@ -64,7 +64,7 @@ extension Duration {
                 "'\(text)' can mean hours and minutes or minutes and seconds; write \(first)h\(last)m or \(first)m\(last)s"
             )
         }
-        let wrong = QuantityTextError("'\(text)' is not a length of time; write it like 48:00:00 or 48h")
+        let wrong = QuantityTextError("'\(text)' is not a duration; write it like 48:00:00 or 48h")
         guard parts.count == 3 else { throw wrong }
         let start = parts[0].split(separator: "-", omittingEmptySubsequences: false)
         let days = start.count == 2 ? start[0] : "0"
@@ -78,7 +78,7 @@ extension Duration {
         return dayLength + hourLength + minuteLength + rest
     }
 
-    private static let remedy = "write a length of time such as 90s, 1h30m, 500ms or PT2M"
+    private static let remedy = "write a duration such as 90s, 1h30m, 500ms or PT2M"
 
     private static func units(_ text: String) throws(QuantityTextError) -> Int128 {
         var rest = Substring(text)
@@ -91,7 +91,7 @@ extension Duration {
             let unit = rest.prefix { !$0.isDecimalDigit && $0 != "." && $0 != " " }
             rest = rest.dropFirst(unit.count).trimmedStart
             guard !digits.isEmpty, !unit.isEmpty else {
-                throw QuantityTextError("'\(text)' is not a length of time; \(remedy)")
+                throw QuantityTextError("'\(text)' is not a duration; \(remedy)")
             }
             let factor: Int128
             switch unit {
@@ -110,7 +110,7 @@ extension Duration {
                 throw QuantityTextError("'\(text)' does not go from large units to small ones; \(remedy)")
             }
             guard let length = exact(digits, times: factor) else {
-                throw QuantityTextError("'\(text)' is not a length of time; \(remedy)")
+                throw QuantityTextError("'\(text)' is not a duration; \(remedy)")
             }
             smallest = factor
             total += length
@@ -121,7 +121,7 @@ extension Duration {
     /// Reads `P[nW][nD][T[nH][nM][nS]]`; years and months have no fixed length and are refused.
     private static func iso8601(_ text: String) throws(QuantityTextError) -> Int128 {
         let wrong = QuantityTextError(
-            "'\(text)' is not an ISO 8601 length of time; write it like PT2M, PT1H30M or P1DT12H"
+            "'\(text)' is not an ISO 8601 duration; write it like PT2M, PT1H30M or P1DT12H"
         )
         var rest = Substring(text.uppercased()).dropFirst()
         var total: Int128 = 0

@@ -3,48 +3,61 @@ import JobModel
 extension JobKey {
     static let files: [JobKey] = [
         JobKey("files", "a list of at most 64", default: "none").since(9)
-            .help("files and folders that are in the container before it starts")
+            .help("input files and folders, placed in the container before it starts")
             .field(\.files.inputs, read: { $0.inputs($1) }, write: { $0.map { .list($0.map(\.document)) } }),
         JobKey("files[].from", "a path, an http or https URL, or `s3://BUCKET/KEY`").private()
             .help(
                 "a path is a file or folder of the submitting machine; a relative one starts at the folder of the job file"
             ),
-        JobKey("files[].text", "a text of at most 64 KiB").private().help("the content, in place of `from`"),
-        JobKey("files[].folder", "`true`").help("an empty folder, in place of `from`"),
-        JobKey("files[].to", "absolute path in the container, not in a mount").help("where it is put"),
+        JobKey("files[].text", "a text of at most 64 KiB").private().help("the file's content, instead of `from`"),
+        JobKey("files[].folder", "`true`").help("creates an empty folder, instead of `from`"),
+        JobKey("files[].to", "absolute path in the container, not in a mount").help("the destination"),
         JobKey("files[].sha256", "64 hexadecimal digits", default: "none")
-            .help("other content fails the job; with it a node fetches once, and checkpoints leave the file out"),
-        JobKey("files[].login", "a secret", default: "none").help("`USER:PASSWORD` for a URL; the key for storage"),
+            .help(
+                "the expected checksum; a mismatch fails the job. With it, nodes cache the file and checkpoints "
+                    + "omit it"
+            ),
+        JobKey("files[].login", "a secret", default: "none").help(
+            "a secret with `USER:PASSWORD` for a URL, or the credentials for S3"
+        ),
         JobKey("files[].unpack", "`true` or `false`", default: "`false`")
             .help("unpacks a tar or zip into the folder `to`"),
-        JobKey("files[].executable", "`true` or `false`", default: "as the file that is sent")
-            .help("whether it can be run"),
+        JobKey("files[].executable", "`true` or `false`", default: "as the uploaded file")
+            .help("whether the file is executable"),
         JobKey("files[].template", "`true` or `false`", default: "`false`")
-            .help("replaces `${NAME}` by the job's variable, and `$${` by `${`, in at most 64 KiB"),
+            .help(
+                "replaces `${NAME}` with the job's environment variable, and `$${` with `${`, in files of at "
+                    + "most 64 KiB"
+            ),
         JobKey("envFile", "a path of the submitting machine, or a list", default: "none").since(9)
-            .help("a `NAME=text` on each line, as Docker reads it; `env` wins over it")
+            .help("files with one `NAME=value` per line, in Docker's format; `env` overrides them")
             .field(\.files.environmentFiles, read: { $0.environmentFiles($1) }, write: { $0.map(DocumentNode.texts) }),
         JobKey("expandCommand", "`true` or `false`", default: "`false`").since(10)
             .help(
-                "replaces `${NAME}` in `command` and `arguments` by the variable of `env` at the start, so that other users do not see it"
+                "expands `${NAME}` in `command` and `arguments` from `env` when the job starts, so that other "
+                    + "users do not see the value"
             )
             .optionalField(\.files.expandsCommand, .trueOrNil),
         JobKey("secrets", "a list of names, or of the keys below", default: "none").since(9)
-            .help("what you stored with `godwit secret set`")
+            .help("secrets that you stored with `godwit secret set`")
             .field(\.files.secrets, read: { $0.secrets($1) }, write: { $0.map { .list($0.map(\.document)) } }),
-        JobKey("secrets[].name", "a secret").help("which one"),
-        JobKey("secrets[].env", "a name", default: "none").help("the variable that holds it"),
+        JobKey("secrets[].name", "a secret").help("the secret's name"),
+        JobKey("secrets[].env", "a name", default: "none").help("the environment variable that receives it"),
         JobKey("secrets[].to", "absolute path in the container", default: "`/run/secrets/NAME` without `env`")
-            .help("the file that holds it"),
+            .help("the file that receives it"),
         JobKey("output", "a folder, or the keys below", default: "none").since(9)
             .help(
-                "stores what the job printed as `stdout` and `stderr` when it ends; a task or turn in a folder of its number"
+                "stores the job's output as `stdout` and `stderr` when it ends; each task or run gets a "
+                    + "numbered folder"
             )
             .field(\.files.output, read: { $0.output($1) }, write: { $0?.document }),
-        JobKey("output.to", "a folder of the node, or `s3://BUCKET/PREFIX`").help("where; files there are replaced"),
+        JobKey("output.to", "a folder of the node, or `s3://BUCKET/PREFIX`").help(
+            "the destination; existing files are overwritten"
+        ),
         JobKey("output.paths", "a list of paths, or of the keys below", default: "none")
             .help(
-                "files and folders that the job has written, stored too, each under its last name; a missing one gives a warning"
+                "files and folders of the container to store as well, each under its base name; a missing one "
+                    + "causes a warning"
             ),
         JobKey("output.paths[].path", "absolute path in the container")
             .help(
@@ -52,15 +65,15 @@ extension JobKey {
             ),
         JobKey("output.paths[].required", "`true` or `false`", default: "`false`").since(10)
             .help("the job fails if it is missing"),
-        JobKey("output.login", "a secret").help("the key for storage"),
+        JobKey("output.login", "a secret").help("a secret with the credentials for S3"),
         JobKey("pull", "`newer`, `always` or `missing`", default: "`newer`").since(9)
             .help(
-                "`newer` asks the registry at the first start, and takes a node's copy when it does not answer; "
-                    + "`always` fails then; `missing` asks only when the node has no copy"
+                "the pull policy: `newer` checks the registry at the first start, and uses the node's copy if "
+                    + "it is unreachable; `always` fails in that case; `missing` pulls only if the node has no copy"
             )
             .field(\.files.pull, read: { $0.pull($1) }, write: { $0.map { .text($0.rawValue) } }),
         JobKey("registryLogin", "a secret", default: "the node's login").since(9)
-            .help("`USER:PASSWORD` for the registry of the image")
+            .help("a secret with `USER:PASSWORD` for the image's registry")
             .optionalField(\.files.registryLogin, .text { $0.secretName($1, $2) }),
         JobKey("stdin", "absolute path in the container, or one of the keys below", default: "no input")
             .help("the file that the program reads as its standard input, with `$GODWIT_TASK_INDEX` filled in")

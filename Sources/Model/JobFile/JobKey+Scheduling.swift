@@ -3,7 +3,7 @@ import JobModel
 extension JobKey {
     static let resources: [JobKey] = [
         JobKey("resources.cpus", "vCPUs, 0.01 to 4096", default: "1")
-            .help("the most the job can use at once (its threads); what the policy plans with")
+            .help("how many vCPUs the job can use in parallel; the policy plans with this number")
             .field(\.resources.cpus, .vcpus, writtenIf: { _ in true }),
         JobKey("resources.requireCpus", "`true` or `false`", default: "`false`").since(10)
             .help(
@@ -11,10 +11,10 @@ extension JobKey {
             )
             .optionalField(\.container.requiresCPUs, .trueOrNil),
         JobKey("resources.cpuLimit", "vCPUs, 0.01 to 4096", default: "none")
-            .help("a hard ceiling that holds even on an idle node")
+            .help("a hard limit that applies even on an idle node")
             .optionalField(\.resources.cpuLimit, .vcpus),
         JobKey("resources.memory", "memory, at least `1MiB`", default: "no limit")
-            .help("a container that uses more is ended by the kernel")
+            .help("the memory limit; a container that exceeds it is killed (OOM)")
             .optionalField(\.resources.memory, .memory),
         JobKey(
             "resources.sharedMemory",
@@ -22,26 +22,28 @@ extension JobKey {
             default: "`resources.memory`, or half of the node's"
         )
         .since(9)
-        .help("the size of `/dev/shm`; what lies there counts as the job's memory")
+        .help("the size of `/dev/shm`; its contents count towards the job's memory")
         .optionalField(\.container.sharedMemory, .memory),
         JobKey("resources.disk", "storage, at least `1MiB`", default: "none").since(9)
             .help(
-                "room on the node's disk that no other job is promised meanwhile; the job is not kept from writing more"
+                "disk space reserved on the node; it is not enforced as a limit"
             )
             .optionalField(\.container.disk, .memory),
         JobKey("resources.gpus", "0 to 64, or the keys below", default: "0").help("whole GPU devices")
             .field(\.resources, read: { $0.resourcesWithGPUs($1) }, write: { $0.gpusDocument }),
-        JobKey("resources.gpus.count", "1 to 64", default: "1").help("how many"),
+        JobKey("resources.gpus.count", "1 to 64", default: "1").help("the number of GPUs"),
         JobKey("resources.gpus.model", "a text", default: "any").since(9)
             .help("whole words of the device's name: `A100`"),
-        JobKey("resources.gpus.memory", "memory", default: "any").since(9).help("the least that each device has"),
-        JobKey("resources.processes", "1 to 4194304", default: "4096").help("the most processes and threads")
-            .field(\.resources.processLimit, .integer(1...4_194_304)),
+        JobKey("resources.gpus.memory", "memory", default: "any").since(9).help("the minimum memory of each device"),
+        JobKey("resources.processes", "1 to 4194304", default: "4096").help(
+            "the maximum number of processes and threads"
+        )
+        .field(\.resources.processLimit, .integer(1...4_194_304)),
         JobKey("ulimits", "names, each with a number, `unlimited` or `\"SOFT:HARD\"`", default: "the agent's").since(9)
             .help(
-                "limits of each process, up to the agent's hard ones: `core`, `data`, `fsize`, `memlock`, "
-                    + "`msgqueue`, `rss` and `stack` in bytes or as memory; `cpu`, `locks`, `nice`, `nofile`, `nproc`, "
-                    + "`rtprio`, `rttime` and `sigpending` as in setrlimit(2)"
+                "per-process resource limits, up to the agent's hard limits: `core`, `data`, `fsize`, "
+                    + "`memlock`, `msgqueue`, `rss` and `stack` in bytes or as memory; `cpu`, `locks`, `nice`, "
+                    + "`nofile`, `nproc`, `rtprio`, `rttime` and `sigpending` as in setrlimit(2)"
             )
             .field(\.container.ulimits, read: { $0.ulimits($1) }, write: { $0?.document }),
     ]
@@ -54,24 +56,29 @@ extension JobKey {
             default: "the node's network"
         )
         .help(
-            "gives the container an address of its own, in the cluster's network or on the bridge of its node; "
-                + "`automatic` takes the lowest free one of the range of the node that begins the job"
+            "gives the container its own address, in the overlay network or on its node's bridge; `automatic` "
+                + "picks the lowest free address in the range of the node where the job first starts"
         ),
     ]
 
     static let objective: [JobKey] = [
         JobKey.mapping("objective").field(\.objective, read: { $0.objective($1) }, write: { $0?.document }),
-        JobKey("objective.cpuTime", "length of time; at most `cpus` (or the CPU limit) times the time to the deadline")
+        JobKey("objective.cpuTime", "duration; at most `cpus` (or the CPU limit) times the time to the deadline")
             .help("CPU time (user and system) that the job must get by its deadline"),
-        JobKey("objective.iterations", "1 to 1000000").help("how often the command runs"),
-        JobKey("objective.iterationTime", "length of time, `1ms` to `365d`")
-            .help("how long one iteration takes on one vCPU; a guess, corrected by what is measured"),
-        JobKey("objective.startOverhead", "length of time, at most `1d`", default: "`0s`")
-            .help("the most that each start costs on top"),
-        JobKey("objective.deadline", "length of time from the submission, or a moment: `2027-12-19 18:00`")
-            .help("when all must be done, at most 10 years ahead; a moment without a time zone is one of the user's"),
-        JobKey("policy", "`deadline` or `paper`", default: "`deadline`").help("which rules set the job's allocation")
-            .field(\.policy, .choice),
+        JobKey("objective.iterations", "1 to 1000000").help("how many times the command runs"),
+        JobKey("objective.iterationTime", "duration, `1ms` to `365d`")
+            .help("the estimated time of one iteration on one vCPU; measurements correct it"),
+        JobKey("objective.startOverhead", "duration, at most `1d`", default: "`0s`")
+            .help("the maximum overhead of starting each iteration"),
+        JobKey("objective.deadline", "duration from the submission, or a point in time: `2027-12-19 18:00`")
+            .help(
+                "when the CPU time or the iterations must be complete, at most 10 years ahead; a time without a "
+                    + "zone is in the user's time zone"
+            ),
+        JobKey("policy", "`deadline` or `paper`", default: "`deadline`").help(
+            "the policy that sets the job's CPU allocation"
+        )
+        .field(\.policy, .choice),
         JobKey("maxOverprogress", "fraction, 0 to 10", default: "0.2")
             .help("how far ahead of its plan a job may be before it counts as overprogress")
             .field(\.maxOverprogress, .number(0...10)),
@@ -81,29 +88,31 @@ extension JobKey {
     ]
 
     static let terms: [JobKey] = [
-        JobKey("account", "a name", default: "the user's").since(9).help("whose share and quotas the job uses")
-            .optionalField(\.terms.account, .identifier),
+        JobKey("account", "a name", default: "the user's").since(9).help(
+            "the account whose fair share and quotas the job uses"
+        )
+        .optionalField(\.terms.account, .identifier),
         JobKey("queue", "a name", default: "the default queue, if any").since(9)
-            .help("it runs on the nodes of that queue")
+            .help("the queue (partition) on whose nodes the job runs")
             .optionalField(\.terms.queue, .identifier),
-        JobKey("reservation", "a name", default: "none").since(9).help("it runs in the room that is reserved")
+        JobKey("reservation", "a name", default: "none").since(9).help("the reservation whose capacity the job uses")
             .optionalField(\.terms.reservation, .identifier),
         JobKey("priority", "-1000 to 1000", default: "0").since(9)
-            .help("higher ones start first; above 0 as far as the account allows")
+            .help("higher priorities start first; the account limits values above 0")
             .field(\.terms.priority, .integer(SchedulingOptions.priorities)),
-        JobKey("timeLimit", "length of time, or the keys below", default: "the most that account and queue allow")
+        JobKey("timeLimit", "duration, or the keys below", default: "the maximum that account and queue allow")
             .since(9)
-            .help("the job is killed and fails when it has run so long; waiting and pauses do not count")
+            .help("the job is killed and fails after running this long; time spent waiting or paused does not count")
             .field(\.terms, read: { $0.termsWithTimeLimit($1) }, write: { $0.timeLimitDocument }),
-        JobKey("timeLimit.time", "length of time, `1s` to 10 years").help("the same"),
+        JobKey("timeLimit.time", "duration, `1s` to 10 years").help("the time limit"),
         JobKey(
             "timeLimit.signal",
             "`TERM`, `USR1`, `USR2`, `INT`, `HUP`, `QUIT`, `ALRM`, `URG` or `XCPU`",
-            default: "none; `TERM` with a grace"
+            default: "none; `TERM` if `grace` is set"
         )
-        .help("tells the program that its time is nearly over"),
-        JobKey("timeLimit.grace", "length of time, at most `1d`", default: "`30s`, or half the time")
-            .help("how long before the end the signal is sent"),
+        .help("a signal that warns the program before the limit"),
+        JobKey("timeLimit.grace", "duration, at most `1d`", default: "`30s`, or half the time")
+            .help("how long before the limit the signal is sent"),
     ]
 
     static let place: [JobKey] = [
@@ -114,14 +123,14 @@ extension JobKey {
             .field(\.constraints.roles, read: { $0.roles($1) }, write: { .oneOrSeveral($0.map(\.rawValue)) }),
         JobKey("constraints.node", "a node or a list of at most 64", default: "any").help("the nodes it may run on")
             .field(\.constraints.nodes, .names(example: "node1")),
-        JobKey("constraints.labels", "keys and texts", default: "none")
-            .help("labels that the node must have, all with these texts")
+        JobKey("constraints.labels", "keys and values", default: "none")
+            .help("labels that the node must have, with these values")
             .field(\.constraints.labels, .labels(example: "constraints: {labels: {disk: ssd}}")),
         JobKey("spread", "`nodes`, `sites` or `pack`", default: "`nodes`")
             .help(
-                "among the nodes that can take it and keep its deadline: `nodes` the one with the least promised, "
-                    + "away from jobs with the same `labels`; `sites` first the site with the fewest of those; `pack` "
-                    + "the fullest"
+                "how to choose among suitable nodes: `nodes` prefers the least allocated node, away from jobs "
+                    + "with the same `labels`; `sites` first prefers the site with the fewest such jobs; `pack` "
+                    + "prefers the fullest node"
             )
             .field(\.spread, .choice),
     ]

@@ -5,16 +5,16 @@
 package struct JobKey: Sendable {
     /// What a key is about, in the order in which people are told.
     package enum Topic: String, Sendable, CaseIterable {
-        case program = "What runs"
-        case files = "Files in and out, and secrets"
-        case resources = "What it may use"
-        case network = "Its network"
-        case objective = "What must be reached"
-        case terms = "Its place in the queue"
-        case place = "Where it may run"
-        case failure = "When something goes wrong"
-        case flow = "In numbers, in turns, after others"
-        case notify = "Who is told of its end"
+        case program = "Image and command"
+        case files = "Input files, output and secrets"
+        case resources = "Resources"
+        case network = "Network"
+        case objective = "Deadline"
+        case terms = "Queueing and time limit"
+        case place = "Placement"
+        case failure = "Retries and checkpoints"
+        case flow = "Arrays, schedules and dependencies"
+        case notify = "Notifications"
 
         fileprivate var declarations: [JobKey] {
             switch self {
@@ -38,14 +38,18 @@ package struct JobKey: Sendable {
         package var summary: String {
             switch self {
             case .program, .files, .resources, .failure: ""
-            case .flow: "A file with `workflow: NAME` and a list of `jobs` submits them all or none, as `NAME.JOB`."
-            case .notify: "Administrators say where that may go. An array tells once, a schedule of each turn."
+            case .flow:
+                "A file with `workflow: NAME` and a list of `jobs` submits them atomically, each named `NAME.JOB`."
+            case .notify:
+                "Administrators configure the allowed destinations. An array notifies once, and a schedule "
+                    + "after each run."
             case .terms: "`godwit account list` and `godwit queue list` show what administrators have set."
-            case .network: "Without `network` a container uses the network of its node, as any process there does."
-            case .objective: "Without an `objective` a job has no deadline: it gets what the jobs with deadlines leave."
+            case .network: "Without `network`, a container shares its node's network."
+            case .objective:
+                "Without an `objective`, a job is best effort: it uses the CPU that jobs with deadlines leave free."
             case .place:
-                "A key that is left out allows every node; all that are written must hold. A job that no node can take waits, and "
-                    + "`godwit job explain` says why."
+                "An omitted key allows every node, and all given keys must match. A job that fits no node "
+                    + "waits, and `godwit job explain` says why."
             }
         }
     }
@@ -93,12 +97,13 @@ package struct JobKey: Sendable {
     /// How the kinds of value are written.
     package static let values = [
         (
-            "length of time",
+            "duration",
             "`500ms`, `90s`, `1h30m`, `2d`, `48:00:00`, ISO 8601 `PT2M`, or a plain number of seconds; exact to the nanosecond"
         ),
         (
-            "moment",
-            "`2027-12-19 18:00` in the user's time zone, or with its own: `2027-12-19 18:00 +01:00`, `2027-12-19T17:00:00Z`"
+            "point in time",
+            "`2027-12-19 18:00` in the user's time zone, or with an offset: `2027-12-19 18:00 +01:00`, "
+                + "`2027-12-19T17:00:00Z`"
         ),
         ("memory", "`512MiB`, `2GiB` (powers of 1024); `512M`, `2GB` (powers of 1000); a plain number of bytes"),
         ("vCPUs", "`2`, `0.5`, or thousandths: `500m`"),

@@ -31,7 +31,7 @@ extension JobSpecificationParser {
             reader.report(
                 (root["files"] ?? root["secrets"])?.place ?? root.place,
                 "files",
-                "two are to be \(twice); keep one"
+                "\(twice) is the destination of two entries; keep one"
             )
         }
         let stored = files.output?.paths ?? []
@@ -43,7 +43,7 @@ extension JobSpecificationParser {
             else { continue }
             let remedy =
                 stored.contains(path) && path != outer
-                ? "leave it out" : "a secret would be stored in the open; put it elsewhere"
+                ? "leave it out" : "a secret would be stored unencrypted; put it elsewhere"
             reader.report(root["output"]?.place ?? root.place, "output.paths", "\(path) is part of \(outer); \(remedy)")
         }
     }
@@ -109,7 +109,7 @@ extension JobSpecificationParser {
         }
         for key in idle {
             if let node = mapping[key] {
-                reader.report(node.place, "\(path).\(key)", "it means nothing here; remove it")
+                reader.report(node.place, "\(path).\(key)", "this key has no effect here; remove it")
             }
         }
         return input
@@ -142,7 +142,11 @@ extension JobSpecificationParser {
             (name, place) = (mapping["name"], mapping["to"])
             variable = mapping["env"].flatMap { reader.text($0, path: "\(path).env") }
             if let variable, variable.isEmpty || variable.contains("=") || variable.utf8.contains(0) {
-                reader.report(node.place, "\(path).env", "a variable's name is not empty and has no =")
+                reader.report(
+                    node.place,
+                    "\(path).env",
+                    "an environment variable's name must not be empty or contain ="
+                )
             }
             if name == nil { reader.report(node.place, "\(path).name", "say which, as in {name: db, env: PGPASSWORD}") }
         }

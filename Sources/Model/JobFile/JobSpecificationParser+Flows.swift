@@ -11,7 +11,7 @@ extension JobSpecificationParser {
 
     mutating func checkAddress(_ root: DocumentMapping) {
         if let node = root["network"], job.network?.address != nil, job.array != nil || job.schedule != nil {
-            reader.report(node.place, "network.address", "tasks and turns cannot share an address; write automatic")
+            reader.report(node.place, "network.address", "tasks and runs cannot share an address; write automatic")
         }
     }
 

@@ -19,7 +19,7 @@ extension JobSpecificationParser {
         }
         if let node = mapping["on"] { notify.on = reader.choice(node, path: "notify.on") ?? .end }
         if mapping["url"] == nil, mapping["mail"] == nil {
-            reader.report(node.place, "notify", "say whom to tell with `url` or `mail`")
+            reader.report(node.place, "notify", "give a destination with `url` or `mail`")
         }
         return notify
     }

@@ -132,13 +132,14 @@ extension JobSpecificationParser {
     private static func fault(ofMoment text: String) -> String {
         let words = text.split { $0 == " " || $0 == "T" }
         guard let date = words.first, date.split(separator: "-").compactMap({ Int($0) }).count == 3 else {
-            return "'\(text)' is neither a moment such as 2027-12-19 18:00 nor a length of time such as 90s or 1h30m"
+            return "'\(text)' is neither a time such as 2027-12-19 18:00 nor a duration such as 90s or 1h30m"
         }
         if WrittenMoment(text: "\(date) 00:00") == nil {
             return "'\(date)' is not a date; write one like 2027-12-19"
         }
         if words.count == 1 { return "'\(text)' has no time of day; write \(text) 18:00" }
-        return "the time of '\(text)' cannot be read; write it like 18:00, and a time zone like +01:00 right behind it"
+        return
+            "the time of '\(text)' cannot be read; write it like 18:00, and a time zone like +01:00 directly after it"
     }
 
     /// A length of time from the submission, or a moment that is still to come.
@@ -157,20 +158,21 @@ extension JobSpecificationParser {
             reader.report(
                 node.place,
                 path,
-                "'\(text)' does not say its time zone; write \(written.text)Z for UTC, or \(written.text)+01:00 for one hour east of it"
+                "'\(text)' has no time zone; write \(written.text)Z for UTC, or \(written.text)+01:00 for one "
+                    + "hour east of it"
             )
             return nil
         }
         let left = moment - now
         guard left <= Self.spans.upperBound else {
-            reader.report(node.place, path, "\(text) is more than 10 years ahead; choose an earlier moment")
+            reader.report(node.place, path, "\(text) is more than 10 years ahead; choose an earlier time")
             return nil
         }
         guard left >= .seconds(1) else {
             reader.report(
                 node.place,
                 path,
-                "\(text) was \((.zero - left).text) ago; choose a later moment or write a length of time"
+                "\(text) was \((.zero - left).text) ago; choose a later time or write a duration"
             )
             return nil
         }

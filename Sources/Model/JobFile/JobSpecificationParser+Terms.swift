@@ -40,7 +40,7 @@ extension JobSpecificationParser {
             warning.grace = grace
             if grace >= time {
                 let remedy = "write less than \(time.documentText)"
-                reader.report(node.place, "timeLimit.grace", "the grace is the last part of the time; \(remedy)")
+                reader.report(node.place, "timeLimit.grace", "the grace period is part of the time limit; \(remedy)")
             }
         }
         terms.warning = warning

@@ -252,7 +252,7 @@ extension JobSpecificationParser {
         for (key, value) in pairs(node, "env", example: "env: {THREADS: 4}") {
             let path = "env.\(key.text)"
             guard !key.text.isEmpty, !key.text.contains("="), isPlain(key.text, at: key.place, path) else {
-                reader.report(key.place, path, "a variable's name is not empty and has no =")
+                reader.report(key.place, path, "an environment variable's name must not be empty or contain =")
                 continue
             }
             guard let text = reader.text(value, path: path), isPlain(text, at: value.place, path) else { continue }
@@ -271,7 +271,7 @@ extension JobSpecificationParser {
             }
             guard let text = reader.text(value, path: path) else { continue }
             guard text.utf8.count <= 1024 else {
-                reader.report(value.place, path, "a label's text has at most 1024 characters")
+                reader.report(value.place, path, "a label's value has at most 1024 characters")
                 continue
             }
             result.append(Label(key: key.text, value: value.isNull ? "" : text))

@@ -30,7 +30,7 @@ package struct Workflow: Sendable, Equatable {
         }
         let nodes = root?["jobs"].flatMap { reader.list($0, path: "jobs", expected: "a list of jobs") } ?? []
         if !(1...Self.jobLimit).contains(nodes.count), reader.problems.isEmpty {
-            reader.report(document.place, "jobs", "list 1 to \(Self.jobLimit) jobs; for many alike take an array")
+            reader.report(document.place, "jobs", "list 1 to \(Self.jobLimit) jobs; for many similar jobs use an array")
         }
         if let node = root?["schedule"] {
             var parser = JobSpecificationParser(folder: folder, now: now)

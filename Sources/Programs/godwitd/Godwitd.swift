@@ -12,11 +12,12 @@ struct Godwitd: AsyncParsableCommand {
         commandName: "godwitd",
         abstract: "Runs containers to their deadlines on this node.",
         discussion: """
-            One agent runs on every worker and gateway. It reads the CPU time of its containers from their cgroups, gives each
-            the allocation that its deadline needs, checkpoints and restores them through CRIU, and answers `godwit` over TLS.
+            One agent runs on every worker and gateway. It measures its containers' CPU time, gives each the \
+            allocation that its deadline needs, checkpoints and restores them with CRIU, and serves `godwit` over \
+            mutual TLS.
 
-            First steps: `godwitd doctor` says what this machine can do, `godwitd config default --role worker` prints a
-            configuration to start from, `godwit ca init` and `godwit ca issue` make the certificates.
+            To begin, `godwitd doctor` checks this machine, and `godwitd config default --role worker` prints a \
+            configuration. See getting-started/first-cluster.md in the manual, in /usr/share/doc/godwit.
             """,
         version: productVersion,
         subcommands: [RunCommand.self, ConfigCommand.self, DoctorCommand.self, RecoverCommand.self]
@@ -29,14 +30,15 @@ struct RunCommand: AsyncParsableCommand {
         commandName: "run",
         abstract: "Run the agent until SIGTERM or SIGINT.",
         discussion: """
-            Containers keep running when the agent stops; the next agent with the same state folder adopts them. After a crash
-            of the machine each job continues from its last good checkpoint or from the beginning, as the job says.
+            Containers keep running when the agent stops; the next agent with the same state folder adopts them. After \
+            a machine crash, each job resumes from its last good checkpoint or restarts, as its job file specifies.
 
-            Without --join, and without cluster.join in the configuration, an agent that is a member of no cluster yet makes a
-            new one of itself. One that is a member already finds the others again by itself.
+            An agent that is not yet a member of a cluster creates a single-node cluster, unless --join or \
+            cluster.join is set. An existing member finds its peers automatically.
 
-            Every key of the configuration can be set by the environment as GODWIT_<SECTION>_<KEY>, for example
-            GODWIT_LOG_LEVEL=debug. Exit codes: 0 stopped on request, 1 failed, 64 wrong use, 78 configuration refused.
+            Every configuration key can be set with an environment variable GODWIT_<SECTION>_<KEY>, for example \
+            GODWIT_LOG_LEVEL=debug. Exit codes: 0 stopped on request, 1 failed, 64 usage error, 78 invalid \
+            configuration.
             """
     )
 
@@ -55,7 +57,7 @@ struct RunCommand: AsyncParsableCommand {
     @Option(
         name: .long,
         help: ArgumentHelp(
-            "Join the cluster of these agents, any that answers; overrides cluster.join. May be repeated.",
+            "Join the cluster through this agent; overrides cluster.join. May be repeated.",
             valueName: "host[:port],..."
         )
     )
@@ -95,8 +97,8 @@ struct ConfigCommand: AsyncParsableCommand {
     struct CheckCommand: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
             commandName: "check",
-            abstract: "Check a configuration file and say everything that is wrong with it.",
-            discussion: "Exit codes: 0 the file is good, 78 it is not."
+            abstract: "Check a configuration file and report all its errors.",
+            discussion: "Exit codes: 0 the file is valid, 78 it is not."
         )
 
         @Argument(help: "The configuration file.")
@@ -112,11 +114,11 @@ struct ConfigCommand: AsyncParsableCommand {
 struct DoctorCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "doctor",
-        abstract: "List what this machine can do, what each missing capability costs, and the remedy.",
-        discussion: "Exit codes: 0 the agent can run containers here, 1 it cannot; missing extras do not count."
+        abstract: "Check this machine's features, and show the effect and remedy of each missing one.",
+        discussion: "Exit codes: 0 the agent can run containers here, 1 it cannot; optional features do not affect it."
     )
 
-    @Option(name: .long, help: "The configuration whose program paths are tried; the defaults when left out.")
+    @Option(name: .long, help: "The configuration whose program paths are checked. Default: the built-in paths.")
     var config: String?
 
     @Option(name: [.customShort("o"), .long], help: "table or json.")
@@ -133,19 +135,19 @@ struct DoctorCommand: AsyncParsableCommand {
 struct RecoverCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "recover",
-        abstract: "Make this node's log a new cluster of one, after a majority of voters was lost for good.",
+        abstract: "Recover from a permanent loss of quorum: form a single-node cluster from this node's log.",
         discussion: """
-            What the lost voters had accepted and this one had not is gone; stop every other agent of the old cluster first and let
-            them join anew.
+            Writes that are missing from this node's log are lost. Stop every other agent of the old cluster first, \
+            and let them join again afterwards.
 
-            Choose the node whose log goes furthest: the command prints its last entry before it asks. The old log is kept beside
-            the new one. Agents of the old cluster that come back are refused until the folder 'state' within their folders.state
-            was moved aside and they were started with --join. Their jobs are queued again when their containers cannot run
-            any more.
+            Choose the node with the most recent log; the command prints its last entry before it asks for \
+            confirmation. The old log is kept. Agents of the old cluster are refused until you move aside the folder \
+            'state' within their folders.state and start them with --join. Their jobs are requeued once their \
+            containers can no longer be running.
 
-            It is refused while an agent runs on this state or one of the old cluster answers, when the state is damaged, and
-            when the node is a cluster of its own already. Exit codes: 0 done, 1 refused or failed, 64 not confirmed, 78
-            configuration refused.
+            The command is refused while an agent uses this state or an agent of the old cluster answers, if the state \
+            is damaged, or if the node is already a single-node cluster. Exit codes: 0 done, 1 refused or failed, 64 \
+            not confirmed, 78 invalid configuration. See operating/cluster.md in the manual.
             """
     )
 

@@ -6,17 +6,19 @@ import ClusterSim
 struct ClusterCommand: ParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "cluster",
-        abstract: "Run whole clusters under faults, and check every promise.",
+        abstract: "Simulate whole clusters under faults, and check their invariants.",
         discussion: """
-            Real Raft, real replicated state and the real fencing rule of each agent, on virtual time: messages are lost, late, doubled and
-            overtaken, links are cut in one direction or both, agents are killed, stopped and cut off, machines lose their power and
-            what their disks had not synced, clocks drift. Clients submit, resize, cancel and read jobs meanwhile. Then all is repaired.
+            Real Raft, real replicated state and the real fencing rule of each agent, on virtual time: messages are \
+            lost, delayed, duplicated and reordered, links are cut in one direction or both, agents are killed, \
+            stopped and cut off, machines lose power and unsynced writes, clocks drift. Clients submit, resize, cancel \
+            and read jobs meanwhile. Then all faults are healed.
 
-            Checked: one leader a term; equal logs give equal states; decisions are numbered without a gap; no job runs twice at the same
-            moment; what was acknowledged exists and ends; clients' histories are linearizable; everything ends.
+            Checked: one leader per term; equal logs give equal states; decisions are numbered without a gap; no job \
+            runs twice at the same time; acknowledged jobs are never lost; clients' histories are linearizable; every \
+            job ends.
 
-            profiles: mixed (each seed draws one of the others), calm, lossy, partitions, pauses, crashes, disks, elections, reigns,
-            storm, clocks; sites and rest only when they are named
+            profiles: mixed (each seed draws one of the others), calm, lossy, partitions, pauses, crashes, disks, \
+            elections, reigns, storm, clocks; sites and rest only when they are named
 
             Replay a seed: godwit-sim cluster --seeds SEED --profile PROFILE
             """
@@ -28,10 +30,13 @@ struct ClusterCommand: ParsableCommand {
     var profile = ClusterProfile.Name.mixed
     @Option(
         help:
-            "Agents, 1 to 300; without it, 3 to 9 by the seed. Profile sites: up to 9 at three sites, more at up to 100."
+            """
+            The number of agents, 1 to 300. Default: 3 to 9, by the seed. The profile sites uses three sites for up to \
+            9 agents, and up to 100 sites for more.
+            """
     )
     var agents: Int?
-    @Flag(help: "Submit workflows, and check that no task or turn is lost, skipped or started twice.")
+    @Flag(help: "Submit workflows, and check that no task or scheduled run is lost, skipped or started twice.")
     var flows = false
 
     @Flag(help: "Print failed seeds only, and a summary at the end.")

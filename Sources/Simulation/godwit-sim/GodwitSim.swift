@@ -5,10 +5,11 @@ import ArgumentParser
 struct GodwitSim: ParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "godwit-sim",
-        abstract: "Try Godwit's policies over virtual time, before buying a node.",
+        abstract: "Simulate Godwit's policies and protocols in virtual time.",
         discussion: """
-            The code that decides here is the code that decides in the agent; only the node is simulated: jobs share its
-            vCPUs by cgroup weight, each as far as it can use them, and nothing is left idle. The same seed gives the same run.
+            The simulator runs the agent's own decision code. Only the node is simulated: jobs share its vCPUs by \
+            cgroup weight, up to what each can use. The same seed gives the same run. See operating/simulator.md in \
+            the manual.
 
             --from-cluster is short for `replay --from-cluster`.
             """,

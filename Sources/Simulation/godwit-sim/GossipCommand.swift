@@ -6,31 +6,32 @@ import ClusterSim
 struct GossipCommand: ParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "gossip",
-        abstract: "Run pools of gossiping members, and measure detection, cost and false verdicts.",
+        abstract: "Simulate gossip, and measure failure detection time, traffic and false positives.",
         discussion: """
-            Each run lets a pool settle, watches it while nothing happens, then crashes one member and waits until all others hold it for dead.
+            Each run lets the members converge, observes them while idle, then crashes one and waits until all others \
+            consider it dead.
 
-            first      seconds from the crash to the first verdict
+            first      seconds from the crash until one member declares it dead
             all        seconds from the crash until all members know
-            B/s        bytes that one member sends in a second while nothing happens, sealed
-            false      verdicts about members that were well, by members that were well
-            suspected  suspicions of members that were well; each is refuted
+            B/s        encrypted bytes per second that one idle member sends
+            false      healthy members declared dead by healthy members
+            suspected  suspicions of healthy members; each is refuted
             """
     )
 
-    @Option(help: "Members, 2 to 10000; several with commas.")
+    @Option(help: "Members, 2 to 10000; separate several with commas.")
     var members = "100"
-    @Option(help: "One seed or a range: each is a run.")
+    @Option(help: "One seed or a range; each seed is one run.")
     var seeds = "1..3"
-    @Option(help: "Part of all datagrams that is lost, 0 to 0.9.")
+    @Option(help: "The fraction of datagrams that is lost, 0 to 0.9.")
     var loss = 0.0
     @Option(help: "One-way delay in milliseconds.")
     var delay = 1
-    @Option(help: "Members that get 100 ms of each 2 s only.")
+    @Option(help: "The number of members that run for only 100 ms in every 2 s.")
     var starved = 0
-    @Option(help: "Seconds that the pool is watched before the crash.")
+    @Option(help: "Seconds of observation before the crash.")
     var watch = 20
-    @Flag(help: "Use the settings for wide areas.")
+    @Flag(help: "Use the WAN settings.")
     var wan = false
     @Option(name: .shortAndLong, help: "table or json.")
     var output = OutputFormat.table

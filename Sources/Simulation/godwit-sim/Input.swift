@@ -12,7 +12,9 @@ func readFile<Value>(_ path: String, _ parse: (String) throws -> Value) throws -
     guard let data = FileManager.default.contents(atPath: path) else {
         throw InputError(description: "Cannot read \(name): check that it is a file, and readable.")
     }
-    guard !data.starts(with: [0x1F, 0x8B]) else { throw InputError(description: "\(name) is packed; gunzip it first.") }
+    guard !data.starts(with: [0x1F, 0x8B]) else {
+        throw InputError(description: "\(name) is compressed; gunzip it first.")
+    }
     do {
         return try parse(SavedText.read(Array(data)))
     } catch {

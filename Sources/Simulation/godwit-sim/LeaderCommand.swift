@@ -6,31 +6,31 @@ import ClusterSim
 struct LeaderCommand: ParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "leader",
-        abstract: "Measure how long a cluster is without a leader, and how often for no reason.",
+        abstract: "Measure leader failover time and spurious elections.",
         discussion: """
-            Clusters with the shipped times, 1 ms between nodes and about 1 ms for a sync, on virtual time. Clients write ten times a second. The
-            promises that `cluster` checks are checked here as well.
+            Simulates clusters with the default timeouts, 1 ms of latency and about 1 ms per disk sync. Clients write \
+            ten times a second. The invariants of `cluster` are checked too.
 
-            kill               the leader's process ends: seconds until a client's write is committed again
-            siteLoss           the same when its site is lost, one of three with lines of 20 ms each way; the plan chooses the voters
-            farSiteLoss        the same with lines of 150 ms each way
-            diskStall          the leader's disk finishes nothing for 5 s: seconds until somebody else leads
-            handOver           the leader hands over: seconds until the next has committed its first entry
-            rebuild            seconds from a new leader's election until it has answered every node
-            spurious           elections without a reason while 5 % of all messages is lost and 5 % of all syncs takes 200 ms
-            spuriousOnStreams  the same where messages travel on streams, on which loss is delay
+            kill               the leader's process dies: seconds until a write commits again
+            siteLoss           the same when the leader's site is lost, one of three with 20 ms one-way latency
+            farSiteLoss        the same with 150 ms one-way latency
+            diskStall          the leader's disk stalls for 5 s: seconds until another node leads
+            handOver           leadership transfer: seconds until the new leader commits its first entry
+            rebuild            seconds from an election until the new leader has answered every node
+            spurious           needless elections while 5 % of messages are lost and 5 % of syncs take 200 ms
+            spuriousOnStreams  the same over streams, where loss becomes delay
             """
     )
 
-    @Option(help: "What to measure; all without it.")
+    @Option(help: "What to measure. Default: all.")
     var measure: LeaderStudy.Measure?
-    @Option(help: "One seed or a range: each is a run.")
+    @Option(help: "One seed or a range; each seed is one run.")
     var seeds = "1..20"
     @Option(help: "Agents, 3 to 1024.")
     var agents = 5
     @Option(help: "Agents that vote, 3 to 5.")
     var voters = 5
-    @Option(help: "Minutes for which a cluster is watched that nothing is done to.")
+    @Option(help: "Minutes of observation for spurious elections.")
     var minutes = 60
     @Option(name: .shortAndLong, help: "table or json.")
     var output = OutputFormat.table

@@ -11,9 +11,9 @@ struct LiveCluster: ParsableArguments, ClusterSource {
     /// The exit status of `godwit` for what is not found.
     private static let notFound: Int32 = 3
 
-    @Flag(help: "Replay the jobs that a cluster remembers, on its nodes and classes.")
+    @Flag(help: "Replay a real cluster's job history on its nodes and machine classes.")
     var fromCluster = false
-    @Option(help: ArgumentHelp("Only jobs submitted within so long. Default: 4w.", valueName: "duration"))
+    @Option(help: ArgumentHelp("Only jobs submitted within this period. Default: 4w.", valueName: "duration"))
     var since: String?
     @Option(help: ArgumentHelp("As for godwit; may be repeated.", valueName: "host:port"))
     var agent: [String] = []

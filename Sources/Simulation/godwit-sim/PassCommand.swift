@@ -6,14 +6,14 @@ import ClusterSim
 struct PassCommand: ParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "pass",
-        abstract: "Time what a leader computes for a large cluster, on this machine.",
+        abstract: "Benchmark the leader's reconcile pass for a large cluster, on this machine.",
         discussion: """
-            A leader looks at everything twice a second and when a job has changed. This is the part of it that grows with the cluster; real time, nothing
-            is simulated.
+            A leader reconciles twice a second, and whenever a job changes. This measures, in real time, the part that \
+            grows with the cluster.
 
-            first     every job is placed, as far as there is room; how many commands that gave
-            rest      every job has its node, or waits for room
-            voters    who should vote
+            first     placing all jobs that fit, and the number of commands that produces
+            rest      a pass in which every job is placed or waits for capacity
+            voters    choosing the voters
             """
     )
 

@@ -6,15 +6,15 @@ import ClusterSim
 struct PathsCommand: ParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "paths",
-        abstract: "Fail gateways and lines; count loops, and measure paths and the time to heal.",
+        abstract: "Fail gateways and links, and measure routing loops, path stretch and convergence time.",
         discussion: """
-            Random lines of 1 to 20 ms each way that lose 1 %. A gateway, a line or one direction of a line that is in use \
-            falls silent; after four such all is mended. Stretch is a path's length over that of the shortest. Fails if \
-            there was a loop, or no healing.
+            Links have a random one-way latency of 1 to 20 ms and 1 % loss. A gateway, a link or one direction of a \
+            link in use fails; after four failures, all are repaired. Stretch is a path's length divided by that of \
+            the shortest path. Fails if there is a loop or routes do not converge.
             """
     )
 
-    @Option(help: "One seed or a range: each is a run.")
+    @Option(help: "One seed or a range; each seed is one run.")
     var seeds = "1..10"
     @Option(help: "Gateways, 4 to 500; as many paths are watched.")
     var gateways = 100

@@ -9,15 +9,16 @@ struct QoSCommand: ParsableCommand {
         commandName: "qos",
         abstract: "Run random mixes of jobs with deadlines on one node, and count the misses.",
         discussion: """
-            Each mix can be finished in time: its deadlines are set from a schedule that was run first, on what the jobs really do. The policies
-            are told declared work, which is wrong by up to --error. Half of the jobs arrive while others run; some are iterative, some wait or
-            have serial parts; up to two greedy best-effort jobs run beside them.
+            Each mix can be finished in time: its deadlines are set from a schedule that was run first, on what the \
+            jobs really do. The policies see only declared work, which is wrong by up to --error. Half of the jobs \
+            arrive while others run; some are iterative, some wait or have serial parts; up to two greedy best-effort \
+            jobs run beside them.
 
             missed      deadlines missed
-            reserved    vCPU seconds guaranteed to jobs with deadlines over CPU seconds that they used; an oracle has 1
+            reserved    vCPU seconds guaranteed to jobs with deadlines per CPU second that they used; an oracle has 1
             idle        part of the node left idle although a job with a deadline could have used it
             unassigned  part of the node guaranteed to nobody although jobs could have used it
-            oracle      the deadline policy told the actual work: what it misses is missed for not knowing who comes next
+            oracle      the deadline policy given the actual work; it misses only because future arrivals are unknown
 
             Replay a seed: godwit-sim qos --mixes 1 --seed SEED --explain
             """
@@ -42,14 +43,17 @@ struct QoSCommand: ParsableCommand {
     var error = 0.5
     @Option(
         help:
-            "Tightness: deadlines lie this part of the witness's time after its ends. A number; without it, 0.05 to 0.6 mix by mix."
+            """
+            How far deadlines lie beyond the reference schedule, as a fraction of its times. Default: 0.05 to 0.6, \
+            varying by mix.
+            """
     )
     var slack: Double?
     @Option(name: .shortAndLong, help: "table or json.")
     var output = OutputFormat.table
     @Flag(help: "Also run the deadline policy on the actual work.")
     var oracle = false
-    @Flag(help: "Tell every decision, for a single mix.")
+    @Flag(help: "Print every decision, for a single mix.")
     var explain = false
     @Flag(help: "Exit with 1 unless the deadline policy misses at most 2 %, and a fifth of what paper misses.")
     var check = false
@@ -60,7 +64,7 @@ struct QoSCommand: ParsableCommand {
         guard vcpus > 0, vcpus <= 4096 else { throw ValidationError("--vcpus must be above 0 and at most 4096.") }
         guard error >= 0, error < 1 else { throw ValidationError("--error must be at least 0 and below 1.") }
         guard slack.map({ $0 >= 0 }) ?? true else { throw ValidationError("--slack must be at least 0.") }
-        guard !explain || mixes == 1 else { throw ValidationError("--explain tells one mix: add --mixes 1.") }
+        guard !explain || mixes == 1 else { throw ValidationError("--explain shows one mix: add --mixes 1.") }
         guard !check || policy == .both else { throw ValidationError("--check compares: use --policy both.") }
         guard !seed.addingReportingOverflow(UInt64(mixes)).overflow else {
             throw ValidationError("--seed is too large.")

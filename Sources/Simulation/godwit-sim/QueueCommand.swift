@@ -9,7 +9,7 @@ import Queueing
 struct QueueCommand: ParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "queue",
-        abstract: "Time the queue, test its estimates, or replay a trace of jobs through it.",
+        abstract: "Benchmark the queue, test its start estimates, or replay a trace of jobs through it.",
         subcommands: [QueuePass.self, QueueEstimate.self, QueueReplay.self]
     )
 }
@@ -48,8 +48,9 @@ private struct QueuePass: ParsableCommand {
         commandName: "pass",
         abstract: "Time the passes of a leader whose nodes are all busy, on this machine.",
         discussion: """
-            By default 100000 jobs of mixed sizes wait for 1000 nodes. A pass takes the changes from the state and gives commands.
-              whole       nothing is known of which nodes have room, as when a node has changed
+            By default 100000 jobs of mixed sizes wait for 1000 nodes. A pass takes the changes from the state and \
+            gives commands.
+              whole       no free capacity is cached, as after a node has changed
               new leader  every record is read first
               forecast    the estimates of all jobs, which no pass waits for
             """
@@ -96,8 +97,8 @@ private struct QueuePass: ParsableCommand {
 private struct QueueEstimate: ParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "estimate",
-        abstract: "Hold estimated starts against the true ones, in percent of the wait.",
-        discussion: "By default 500 jobs wait for 20 nodes. All say how long they run, and nothing is submitted later."
+        abstract: "Compare estimated with actual start times, in percent of the wait.",
+        discussion: "By default 500 jobs wait for 20 nodes. All have a time limit, and nothing is submitted later."
     )
 
     @OptionGroup var load: LoadOptions
@@ -138,7 +139,7 @@ private struct QueueReplay: ParsableCommand {
         abstract: "Replay a trace of jobs, and print them in the order of their starts.",
         discussion: """
             `godwit-sim help replay trace` lists the formats; of a job, its class, vCPUs, memory and times are read.
-            The jobs of a block take a whole node each. A job's longest run is a minute more than it takes.
+            The jobs of a block take a whole node each. A job's time limit is a minute more than it takes.
             """
     )
 
@@ -156,11 +157,11 @@ private struct QueueReplay: ParsableCommand {
     var shrink = 1.0
     @Option(help: "Seconds that it takes to start and to remove a container.")
     var overhead = 0.1
-    @Option(help: "Leaves out so many jobs at the beginning.")
+    @Option(help: "Skip this many jobs at the beginning.")
     var skip: UInt32 = 0
-    @Option(help: "Replays no more jobs.")
+    @Option(help: "Replay at most this many jobs.")
     var jobs: UInt32 = 200_000
-    @Option(help: "Draws the run times of blocks.")
+    @Option(help: "The seed for the run times of blocks.")
     var seed: UInt64 = 1
 
     func validate() throws {

@@ -7,7 +7,7 @@ import FoundationEssentials
 struct ReplayCommand: ParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "replay",
-        abstract: "Replay jobs on machines that come and go: waits, deadlines, node hours and cost.",
+        abstract: "Replay jobs with autoscaling, and report waits, deadlines, node hours and cost.",
         subcommands: [ReplayTrace.self, ReplayPublished.self],
         defaultSubcommand: ReplayTrace.self
     )
@@ -30,7 +30,7 @@ private struct ReplayTrace: ParsableCommand {
 
             The trace is one of these; times are seconds, or have units:
               jobs    a table with submit_s and run_s, and any of job, class, cpus,
-                      memory_mb, gpus, account, limit_s (how long it says that it runs),
+                      memory_mb, gpus, account, limit_s (its time limit),
                       deadline_s (after its submission), scheduled (yes: known before)
               blocks  a table with block, jobs, run_s_min, run_s_max,
                       delay_after_block_s, first_job_on_a_node_extra_s; each block comes
@@ -51,11 +51,11 @@ private struct ReplayTrace: ParsableCommand {
               serial    the same, one machine at a time
               fixed     all machines are always on
 
-            With godwit and fixed, jobs with deadlines are admitted, placed, resized and moved as in a cluster. \
+            With godwit and fixed, jobs with deadlines are admitted, placed, resized and migrated as in a cluster. \
             With the other two they hold their vCPUs like any job.
 
-            Exit status: 0; 1 when a file is wrong, the cluster cannot be asked or jobs never end; \
-            64 for wrong arguments.
+            Exit status: 0; 1 when a file is wrong, the cluster cannot be asked or jobs never end; 64 for a usage \
+            error.
             """
     )
 
@@ -63,24 +63,29 @@ private struct ReplayTrace: ParsableCommand {
     var file: String?
     @Option(help: ArgumentHelp("The table of classes.", valueName: "file"), completion: .file())
     var classes: String?
-    @Option(help: ArgumentHelp("Changes a cell, such as large.maximum=4 or '*.idle=5m'.", valueName: "change"))
+    @Option(
+        help: ArgumentHelp(
+            "Override a cell of that table, such as large.maximum=4 or '*.idle=5m'.",
+            valueName: "change"
+        )
+    )
     var set: [String] = []
-    @Option(help: "Who decides.")
+    @Option(help: "The autoscaling policy.")
     var policy = ScalingPolicy.godwit
     @Option(
         help: ArgumentHelp(
-            "Another run beside the first: a policy, a table of classes or changes, with commas between them.",
+            "An additional run to compare: a policy, a table of classes or overrides, separated by commas.",
             valueName: "what"
         )
     )
     var compare: [String] = []
-    @Flag(help: "No job says how long it runs; otherwise each does, by its limit or else truly.")
+    @Flag(help: "Hide run times from the policy; otherwise it knows each job's limit, or else its true run time.")
     var unknownLengths = false
-    @Flag(help: "Tell every order with its reason.")
+    @Flag(help: "Print every decision with its reason.")
     var explain = false
-    @Option(help: ArgumentHelp("Draws jobs and machines over time.", valueName: "file.svg"))
+    @Option(help: ArgumentHelp("Draw jobs and machines over time into this file.", valueName: "file.svg"))
     var figure: String?
-    @Option(help: "Draws what providers do, and the lengths of the jobs of blocks.")
+    @Option(help: "The seed for provider behaviour and the run times of blocks.")
     var seed: UInt64 = 1
     @Option(name: .shortAndLong, help: "table or json.")
     var output = OutputFormat.table
@@ -166,7 +171,7 @@ private struct ReplayPublished: ParsableCommand {
 
     @Option(help: "Where the traces and their classes are.", completion: .directory)
     var folder = "integration/traces"
-    @Option(help: ArgumentHelp("Draws each run into NAME.svg there.", valueName: "folder"), completion: .directory)
+    @Option(help: ArgumentHelp("Draw each run into NAME.svg there.", valueName: "folder"), completion: .directory)
     var figures: String?
 
     func validate() throws {

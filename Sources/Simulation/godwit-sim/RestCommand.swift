@@ -6,22 +6,22 @@ import ClusterSim
 struct RestCommand: ParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "rest",
-        abstract: "Count what the agents of a cluster send while it has nothing to do.",
+        abstract: "Count the messages that the agents of an idle cluster send.",
         discussion: """
-            One site with the shipped times, five voters and no jobs, on virtual time. Counted are the messages of Raft and for the right to
-            run, for each agent and second; `gossip` counts the others. It fails when the leader wakes or doubts a node, or a node loses its
-            leader or its right to run. `cluster --profile rest` lets faults meet such a cluster.
+            Simulates one site with the default timeouts, five voters and no jobs. Counts Raft and lease messages per \
+            agent and second; `gossip` counts the others. Fails if the leader leaves quiescence or suspects a node, or \
+            a node loses its leader or its lease. `cluster --profile rest` injects faults into such a cluster.
 
-            mean     of all agents
-            learner  the most of an agent without a vote
-            voter    the most of a voter that does not lead
-            leader   the leader's, who answers all
+            mean     the mean of all agents
+            learner  the maximum among learners
+            voter    the maximum among voters other than the leader
+            leader   the leader's count
             """
     )
 
-    @Option(help: "Agents, 5 to 1024; several with commas.")
+    @Option(help: "Agents, 5 to 1024; separate several with commas.")
     var agents = "32,100,1000"
-    @Option(help: "Everything follows from it.")
+    @Option(help: "The random seed.")
     var seed: UInt64 = 1
     @Option(help: "Seconds that the cluster is watched.")
     var watch = 60

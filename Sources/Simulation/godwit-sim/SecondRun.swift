@@ -30,7 +30,7 @@ final class SecondRun {
                 let words = String(decoding: rest[..<end], as: UTF8.self).split(separator: " ").map { UInt64($0) }
                 rest.removeFirst(end + 1)
                 guard words.count == 2, words[0] == seed, let digest = words[1] else {
-                    throw ValidationError("The second process told of another seed than \(seed).")
+                    throw ValidationError("The second process reported another seed than \(seed).")
                 }
                 return digest
             }

@@ -18,10 +18,10 @@ struct ReplayOptions: ParsableArguments {
     var output = OutputFormat.table
     @Flag(
         help:
-            "Keep each application on its first node; otherwise each iteration starts on the node that has promised the least."
+            "Keep each application on its first node; otherwise each iteration starts on the least allocated node."
     )
     var fixed = false
-    @Flag(help: "Tell every decision.")
+    @Flag(help: "Print every decision.")
     var explain = false
 
     func validate() throws {

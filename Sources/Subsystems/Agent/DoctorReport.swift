@@ -17,7 +17,7 @@ enum DoctorReport {
         }
         let missing = reports.filter { !$0.isPresent }
         let required = missing.filter(\.isRequired).count
-        text += "\n\(reports.count - missing.count) of \(reports.count) capabilities are there"
+        text += "\n\(reports.count - missing.count) of \(reports.count) capabilities are available"
         text += required > 0 ? "; \(required) that containers need are missing.\n" : "; containers can run here.\n"
         return text
     }

@@ -87,7 +87,7 @@ extension SubmissionFailure {
         case .usage(let message): return RPCFailure(.invalid, message, wasNotBegun: true)
         case .differs(let kind, let differences):
             let names = differences.map(\.rawValue).joined(separator: ", ")
-            let message = "the \(kind.rawValue) would do something else here; change it, or accept \(names)"
+            let message = "the \(kind.rawValue) would behave differently here; change it, or accept \(names)"
             return RPCFailure(.conflict, message, wasNotBegun: true)
         }
     }

@@ -89,7 +89,7 @@ public struct GodwitClient: Sendable {
     public func watch(_ job: String, every interval: Duration = .seconds(1)) -> GodwitStream<JobUpdate> {
         GodwitStream(control) { control in
             // The agent would take it for all jobs, and never end.
-            guard !job.isEmpty else { throw GodwitError(.invalid, "no job is named: give its name or its identity") }
+            guard !job.isEmpty else { throw GodwitError(.invalid, "no job is named: give its name or its id") }
             var request = WireJobWatchRequest()
             request.job.nameOrID = job
             request.intervalMilliseconds = UInt32(min(max(interval / .milliseconds(1), 100), 3_600_000))
