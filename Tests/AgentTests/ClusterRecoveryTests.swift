@@ -240,7 +240,7 @@ struct ClusterRecoveryTests {
         #expect(reason(StoredState()).contains("never been a member"))
         let alone = InMemoryStateStore()
         _ = try await ReplicaDisk.open(alone, founds: true)
-        #expect(reason(try await alone.load()).contains("cluster of its own already"))
+        #expect(reason(try await alone.load()).contains("already a single-node cluster"))
         let (store, _) = try await Self.threeVoters()
         var stored = try await store.load()
         stored.hardState = [9]
@@ -280,7 +280,7 @@ struct ClusterRecoveryTests {
             #expect(stored.member == 5)
             try await old.close()
             await #expect { try await AgentProgram.recover(configurationPath: path, isConfirmed: true) } throws: {
-                "\($0)".contains("cluster of its own already")
+                "\($0)".contains("already a single-node cluster")
             }
         }
     }

@@ -34,7 +34,7 @@ import Testing
 
     private static let obstructedRestores = [
         "port-busy": "the network port 7003, which the program uses, is taken",
-        "program-of-other-build": "the program or library /out/program is another build",
+        "program-of-other-build": "the program or library /out/program has changed",
         "address-missing": "an address that the program uses does not exist",
         "file-missing": "the file /out/data, which the program had open, is missing",
         "file-of-other-size": "the file /out/data, which the program had open, has 10 bytes and had 5",
@@ -99,7 +99,7 @@ import Testing
             "program-is-folder": "\"/etc\" in the image is a folder",
             "working-directory-missing": "The working directory \"/text\"",
             "mount-file-over-folder": "/etc/passwd could not be mounted at /out",
-            "mount-in-read-only": "/etc/passwd could not be mounted at /out: nothing is there",
+            "mount-in-read-only": "/etc/passwd could not be mounted at /out: the mount point does not exist",
             "memory-limit-too-low": "The memory limit of 256 KiB is too low",
         ]
         for log in try Self.logs("runc") where log.name != "folder-missing" {

@@ -57,7 +57,7 @@ import Testing
                 let running = try await node.runtime.start(node.confinedRequest(["environment"]) { $0.image = image })
                 let line = try await node.line(of: running.id) { $0.hasPrefix("user ") }
                 #expect(line == "user 1234 1235 44")
-            } catch let error as ContainerError { #expect(error.reason.contains("another user or group")) }
+            } catch let error as ContainerError { #expect(error.reason.contains("a uid or gid other than")) }
         }
     }
 
@@ -108,7 +108,7 @@ import Testing
         }
     }
 
-    @Test func `What is Godwit's own is open to no job`() async throws {
+    @Test func `What is Godwit's own is no job may access`() async throws {
         try await TestNode.confined { node in
             try await node.shell(
                 "mkdir -p disk keys above/alias && touch keys/node.pem && ln -s ../state link && ln -s ../allowed/disk ../state/checkpoints"
@@ -119,12 +119,12 @@ import Testing
             configuration.privatePaths = [node.allowed + "/keys/node.pem"]
             let free = PathGuard(configuration: configuration, securityContext: nil)
             for path in ["..", "../run/runc", "link/images", "disk", "keys", "keys/node.pem", "above/alias", "above"] {
-                await refused("open to no job") {
+                await refused("no job may access") {
                     try free.require("\(node.allowed)/\(path)", for: .mount(isWritten: false))
                 }
             }
             _ = try free.require(node.allowed + "/closed", for: .mount(isWritten: true))
-            await refused("open to no job") {
+            await refused("no job may access") {
                 try await node.images.prepare(.registry(reference: "oci:\(node.allowed)/link"))
             }
         }

@@ -422,7 +422,7 @@ struct CommandTests {
         #expect(first.contains(#""kind":"user","cluster":"lab","user":"alice","right":"submit""#))
         #expect(shown.output.contains(#""kind":"authority""#) && !shown.output.contains("PRIVATE KEY"))
         let again = await execute(["ca", "init", "--cluster", "lab"] + place)
-        #expect(again.status == .failure && again.diagnostics.contains("there is an authority already"))
+        #expect(again.status == .failure && again.diagnostics.contains("a CA already exists"))
         let node = await execute(["ca", "issue", "--node", "n1"] + place)
         #expect(node.status == .usage && node.diagnostics.contains("a node needs --site"))
     }

@@ -108,7 +108,7 @@ struct ForeignJobTests {
             "\"1-3\"",
             "(dependency)"
         ),
-        Case(pbs("-q short", "./a"), "(paths): there the script starts in your home", "#!/bin/bash"),
+        Case(pbs("-q short", "./a"), "(paths): in PBS the script starts in your home", "#!/bin/bash"),
     ]
 
     static let documents: [Case] = [

@@ -299,7 +299,7 @@ enum Scene {
                 .with {
                     $0.name = "criu.lazyPages"
                     $0.detail = "CRIU cannot use userfaultfd"
-                    $0.cost = "A container runs again only when all of its memory has arrived."
+                    $0.cost = "A restored container resumes only after all of its memory has arrived."
                     $0.remedy = "Boot a kernel with CONFIG_USERFAULTFD=y and let the agent use it."
                 },
             ]

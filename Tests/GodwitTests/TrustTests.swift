@@ -49,7 +49,7 @@ struct TrustTests {
         try expectGolden(shown.output, "ca-trust-list.txt")
         let agent = ScriptedAgent().answer(WireAuthorityRemoveReply.with { $0.authority = list.authorities[1] })
         let removed = await execute("ca", "trust", "remove", "cdcdcdcd", "--force", agent: agent)
-        #expect(removed.output == "CN=lab certificate authority,O=lab is not trusted any more; shut out: plover\n")
+        #expect(removed.output == "CN=lab certificate authority,O=lab is not trusted any more; disconnected: plover\n")
         #expect(agent.requests(WireAuthorityRemoveRequest.self).map(\.fingerprint) == ["cdcdcdcd"])
         #expect(agent.requests(WireAuthorityRemoveRequest.self).map(\.force) == [true])
     }

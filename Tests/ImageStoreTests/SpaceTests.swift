@@ -50,7 +50,7 @@ struct SpaceTests {
         try disk.scratch.write(noise(3 << 20, seed: 9), to: "second/a.img")
         let error = await storeError { try await store.store(source(2, images: disk.scratch("second"))) }
         #expect(error?.code == .noSpace)
-        #expect(error?.description.contains("6 MiB of them are held back") == true)
+        #expect(error?.description.contains("6 MiB of them are reserved") == true)
         #expect(error?.description.contains("keep fewer generations: checkpoints there take 1.0 MiB") == true)
         guard case .unavailable = error?.restoreProblem else {
             Issue.record("a full disk was taken for damage")

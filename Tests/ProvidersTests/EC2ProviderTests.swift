@@ -187,7 +187,7 @@ struct EC2ProviderTests {
         try await play(steps) { provider in
             let found = try await provider.list(of: machine.owner)
             #expect(found.map(\.condition) == [.suspended, .stopping])
-            await expectFailure(.uncertain, saying: "do not end") { _ = try await provider.list(of: machine.owner) }
+            await expectFailure(.uncertain, saying: "does not end") { _ = try await provider.list(of: machine.owner) }
         }
     }
 

@@ -212,7 +212,7 @@ struct PeersConnectionTests {
             for await event in agents[0].events {
                 guard case .refused(let node, let failure) = event else { continue }
                 #expect(node == agents[1].node)
-                #expect(failure.message.hasPrefix("the cluster was begun anew with `godwitd recover` since node a"))
+                #expect(failure.message.hasPrefix("the cluster was re-formed with `godwitd recover` since node a"))
                 refusals += 1
                 break
             }
@@ -326,7 +326,7 @@ struct PeersConnectionTests {
             let failure = await failure {
                 _ = try await agents[0].link.ping(NodeID(rawValue: "z"), timeout: Self.wait)
             }
-            #expect(failure?.message == "node \"z\" cannot be reached: nobody has told its address")
+            #expect(failure?.message == "node \"z\" cannot be reached: its address is not known")
             #expect(failure?.wasNotBegun == true)
         }
     }

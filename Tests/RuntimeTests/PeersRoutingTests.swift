@@ -214,7 +214,7 @@ struct PeersRoutingTests {
             #expect(failure?.wasNotBegun == true)
             #expect(
                 failure?.message
-                    == "node b knows no leader at the moment (1 of 3 voters answer); ask an agent that reaches a majority, or see what "
+                    == "node b knows no leader at the moment (1 of 3 voters answer); ask an agent that reaches a quorum, or see what "
                     + "`godwit status` says of this one"
             )
             #expect(agents[1].routing.questionCount > 1)

@@ -266,7 +266,7 @@ struct TrustServiceTests {
         #expect(try refusal(issuerAhead: .seconds(299)) == nil)
         #expect(try refusal(issuerAhead: .seconds(301))?.contains("not valid before") == true)
         list.bind(authorities: [authority.certificate.fingerprintDigits: Self.tundra])
-        #expect(try refusal()?.contains("may not vouch") == true)
+        #expect(try refusal()?.contains("may not sign") == true)
         list.replace(with: [.serial(delegate.certificate.serial)])
         #expect(try refusal()?.contains("revoked") == true)
     }

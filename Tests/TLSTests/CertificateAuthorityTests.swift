@@ -99,7 +99,7 @@ struct CertificateAuthorityTests {
             #expect(try mode("\(folder)/ca/ca.crt") == 0o644)
             let before = try Data(contentsOf: URL(filePath: "\(folder)/ca/ca.key"))
             let again = #expect(throws: TLSError.self) { try makeAuthority().save(to: "\(folder)/ca") }
-            #expect(again?.message.contains("there is an authority already") == true)
+            #expect(again?.message.contains("a CA already exists") == true)
             #expect(try Data(contentsOf: URL(filePath: "\(folder)/ca/ca.key")) == before)
 
             let bundle = try CertificateAuthority.load(from: "\(folder)/ca").issueUser(
@@ -142,7 +142,7 @@ struct CertificateAuthorityTests {
             let cases: [(String, String, String)] = [
                 ("empty.pem", "", "holds no private key"),
                 ("key.pem", parts[0], "does not begin with the certificate"),
-                ("leaf.pem", parts[0] + parts[1], "holds no certificate of an authority"),
+                ("leaf.pem", parts[0] + parts[1], "holds no CA certificate"),
                 ("mixed.pem", parts[0] + blocks(other)[1] + parts[2], "does not belong to its certificate"),
                 ("authority.pem", parts[0] + parts[2], "does not begin with the certificate"),
                 ("cut.pem", String(pem.prefix(pem.count / 3)), "does not begin with the certificate"),

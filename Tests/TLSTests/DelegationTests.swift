@@ -80,7 +80,7 @@ struct DelegationTests {
             #expect(pair.server.witness.peers.isEmpty)
             let error = pair.server.witness.errors.first as? TLSError
             #expect(
-                error?.code == .authorityUnknown && error?.message.contains("may not vouch") == true,
+                error?.code == .authorityUnknown && error?.message.contains("may not sign") == true,
                 "\(String(describing: error))"
             )
         }

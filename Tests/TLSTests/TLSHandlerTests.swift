@@ -95,7 +95,7 @@ struct TLSHandlerTests {
         let refusedByClient = try connect(ours.user, theirs.node)
         let error = try #require(refusedByClient.client.witness.errors.first as? TLSError)
         #expect(error.code == .authorityUnknown)
-        #expect(error.message.contains("another cluster's authority"))
+        #expect(error.message.contains("another cluster's CA"))
         #expect(refusedByClient.client.witness.peers.isEmpty)
 
         // The server's authority is known to this client, but not the client's to the server.

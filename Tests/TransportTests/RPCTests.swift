@@ -172,7 +172,7 @@ struct RPCTests {
             #expect(await call(.jobList)?.code == .internal)
             let forbidden = await call(.jobCancel)
             #expect(forbidden?.code == .forbidden)
-            #expect(forbidden?.message.contains("it takes the right admin; ask the cluster's administrator") == true)
+            #expect(forbidden?.message.contains("it requires the role admin; ask the cluster's administrator") == true)
             #expect(await call(.jobShow)?.message.contains("without an answer") == true)
             let unknown = await failure {
                 let _: WireEchoReply = try await client.call(

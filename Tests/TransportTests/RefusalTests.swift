@@ -43,7 +43,7 @@ struct RefusalTests {
         try await withServer(ours) { _, port in
             let refusal = await failure { _ = try await connect(theirs.user(), port) }
             #expect(refusal?.code == .forbidden)
-            #expect(refusal?.message.contains("was issued by another cluster's authority") == true)
+            #expect(refusal?.message.contains("was issued by another cluster's CA") == true)
         }
     }
 

@@ -38,7 +38,7 @@ struct SubmitIsNotRoot: Scenario {
         try await endpoint.administer(
             "job submit " + endpoint.job("key", "/ends", mounting: endpoint.agent.folder + "/node.pem", on: "n2")
         )
-        try await endpoint.wait(for: "job show key", saying: "open to no job")
+        try await endpoint.wait(for: "job show key", saying: "no job may access")
         try await move(endpoint, mounting: data)
 
         try await endpoint.administer("access relax paths")

@@ -117,7 +117,7 @@ private struct Administration {
         try expect(log.contains("cluster=scenario node=n4 version="), "this is not the log of n4: \(log)")
         let answer = try await cluster.godwit("node logs n4", asking: n(3), identity: viewer)
         try expect(answer.status != 0, "a viewer has read an agent's log")
-        try expectInTime(answer.text.contains("it takes the right admin"), "a viewer is told: \(answer.text)")
+        try expectInTime(answer.text.contains("it requires the role admin"), "a viewer is told: \(answer.text)")
     }
 
     // MARK: Secrets

@@ -132,7 +132,7 @@ private struct MigrationStory {
         try await cluster.refused(
             "job migrate travelling --to \(to.name)",
             asking: cluster.agents[0],
-            because: "has room for"
+            because: "has space for"
         )
         try await unmount(folder)
         let place = try await home(of: job)

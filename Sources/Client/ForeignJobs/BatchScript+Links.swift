@@ -49,7 +49,7 @@ extension BatchScript {
         draft.needsAllowedFolders = true
         let allowed = draft.submitter.allowedFolders?.filter { source.lies(in: $0.path) }
         guard allowed?.isEmpty != true else {
-            let reason = "it links to \(source), which is not open to you, so it leads nowhere in the container"
+            let reason = "it links to \(source), which you may not mount, so the link dangles in the container"
             draft.remark(line, subject, isNamed ? .paths : nil, reason)
             return false
         }

@@ -55,7 +55,12 @@ final class BatchScript {
             hasBegun = hasBegun || !first.hasPrefix("#")
             guard ["#SBATCH", "#PBS", "#BSUB"].contains(where: { first.hasPrefix($0) }) else { continue }
             if hasBegun || !line.hasPrefix("#") {
-                draft.remark(number, first, nil, "behind the first command or a space it is a comment, there as here")
+                draft.remark(
+                    number,
+                    first,
+                    nil,
+                    "after the first command or a space it is a comment, as in the original system"
+                )
             } else if first != mark {
                 draft.remark(number, line, .unknown, "only lines that begin with \(mark) and a space are read")
             } else if let words = splitWords(String(line.dropFirst(mark.count)), isDirective: true) {
@@ -174,7 +179,7 @@ final class BatchScript {
         draft.arguments = files.map(\.1) + submitter.arguments
         draft.reasons["command"] = "starts the script with the variables and output files that it expects"
         draft.reasons["arguments"] = (["the script"] + programs.map(\.name) + ["its arguments"]).joined(separator: ", ")
-        draft.reasons["mounts"] = "the node must have these folders, as a shared file system gives them"
+        draft.reasons["mounts"] = "the node must have these folders, for example on a shared file system"
         draft.set("workingDirectory", .text(folder))
         // Among the node's programs the cluster chooses the account.
         if !draft.runsOnNodeFiles { draft.set("user", .text(submitter.user), because: "the submitter") }

@@ -34,14 +34,17 @@ enum ChronosSchedule {
             }
             if let moment {
                 start = moment.text + (fixed ?? "")
-                reason = "as there, the start is a time of day in scheduleTimeZone"
+                reason = "as in Chronos, the start is a time of day in scheduleTimeZone"
             }
         }
         if moment != nil { parts[1] = start }
         draft.set("schedule.when", .text(parts.joined(separator: "/"), at: field.place), because: reason)
         let date = parts.last?.prefix { $0 != "T" } ?? ""
         if let day = moment.flatMap({ Int($0.text.dropFirst(8).prefix(2)) }), day > 28, date.contains("M") {
-            field.remark(.schedule, "there a short month moves all later runs to an earlier day; here only its own")
+            field.remark(
+                .schedule,
+                "in Chronos a short month moves all later runs to an earlier day; here it moves only that month's run"
+            )
         }
     }
 

@@ -37,7 +37,7 @@ extension ComposeService {
             path = absolute(path, from: draft.submitter.fileFolder)
             // A file from elsewhere may name the user's keys.
             let isBeside = path.hasPrefix(draft.submitter.fileFolder + "/")
-            let seal = isSecret ? ", not sealed as an external secret is" : ""
+            let seal = isSecret ? ", not encrypted as an external secret is" : ""
             file.remark(isBeside ? nil : .files, "\(path) is sent to the cluster\(seal)")
             return .from(path)
         }

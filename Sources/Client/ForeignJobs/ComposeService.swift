@@ -6,10 +6,10 @@ struct ComposeService {
 
     private static let omissions = [
         Omission("version .name container_name expose init", nil, Reason.bookkeeping),
-        Omission(".volumes .networks .secrets .configs", nil, "it is left out; what uses it is named by itself"),
+        Omission(".volumes .networks .secrets .configs", nil, "it is left out; each use of it is reported separately"),
         Omission("uid gid", nil, "the file is there for the container's user"),
         Omission("logging", nil, Reason.logs),
-        Omission("mem_reservation reservations.memory", nil, "memory is set aside only as far as it is limited"),
+        Omission("mem_reservation reservations.memory", nil, "memory is reserved only up to its limit"),
         Omission("healthcheck", nil, Reason.health),
         Omission("networks network_mode", nil, Reason.network),
         Omission("domainname extra_hosts dns dns_search links external_links", .network, Reason.network),
@@ -40,7 +40,7 @@ struct ComposeService {
         if let entry = service["entrypoint"], draft.command.isEmpty {
             // An empty entry point clears the image's.
             swap(&draft.command, &draft.arguments)
-            if draft.command.isEmpty { entry.remark(.unknown, "the image's entry point runs all the same") }
+            if draft.command.isEmpty { entry.remark(.unknown, "the image's entry point still runs") }
         }
         for (index, file) in (service["env_file"]?.elements ?? []).enumerated() {
             if index < 16 { read(environmentFile: file) } else { file.remark(.files, "16 files are read at most") }
@@ -64,7 +64,7 @@ struct ComposeService {
         }
         if let replicas = service["deploy"]?["replicas"] ?? service["scale"], let count = replicas.count {
             if count > 1 { draft.set("array", .bare("\(count)", at: replicas.place)) }
-            if count == 0 { replicas.remark(.start, "one container runs all the same") }
+            if count == 0 { replicas.remark(.start, "one container still runs") }
         }
         readResources(service)
         readContainer(service)
@@ -261,7 +261,7 @@ struct ComposeService {
         if value == nil, draft.submitter.hasEnvironmentFile {
             field.remark(.variables, "\(name) is not set, and .env is not read; export its variables first")
         } else if value == nil, isNeeded {
-            field.remark(nil, "\(name) is not set, and stands for nothing")
+            field.remark(nil, "\(name) is not set, and expands to nothing")
         }
         return value
     }

@@ -31,7 +31,7 @@ enum CronDialect {
             guard let period = (try? Duration(text: fields[1])) ?? field.wrong("a period such as @every 1h30m") else {
                 return
             }
-            field.remark(nil, "the first run is at once; there it is after one period")
+            field.remark(nil, "the first run starts immediately, not after one period as in the original system")
             return draft.set("schedule.when", .text("R//PT\(max(1, period.components.seconds))S", at: field.place))
         }
         if self == .nomad, fields.count == 7, ["0", "00"].contains(fields[0]) { fields.removeFirst() }
@@ -46,7 +46,10 @@ enum CronDialect {
         let reason = line == written.lowercased() || line == written ? nil : "what '\(written.prefix(80))' means there"
         draft.set("schedule.when", .text(reason == nil ? written : line, at: field.place), because: reason)
         if let zone = draft.text(of: "schedule.zone"), !zone.hasSuffix("UTC"), fields.count == 5, isAtNight(fields) {
-            field.remark(nil, "a time that a change of the clocks skips or repeats runs once; there never or twice")
+            field.remark(
+                nil,
+                "a time that daylight saving skips or repeats runs once; in the original system never or twice"
+            )
         }
     }
 

@@ -19,7 +19,7 @@ extension Draft {
     func setStopGrace(_ grace: Duration?, from field: Field) {
         guard let grace = grace ?? field.wrong("a duration") else { return }
         let longest = ContainerSetup.graces.upperBound
-        if grace > longest { field.remark(.signal, "a job has \(longest.documentText) at most to end") }
+        if grace > longest { field.remark(.signal, "the grace period is at most \(longest.documentText)") }
         set("stop.grace", .bare(min(grace, longest).documentText, at: field.place))
     }
 

@@ -64,19 +64,24 @@ extension Draft {
     /// Stands in for a volume that begins empty and ends with the container.
     func placeScratch(at target: String, for field: Field) {
         place(Placement(.folder, at: target, for: field))
-        let reason = "it is a plain folder on disk, new at each try, and hides nothing that the image has there"
+        let reason = "it is a plain folder on disk, new for each attempt, and hides nothing that the image has there"
         remark(field.line, field.path, nil, reason)
     }
 
     /// Mounts the folder that the user has given for a volume, or its `part`; else a remark says how to give it.
     func mount(volume name: String, part: String = "", at target: String, isReadOnly: Bool, for field: Field) {
         guard let folder = submitter.volumes[name].map({ absolute($0, from: "/") }) else {
-            let remedy = "name the folder that stands for it, as in --volume \(name.prefix(253))=/FOLDER"
+            let remedy = "name the folder to use for it, as in --volume \(name.prefix(253))=/FOLDER"
             return field.remark(.volumes, "what is written there is lost with the container; " + remedy)
         }
         usedVolumes.insert(name)
         mount(absolute("." + absolute(part, from: "/"), from: folder), at: target, isReadOnly: isReadOnly)
-        remark(field.line, field.path, nil, "\(folder) stands for it, and must be on each node that may run the job")
+        remark(
+            field.line,
+            field.path,
+            nil,
+            "\(folder) is used for it, and must exist on each node that may run the job"
+        )
     }
 
     /// What fetches a URL of http, https or `s3://BUCKET/KEY`; nil, with a remark, of any other.
@@ -157,7 +162,7 @@ extension Draft {
     }
 
     func setDisk(_ bytes: Double, at place: DocumentPlace) {
-        if bytes > 0 { set("resources.disk", .memory(bytes, at: place), because: "set aside, not enforced") }
+        if bytes > 0 { set("resources.disk", .memory(bytes, at: place), because: "reserved, not enforced") }
     }
 
     /// Mails the first of a list of addresses; returns what is left to say.

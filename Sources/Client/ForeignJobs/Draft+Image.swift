@@ -38,7 +38,7 @@ extension Draft {
     /// Says what a task sees that has no container where it comes from.
     func remarkOnSight(line: Int, subject: String) {
         guard runsOnNodeFiles else {
-            let reason = "there it runs among the files of the node; here it sees only \(observation)"
+            let reason = "in the original system it sees the node's files; here it sees only \(observation)"
             return remark(line, subject, .paths, reason)
         }
         remark(line, subject, nil, "it sees only \(observation)")
@@ -53,7 +53,7 @@ extension Draft {
 
     func chooseImage() {
         let isOnNode = runsOnNodeFiles
-        if has("image"), submitter.image != nil { remark(0, "--image", nil, "it takes the place of the file's image") }
+        if has("image"), submitter.image != nil { remark(0, "--image", nil, "it replaces the file's image") }
         guard submitter.image != nil || !has("image") else { return }
         let reason = submitter.image == nil ? "the cluster's default" : "from --image"
         let shown: String
@@ -73,6 +73,6 @@ extension Draft {
         }
         if submitter.image == nil { remark(0, "", nil, "the file names no image; the cluster's default is \(shown)") }
         guard isOnNode, let user = remove("user") else { return }
-        remark(user.place.line, "user", .privileges, "among the node's programs a job runs as your account")
+        remark(user.place.line, "user", .privileges, "with the node's software, a job runs as your Unix user")
     }
 }

@@ -114,7 +114,7 @@ final class Draft {
 
     /// Lets a failed command be tried again, as often as a job can be.
     func retry(_ count: Int, at line: Int, because reason: String? = nil) {
-        if count > 100 { remark(line, "", .retries, "the job is tried again 100 times at most") }
+        if count > 100 { remark(line, "", .retries, "the job is retried at most 100 times") }
         if count > 0 { set("retries.limit", .bare("\(min(count, 100))"), because: reason) }
     }
 
@@ -144,7 +144,7 @@ final class Draft {
         let isOnNode = runsOnNodeFiles
         chooseImage()
         if !has("checkpoint.recovery") {
-            let reason = "as there, a lost job begins anew; with restore it goes on from a checkpoint"
+            let reason = "as in the original system, a lost job restarts; with restore it resumes from a checkpoint"
             set("checkpoint.recovery", .bare("restart"), because: reason)
         }
         hideValues()

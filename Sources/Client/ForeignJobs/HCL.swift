@@ -74,7 +74,7 @@ struct HCL {
         let isType = ["string", "number", "bool"].contains(word) || word.hasPrefix("list(") || word.hasPrefix("map(")
         guard isType || decimalNumber(word) != nil || ["true", "false", "null"].contains(word) else {
             place = start
-            throw problem("'\(word.prefix(40))' is an expression, and none is worked out here; write its value")
+            throw problem("'\(word.prefix(40))' is an expression, and expressions are not evaluated; write its value")
         }
         return .bare(word, at: start)
     }

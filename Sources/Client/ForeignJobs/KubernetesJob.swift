@@ -17,7 +17,7 @@ struct KubernetesJob {
         ),
         Omission("namespace tolerations schedulerName", nil, Reason.foreignName),
         Omission("priorityClassName priority preemptionPolicy", nil, Reason.order),
-        Omission("requests.memory", nil, "memory is set aside only as far as it is limited"),
+        Omission("requests.memory", nil, "memory is reserved only up to its limit"),
         Omission("dnsPolicy hostNetwork enableServiceLinks", nil, Reason.network),
         Omission("hostAliases dnsConfig subdomain", .network, Reason.network),
         Omission(
@@ -120,7 +120,10 @@ struct KubernetesJob {
             draft.set("array.indices", .text("0-\(count - 1)", at: (completions ?? job).place))
             draft.set("array.atOnce", .bare("\(max(1, min(atOnce, count)))"))
             if completions == nil {
-                parallelism?.remark(.tasks, "there the job is done when one pod succeeds; here all tasks must")
+                parallelism?.remark(
+                    .tasks,
+                    "in Kubernetes the job is done when one pod succeeds; here all tasks must succeed"
+                )
             }
         }
         if job["completionMode"]?.text == "Indexed" {
@@ -135,7 +138,7 @@ struct KubernetesJob {
             draft.set("retries.maximumBackoff", .bare("6m"))
         }
         if count > 1, each == nil {
-            let reason = "retries count for each task, and the other tasks go on when one has failed"
+            let reason = "retries count for each task, and the other tasks continue when one has failed"
             draft.remark(limit?.place.line ?? 0, "backoffLimit", nil, reason)
         }
         if let deadline = job["activeDeadlineSeconds"], let seconds = deadline.count {
@@ -143,7 +146,10 @@ struct KubernetesJob {
             draft.set("stop.atTimeLimit", .bare("true"))
             // The default of terminationGracePeriodSeconds.
             if !draft.has("stop.grace") { draft.set("stop.grace", .seconds(30)) }
-            deadline.remark(count > 1 ? .limits : nil, "it holds for each try of each task, without the waiting")
+            deadline.remark(
+                count > 1 ? .limits : nil,
+                "it applies to each attempt of each task, and excludes waiting time"
+            )
         }
     }
 
@@ -222,7 +228,7 @@ struct KubernetesJob {
         for case let field? in [limits, requests].map({ $0?["ephemeral-storage"] }) {
             if let bytes = quantity(field) { draft.setDisk(bytes, at: field.place) }
         }
-        limits?["ephemeral-storage"]?.remark(nil, "the job is not kept from writing more")
+        limits?["ephemeral-storage"]?.remark(nil, "the limit is not enforced")
         for case let field? in [requests, limits].map({ $0?["nvidia.com/gpu", "amd.com/gpu"] }) {
             if let count = field.count { draft.set("resources.gpus", .bare("\(count)", at: field.place)) }
         }

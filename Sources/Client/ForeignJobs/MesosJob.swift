@@ -27,7 +27,7 @@ struct MesosJob {
         Omission(
             "parents",
             .dependency,
-            "alone, the job runs once and at once; submit their files in the same command"
+            "alone, the job runs once, immediately; submit their files in the same command"
         ),
         Omission("disabled", .start, "the job is not held; hold it with 'godwit job hold'"),
         Omission("executor executorFlags async", .scheduler, "there is no executor; the command runs by itself"),
@@ -41,7 +41,7 @@ struct MesosJob {
         if draft.command.isEmpty { draft.arguments = root["args"]?.texts ?? [] }
         if let instances = root["instances"], let count = instances.count {
             if count > 1 { draft.set("array", .bare("\(count)", at: instances.place)) }
-            if count == 0 { instances.remark(.start, "one instance runs all the same") }
+            if count == 0 { instances.remark(.start, "one instance still runs") }
         }
         for entry in root["env"]?.entries ?? [] {
             if entry.node.scalar == nil {
@@ -78,7 +78,7 @@ struct MesosJob {
         )
         ChronosSchedule.read(root, into: draft)
         if draft.has("schedule") {
-            draft.set("schedule.missed", .bare("skip"), because: "as there, a turn that is too late is left out")
+            draft.set("schedule.missed", .bare("skip"), because: "as in Chronos, a run that is too late is skipped")
             root["epsilon"]?.copy(to: "schedule.missedAfter")
             if root["concurrent"]?.flag == true { draft.set("schedule.overlap", .bare("allow")) }
         } else {

@@ -32,7 +32,10 @@ struct MesosSandbox {
         if draft.has("image"), draft.placements.count > 1, let type = root["container"]?["type"],
             type.text?.uppercased() == "MESOS"
         {
-            type.remark(.paths, "there it starts in the sandbox unless the image names a folder; here in / then")
+            type.remark(
+                .paths,
+                "in Mesos it starts in the sandbox unless the image names a folder; here it starts in / instead"
+            )
         }
     }
 

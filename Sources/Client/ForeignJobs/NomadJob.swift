@@ -18,7 +18,7 @@ struct NomadJob {
         ),
         Omission("datacenters region namespace node_pool", nil, Reason.foreignName),
         Omission("priority affinity affinities spread spreads", nil, Reason.order),
-        Omission("sticky ephemeral_disk.migrate", .volumes, "every try begins with empty folders"),
+        Omission("sticky ephemeral_disk.migrate", .volumes, "every attempt starts with empty folders"),
         Omission("template.source source_path", .files, "only the data of a template is written"),
         Omission("uid gid", nil, "the file is there for the container's user"),
         Omission("headers getter_headers insecure getter_insecure", .files, "a URL is fetched without this"),
@@ -39,7 +39,7 @@ struct NomadJob {
         Omission("constraint constraints", .placement, Reason.placement),
         Omission("privileged devices device", .privileges, Reason.privileges),
         Omission("sysctl", .limits, Reason.limits),
-        Omission("parameterized parameterized_job", .start, "the job is not dispatched; it runs at once, and once"),
+        Omission("parameterized parameterized_job", .start, "the job is not dispatched; it runs once, immediately"),
         Omission("stop", .start, Reason.start),
     ]
 
@@ -60,7 +60,7 @@ struct NomadJob {
         if type.hasPrefix("sys") { draft.remark(line, "type \(type)", .nodes, "it runs on one node, not on each") }
         let count = group["count"]?.count ?? 1
         if count > 1 { draft.set("array", .bare("\(count)", at: group.place)) }
-        if count == 0 { group["count"]?.remark(.start, "one task runs all the same") }
+        if count == 0 { group["count"]?.remark(.start, "one task still runs") }
         let names = [("JOB", job), ("GROUP", group), ("TASK", task)]
         for (level, field) in names { draft.setVariable("NOMAD_\(level)_NAME", field["name"]?.text ?? draft.name) }
         draft.setVariable("NOMAD_JOB_ID", draft.name)
@@ -98,7 +98,7 @@ struct NomadJob {
         for other in lines.dropFirst() { other.remark(.schedule, "a job has one schedule; this one is left out") }
         draft.set("schedule.overlap", .bare(periodic["prohibit_overlap"]?.flag == true ? "skip" : "allow"))
         if let enabled = periodic["enabled"], enabled.flag == false {
-            enabled.remark(.start, "the turns run all the same")
+            enabled.remark(.start, "the scheduled runs still start")
         }
     }
 

@@ -143,7 +143,9 @@ struct PBSScript {
                 option.remark(nil, reason)
             }
             guard draft.has("notify") else { return }
-            if !events.contains(where: "ef".contains) { option.remark(nil, "every failure is told, not only an abort") }
+            if !events.contains(where: "ef".contains) {
+                option.remark(nil, "every failure is reported, not only an abort")
+            }
         }
         if events.contains(where: "bj".contains) { option.remark(nil, Reason.mail) }
     }
@@ -161,7 +163,7 @@ struct PBSScript {
         else { return }
         if let home = draft.submitter.environment("HOME"), draft.sees(home) { return script.folder = home }
         let reason =
-            "there the script starts in your home folder, which it does not see here; add #PBS -d with a folder"
+            "in PBS the script starts in your home folder, which it does not see here; add #PBS -d with a folder"
         draft.remark(0, "", .paths, reason)
     }
 

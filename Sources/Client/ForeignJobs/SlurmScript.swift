@@ -178,7 +178,7 @@ struct SlurmScript {
         }
         if let disk = options["tmp"], let bytes = disk.bytes(unit: 0x1p20) {
             draft.setDisk(bytes, at: disk.place)
-            disk.remark(nil, "there the node must only have so much; here it is set aside for each task")
+            disk.remark(nil, "in Slurm the node only needs to have this much; here it is reserved for each task")
         }
         return tasks
     }
@@ -231,7 +231,12 @@ struct SlurmScript {
         guard limit > 0 else { return signal.remark(nil, "without --time it is never sent") }
         guard head.uppercased().hasPrefix("B:"), grace < limit, grace > 0,
             "TERM USR1 USR2 INT HUP QUIT ALRM URG XCPU".fields.contains(name)
-        else { return signal.remark(.signal, "it is not sent; only the script can be told (B:), within its time") }
+        else {
+            return signal.remark(
+                .signal,
+                "it is not sent; only the script can be signalled (B:), within its time limit"
+            )
+        }
         draft.set("timeLimit.signal", .bare(name))
         draft.set("timeLimit.grace", .seconds(grace, at: signal.place))
     }

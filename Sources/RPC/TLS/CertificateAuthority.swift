@@ -71,9 +71,9 @@ package struct CertificateAuthority: Sendable {
             throw TLSError(
                 .argument,
                 above.isEmpty
-                    ? "the authority of cluster \(cluster) was made without room for a delegate: give its own folder to the agent that renews, "
-                        + "or make a new authority with `godwit ca init`"
-                    : "a delegate cannot delegate: name the folder of the cluster's authority"
+                    ? "the CA of cluster \(cluster) was created without support for intermediate CAs: give "
+                        + "its own folder to the agent that renews, or create a new CA with `godwit ca init`"
+                    : "an intermediate CA cannot create another: name the folder of the cluster's CA"
             )
         }
         try requireValid(at: now)
@@ -99,7 +99,7 @@ package struct CertificateAuthority: Sendable {
 
     /// Reads `ca.crt` and `ca.key` from a folder.
     package static func load(from folder: String) throws -> CertificateAuthority {
-        let hint = "make an authority with `godwit ca init`, or name the folder that holds ca.crt and ca.key"
+        let hint = "create a CA with `godwit ca init`, or name the folder that holds ca.crt and ca.key"
         let certificates = try PEMContents(
             SecretFile.read("\(folder)/ca.crt", isSecret: false, missingHint: hint)
         ).certificates
@@ -107,7 +107,7 @@ package struct CertificateAuthority: Sendable {
         guard let certificate = certificates.first, let cluster = certificate.authorityCluster,
             certificate.isRoot || certificates.last?.isRoot == true
         else {
-            throw TLSError(.file, "\(folder)/ca.crt is not the certificate of a Godwit authority: \(hint)")
+            throw TLSError(.file, "\(folder)/ca.crt is not the certificate of a Godwit CA: \(hint)")
         }
         guard let key = contents.key, certificate.matches(key) else {
             throw TLSError(.file, "\(folder)/ca.key is not the key of \(folder)/ca.crt: \(hint)")
@@ -126,7 +126,7 @@ package struct CertificateAuthority: Sendable {
     /// An existing authority is never overwritten: its key cannot be had again.
     package func save(to folder: String) throws {
         try SecretFile.makeFolder(folder, mode: 0o700)
-        let hint = "there is an authority already; name another folder, or issue with the one that is there"
+        let hint = "a CA already exists there; name another folder, or issue with the existing one"
         try SecretFile.create("\(folder)/ca.key", mode: 0o600, Array(key.pem.utf8), replaceHint: hint)
         let certificates = try ([certificate] + above).map { try $0.pem }.joined()
         try SecretFile.create("\(folder)/ca.crt", mode: 0o644, Array(certificates.utf8), replaceHint: hint)
@@ -184,8 +184,8 @@ package struct CertificateAuthority: Sendable {
         guard bundle.identity.cluster == cluster else {
             throw TLSError(
                 .wrongCluster,
-                "\(bundle.identity) is of cluster \(bundle.identity.cluster), this authority of cluster \(cluster):"
-                    + " name the folder of that cluster's authority"
+                "\(bundle.identity) is of cluster \(bundle.identity.cluster), this CA of cluster \(cluster): "
+                    + "name the folder of that cluster's CA"
             )
         }
         let old = bundle.certificate
@@ -213,7 +213,7 @@ package struct CertificateAuthority: Sendable {
     ) throws -> (pem: [UInt8], certificate: Certificate) {
         let request = try CertificateRequest(pem: request)
         guard identity.place != nil else {
-            throw TLSError(.wrongPeer, "\(identity) is not a node: only nodes' certificates are renewed by themselves")
+            throw TLSError(.wrongPeer, "\(identity) is not a node: only nodes' certificates are renewed automatically")
         }
         guard try request.uri == identity.uri else {
             throw TLSError(
@@ -222,7 +222,7 @@ package struct CertificateAuthority: Sendable {
             )
         }
         guard identity.cluster == cluster, delegation?.allows(identity) ?? true else {
-            throw TLSError(.wrongPeer, "this issuer (\(certificate.subject)) does not vouch for \(identity)")
+            throw TLSError(.wrongPeer, "this issuer (\(certificate.subject)) may not sign for \(identity)")
         }
         let issued = try certify(identity, request.publicKey, Self.usage(of: identity), now: now, lifetime: lifetime)
         let pem = try ([issued, certificate] + above).map { try $0.pem }.joined()
@@ -241,7 +241,7 @@ package struct CertificateAuthority: Sendable {
         key given: PrivateKey? = nil
     ) throws -> IdentityBundle {
         if let delegation, !delegation.allows(identity) {
-            throw TLSError(.argument, "a delegate (\(certificate.subject)) cannot issue for \(identity)")
+            throw TLSError(.argument, "an intermediate CA (\(certificate.subject)) cannot issue for \(identity)")
         }
         let key = try given ?? PrivateKey.random()
         let issued = try certify(identity, key, usage, now: now, lifetime: lifetime)
@@ -259,7 +259,7 @@ package struct CertificateAuthority: Sendable {
         guard now <= certificate.notAfter else {
             throw TLSError(
                 .certificateExpired,
-                "the authority of cluster \(cluster) expired at \(certificate.notAfter): make a new one with `godwit ca init`"
+                "the CA of cluster \(cluster) expired at \(certificate.notAfter): make a new one with `godwit ca init`"
             )
         }
     }

@@ -147,12 +147,12 @@ package struct PendingCertificate: Sendable {
         guard identity == wanted else { throw refuse("its certificate is of \(identity)") }
         guard certificate.notAfter > old.certificate.notAfter || wanted != old.identity, certificate.notAfter > now
         else {
-            throw refuse("its certificate ends at \(certificate.notAfter), no later than the one that there is")
+            throw refuse("its certificate expires at \(certificate.notAfter), no later than the current one")
         }
         let above = certificates.dropFirst().filter(\.isAuthority)
         let chain = above.filter { !$0.isRoot }
         guard let authority = certificate.authority(among: old.authorities + authorities, through: chain) else {
-            throw refuse("its certificate comes from no authority that this node trusts")
+            throw refuse("its certificate was not issued by a CA that this node trusts")
         }
         for link in [certificate] + chain + [authority] {
             guard link.notBefore <= now else {
@@ -164,7 +164,7 @@ package struct PendingCertificate: Sendable {
         }
         guard chain.count <= 1, revocations.allows(certificate, issuer: chain.first ?? authority, anchor: authority)
         else {
-            throw refuse("its certificate comes from an authority that may not vouch for \(identity)")
+            throw refuse("its certificate comes from a CA that may not sign for \(identity)")
         }
         return IdentityBundle(
             identity: identity,

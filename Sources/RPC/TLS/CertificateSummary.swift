@@ -58,15 +58,16 @@ package struct CertificateSummary: Sendable, Hashable {
     /// `file` is where the agent reads its identity.
     package func renewalProblem(at now: Timestamp, file: String) -> String? {
         let remedy =
-            "renew it with `godwit ca renew FILE` where the authority is, and put the file in the place of \(file); the agent takes it "
-            + "without a restart"
+            "renew it with `godwit ca renew FILE` on the machine that has the CA, and replace \(file) with the "
+            + "result; the agent reloads it without a restart"
         switch renewal(at: now) {
         case .notDue: return nil
         case .due:
             return "The certificate of \(identity) is past half of its life and expires at \(notAfter): \(remedy)."
         case .expired:
             return
-                "The certificate of \(identity) expired at \(notAfter), so nobody lets this agent in any more: \(remedy)."
+                "The certificate of \(identity) expired at \(notAfter), so other agents and clients refuse this "
+                + "agent: \(remedy)."
         }
     }
 }

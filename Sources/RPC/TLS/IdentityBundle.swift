@@ -51,7 +51,7 @@ package struct IdentityBundle: Sendable {
         guard !authorities.isEmpty else {
             throw TLSError(
                 .file,
-                "\(place) holds no certificate of an authority: make the file with `godwit ca issue`, or append ca.crt to it"
+                "\(place) holds no CA certificate: make the file with `godwit ca issue`, or append ca.crt to it"
             )
         }
         self.init(
@@ -135,7 +135,7 @@ package struct IdentityBundle: Sendable {
 package func readAuthorities(pem: [UInt8], place: String) throws -> [Certificate] {
     let authorities = try PEMContents(pem).certificates.filter(\.isAuthority)
     guard !authorities.isEmpty else {
-        throw TLSError(.file, "\(place) holds no certificate of an authority: give it the ca.crt of one")
+        throw TLSError(.file, "\(place) holds no CA certificate: name a ca.crt")
     }
     return authorities
 }

@@ -151,7 +151,7 @@ package enum PeerIdentity: Sendable, Hashable, CustomStringConvertible {
             guard let right = UserRight(rawValue: organizationalUnit) else {
                 throw TLSError(
                     .identityInvalid,
-                    "its organizational unit \(quoted(organizationalUnit)) is not a right (admin, submit or read)"
+                    "its organizational unit \(quoted(organizationalUnit)) is not a user role (admin, submit or read)"
                 )
             }
             self = .user(cluster: ClusterID(rawValue: parts[0]), user: UserID(rawValue: parts[2]), right: right)

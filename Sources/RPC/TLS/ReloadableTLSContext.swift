@@ -106,7 +106,7 @@ package final class ReloadableTLSContext: Sendable {
         // What is written must be what is read, or the next start would fail.
         let copy = try IdentityBundle(pem: Array(bundle.pem.utf8), place: "the renewed identity")
         guard copy.identity == identity, copy.ownAuthority != nil else {
-            throw TLSError(.argument, "the renewed identity is not complete: its own authority is missing")
+            throw TLSError(.argument, "the renewed identity is not complete: its own CA is missing")
         }
         try copy.replace(path)
         try reloadIfChanged()

@@ -47,7 +47,7 @@ package final class TLSContext: Sendable {
         guard bundle.identity == identity else {
             throw TLSError(
                 .argument,
-                "the new certificate is of \(bundle.identity), this is \(identity): restart with it to become somebody else"
+                "the new certificate is of \(bundle.identity), this is \(identity): restart with it to change identity"
             )
         }
         let fresh = try LibSSLContext(role, bundle, authorities, revocations)

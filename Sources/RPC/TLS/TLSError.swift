@@ -54,7 +54,7 @@ extension TLSError {
     static func library(_ doing: String) -> TLSError {
         let code = ERR_get_error()
         ERR_clear_error()
-        guard code != 0 else { return TLSError(.library, "\(doing) failed without telling why") }
+        guard code != 0 else { return TLSError(.library, "\(doing) failed without a reason") }
         return TLSError(.library, "\(doing) failed: \(libraryText(code))")
     }
 
@@ -74,8 +74,8 @@ extension TLSError {
             X509_V_ERR_AKID_ISSUER_SERIAL_MISMATCH, X509_V_ERR_SUBJECT_ISSUER_MISMATCH:
             return TLSError(
                 .authorityUnknown,
-                "\(who) was issued by another cluster's authority: use an identity file of the cluster you want to reach"
-                    + ", or, if it is a further authority of this cluster, append its ca.crt to the identity file"
+                "\(who) was issued by another cluster's CA: use an identity file of the cluster you want to "
+                    + "reach, or, if it is an additional CA of this cluster, append its ca.crt to the identity file"
             )
         case X509_V_ERR_CERT_SIGNATURE_FAILURE, X509_V_ERR_UNABLE_TO_DECRYPT_CERT_SIGNATURE:
             return TLSError(.certificateRefused, "\(who) carries a forged signature: do not trust this address")
@@ -98,8 +98,9 @@ extension TLSError {
         case X509_V_ERR_PERMITTED_VIOLATION:
             return TLSError(
                 .authorityUnknown,
-                "\(who) comes from an authority that may not vouch for it: a delegate vouches for nodes only, and one that is trusted for a "
-                    + "site for nodes of that site, not under the name of another site's node; `godwit ca trust list` shows for which"
+                "\(who) comes from a CA that may not sign for it: an intermediate CA signs only for nodes, and "
+                    + "a CA that is trusted for one site only for that site's nodes, never under the name of another "
+                    + "site's node; `godwit ca trust list` shows each CA's scope"
             )
         case X509_V_ERR_INVALID_PURPOSE:
             return TLSError(
@@ -119,8 +120,8 @@ extension TLSError {
         case SSL_R_TLSV1_ALERT_UNKNOWN_CA:
             return TLSError(
                 .authorityUnknown,
-                "the \(peer) refused our certificate: the certificate was issued by another cluster's authority;"
-                    + " use the identity file of the cluster you want to reach"
+                "the \(peer) refused our certificate: the certificate was issued by another cluster's CA; use "
+                    + "the identity file of the cluster you want to reach"
             )
         case SSL_R_SSLV3_ALERT_CERTIFICATE_EXPIRED:
             return TLSError(

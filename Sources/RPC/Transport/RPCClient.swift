@@ -358,7 +358,7 @@ package final class RPCClient: Sendable {
         case let error as IOError where error.errnoCode == ECONNREFUSED:
             why = "connection refused: is godwitd running there?"
         case let error as IOError where [EHOSTUNREACH, ENETUNREACH].contains(error.errnoCode):
-            why = "no way to that machine: check the address and the network"
+            why = "no route to that machine: check the address and the network"
         case let error as IOError: why = "\(error.description)"
         case let error as ChannelError:
             if case .connectTimeout = error {

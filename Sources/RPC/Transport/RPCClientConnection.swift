@@ -119,7 +119,10 @@ final class RPCClientConnection: ChannelInboundHandler {
                 [weak self] () -> Void in
                 guard let self else { return }
                 self.abandon(
-                    RPCFailure(.unavailable, "the agent at \(self.place) did not say hello in time: ask another agent")
+                    RPCFailure(
+                        .unavailable,
+                        "the agent at \(self.place) did not complete the handshake in time: ask another agent"
+                    )
                 )
             }
             state = .awaitingHello(peer, timeout: timeout)
@@ -198,7 +201,10 @@ final class RPCClientConnection: ChannelInboundHandler {
             hello.minimumVersion <= hello.maximumVersion
         else {
             abandon(
-                RPCFailure(.unavailable, "the agent at \(place) did not say hello: check the address and the versions")
+                RPCFailure(
+                    .unavailable,
+                    "the agent at \(place) sent no Hello message: check the address and the versions"
+                )
             )
             return
         }

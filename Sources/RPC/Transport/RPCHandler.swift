@@ -75,9 +75,9 @@ package struct RPCRequest: Sendable {
             let whose = peer.node == nil ? "" : ", which no node has"
             throw RPCFailure(
                 .forbidden,
-                "\(peer) may not do this: it takes the right \(right.rawValue)\(whose);"
-                    + " ask the cluster's administrator for a certificate made with"
-                    + " `godwit ca issue --role \(right.rawValue) --user \(peer.node == nil ? peer.commonName : "NAME")`"
+                "\(peer) may not do this: it requires the role \(right.rawValue)\(whose); ask the cluster's "
+                    + "administrator for a certificate made with `godwit ca issue --role \(right.rawValue) --user "
+                    + "\(peer.node == nil ? peer.commonName : "NAME")`"
             )
         }
     }

@@ -108,7 +108,10 @@ final class RPCServerConnection: ChannelDuplexHandler {
             let timeout = context.eventLoop.assumeIsolated().scheduleTask(in: limits.handshakeTimeout) {
                 [weak self] () -> Void in
                 self?.refuse(
-                    RPCFailure(.deadlineExceeded, "the client did not say hello in time: it is not a Godwit client")
+                    RPCFailure(
+                        .deadlineExceeded,
+                        "the client did not complete the handshake in time: it is not a Godwit client"
+                    )
                 )
             }
             state = .awaitingHello(peer, timeout: timeout)

@@ -186,7 +186,7 @@ extension RPCRequest {
         throw RPCFailure(
             .forbidden,
             "job '\(job.specification.name)' belongs to \(job.submitter); ask its owner or an administrator: "
-                + "to act on the jobs of others takes the right admin"
+                + "controlling other users' jobs requires the admin role"
         )
     }
 }

@@ -42,7 +42,7 @@ extension PeerLink {
     ///
     /// After a failure that was begun it is not known whether they are in it.
     func propose(_ commands: [[UInt8]], to node: NodeID, timeout: Duration) async throws -> ProposeAnswer {
-        precondition(!commands.isEmpty, "a request without commands asks for the right to run")
+        precondition(!commands.isEmpty, "a request without commands asks for a lease")
         let request = WireProposeRequest.with { $0.commands = commands.map { Data($0) } }
         return try await ProposeAnswer(
             call(.propose, request, on: node, timeout: timeout),

@@ -263,7 +263,7 @@ final class PeerConnection: Sendable {
     private func connected(_ failureCount: Int) async throws(RPCFailure) -> RPCClient {
         let addresses = context.directory.addresses(of: node)
         guard !addresses.isEmpty else {
-            throw RPCFailure(.unavailable, "node \(node) cannot be reached: nobody has told its address yet")
+            throw RPCFailure(.unavailable, "node \(node) cannot be reached: its address is not known yet")
         }
         // Each failure tries the next address that is told of the node.
         let address = addresses[failureCount % addresses.count]

@@ -180,7 +180,7 @@ package final class PeerConnections: PeerLink {
                 } else if connections.withLock({ $0 == nil }) {
                     "this agent is stopping: ask another agent"
                 } else {
-                    "node \(quoted(node.rawValue)) cannot be reached: nobody has told its address"
+                    "node \(quoted(node.rawValue)) cannot be reached: its address is not known"
                 }
             throw RPCFailure(.unavailable, why, wasNotBegun: true)
         }

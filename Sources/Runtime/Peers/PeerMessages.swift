@@ -175,7 +175,7 @@ extension ProposeAnswer {
             guard wire.terms.count == commandCount else {
                 throw RPCFailure(
                     .internal,
-                    "the leader told \(wire.terms.count) terms of \(commandCount) commands: upgrade the older agent"
+                    "the leader sent \(wire.terms.count) terms of \(commandCount) commands: upgrade the older agent"
                 )
             }
             let term = wire.terms.first?.prefix(8).reduce(UInt64(0)) { $0 << 8 | UInt64($1) }

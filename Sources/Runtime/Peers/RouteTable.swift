@@ -89,9 +89,10 @@ package struct RouteTable: RPCHandler {
         throw RPCFailure(
             .conflict,
             theirs == 0
-                ? "the cluster was begun anew with `godwitd recover` since node \(node) was part of it; on node \(node), \(remedy)"
-                : "node \(node) and this one are of two different histories of the cluster, because `godwitd recover` was used; on the node "
-                    + "that is to give way, \(remedy)",
+                ? "the cluster was re-formed with `godwitd recover` since node \(node) was part of it; on "
+                    + "node \(node), \(remedy)"
+                : "node \(node) and this one are of two different histories of the cluster, because `godwitd "
+                    + "recover` was used; on the node whose history is to be discarded, \(remedy)",
             wasNotBegun: true
         )
     }
@@ -103,8 +104,8 @@ extension RPCRequest {
         guard let node = peer.node else {
             throw RPCFailure(
                 .forbidden,
-                "\(peer) may not use method \(method.rawValue): agents ask it each other, with the certificate of a node; "
-                    + "use `godwit`, which asks what users may ask"
+                "\(peer) may not use method \(method.rawValue): it is internal to agents and requires a node "
+                    + "certificate; use the `godwit` command"
             )
         }
         return node

@@ -216,7 +216,7 @@ package struct RoutingHandler: RPCHandler {
                     "node \(node) knows no leader at the moment (\(answering) of \(voters) voters answer); "
                         + (answering > voters / 2
                             ? "try again"
-                            : "ask an agent that reaches a majority, or see what `godwit status` says of this one"),
+                            : "ask an agent that reaches a quorum, or see what `godwit status` says of this one"),
                     wasNotBegun: true
                 )
                 if arrival != .fromCaller { throw refusal }
@@ -282,7 +282,7 @@ package struct RoutingHandler: RPCHandler {
         do {
             identity = try PeerIdentity(uri: forward.identity, organizationalUnit: forward.organizationalUnit)
         } catch {
-            throw RPCFailure(.invalid, "node \(sender) passed on a call whose caller cannot be told: \(error)")
+            throw RPCFailure(.invalid, "node \(sender) passed on a call whose caller cannot be identified: \(error)")
         }
         guard identity.cluster == call.peer.cluster else {
             throw RPCFailure(

@@ -64,8 +64,9 @@ package struct ClusterRecovery: Sendable {
         guard membership.voters != [member] || membership.isJoint else {
             throw Refusal(
                 description: membership.members == [member]
-                    ? "This node is a cluster of its own already: nothing is lost. Start its agent."
-                    : "This node is the only voter of its cluster, so no majority can have been lost without it. Start its agent."
+                    ? "This node is already a single-node cluster: nothing is lost. Start its agent."
+                    : "This node is the only voter of its cluster, so no quorum can have been lost without "
+                        + "it. Start its agent."
             )
         }
         guard let record = state.node(withMember: number) else {

@@ -70,8 +70,9 @@ extension Replica {
         let limit = mayPack ? "4 MiB, and 1 MiB when compressed" : "1 MiB until all nodes are upgraded"
         throw Refusal(
             .invalid,
-            "The request is too large for one entry of the cluster's log, which holds \(limit). Put long scripts and "
-                + "texts into files that `files` names with `from`, make jobs that are alike an array, or split the workflow."
+            "The request is too large for one entry of the cluster's log, which holds \(limit). Put long "
+                + "scripts and texts into files that `files` names with `from`, make similar jobs an array, or split "
+                + "the workflow."
         )
     }
 
@@ -95,7 +96,8 @@ extension Replica {
                 throw ReplicationError(
                     isUnknown: false,
                     description:
-                        "The change was not made: it was decided in term \(term), and this agent leads no more in that."
+                        "The change was not made: it was decided in term \(term), and this agent is no longer "
+                        + "that term's leader."
                 )
             }
             if !node.isLeader, isAlone {
@@ -218,7 +220,7 @@ extension Replica {
             throw ReplicationError(
                 isUnknown: false,
                 description:
-                    "The change was not made: \(reason). Look at `godwit status`: a majority of the voters must answer."
+                    "The change was not made: \(reason). Look at `godwit status`: a quorum of voters must answer."
             )
         }
         nextLeaderWaiter += 1

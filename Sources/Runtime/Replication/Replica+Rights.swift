@@ -60,8 +60,9 @@ extension Replica {
             guard isOwn else {
                 throw Refusal(
                     .invalid,
-                    "node \(other) may not propose this: a node speaks for itself, as its certificate describes it, and "
-                        + "for the jobs that it holds. More takes a vote, which an administrator allows with `godwit access voters`"
+                    "node \(other) may not propose this: a node may only report on itself, as its certificate "
+                        + "describes it, and on its own jobs. Anything else requires a voter, which an administrator "
+                        + "allows with `godwit access voters`"
                 )
             }
             logged.command = .attributed(.ofNode(node: other, command: logged.command))

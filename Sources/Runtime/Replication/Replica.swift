@@ -370,9 +370,9 @@ package actor Replica {
             with: ReplicationError(
                 isUnknown: true,
                 description:
-                    "It is not known whether the change was made: no majority of the voters has answered within "
-                    + "\((hurried == nil ? proposalTimeout : haste).text). "
-                    + "Look at `godwit status`, and at what became of the change before you repeat it."
+                    "It is not known whether the change was made: no quorum has answered within "
+                    + "\((hurried == nil ? proposalTimeout : haste).text). Look at `godwit status`, and at what "
+                    + "became of the change before you repeat it."
             )
         )
         pump()

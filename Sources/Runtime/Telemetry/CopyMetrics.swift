@@ -23,12 +23,13 @@ package struct CopyMetrics: Sendable {
         )
         spared = counter(
             "godwit_checkpoint_copy_spared_bytes_total",
-            "Bytes of checkpoints that need not come, because earlier generations with the same data are here."
+            "Bytes of checkpoints that were not transferred, because earlier generations here hold the same data."
         )
         copied = counter("godwit_checkpoint_copies_total", "Copies of checkpoints that came in full.")
         declined = counter(
             "godwit_checkpoint_copies_declined_total",
-            "Copies of checkpoints that this node could not take, for want of room or because every source was damaged."
+            "Copies of checkpoints that this node could not take, for lack of space or because every source was "
+                + "damaged."
         )
         underWay = registry.meter(
             "godwit_checkpoint_copies_under_way",
@@ -36,7 +37,7 @@ package struct CopyMetrics: Sendable {
         )
         checked = counter(
             "godwit_checkpoint_checks_total",
-            "Checkpoints on this disk of which every byte was read and looked at, regularly or because somebody asked."
+            "Checkpoints on this disk that were verified in full, by scrubbing or on request."
         )
         damaged = counter("godwit_checkpoint_damage_total", "Checkpoints on this disk that were found damaged.")
         replaced = counter(

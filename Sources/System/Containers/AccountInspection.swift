@@ -32,8 +32,8 @@ struct AccountInspection {
         else {
             throw ContainerError(
                 .pathRefused,
-                "The image would give the job another user or group than those of the account \(account).",
-                remedy: "Take names that are numbers out of its /etc/passwd and /etc/group."
+                "The image would run the job with a uid or gid other than those of Unix user \(account).",
+                remedy: "Remove numeric names from its /etc/passwd and /etc/group."
             )
         }
     }
@@ -76,8 +76,8 @@ struct AccountInspection {
         }
         throw ContainerError(
             .pathRefused,
-            "The job would have \(name) open, which the account \(account) cannot open in its container.",
-            remedy: "Its owner can allow that; if it has taken the place of one of the job's files, put that one back."
+            "The job would have \(name) open, which Unix user \(account) cannot open in its container.",
+            remedy: "Its owner can allow that; if it replaced one of the job's files, restore the original."
         )
     }
 

@@ -43,7 +43,7 @@ struct BundleBuilder {
             throw ContainerError(
                 .settingInvalid,
                 "The working directory \"\(directory)\" is not an absolute path.",
-                remedy: "Write it from the container's root."
+                remedy: "Write an absolute path in the container."
             )
         }
         let granted = account == nil ? request.setup.capabilities : []
@@ -284,7 +284,7 @@ struct BundleBuilder {
             throw ContainerError(
                 .settingInvalid,
                 "The mount target \"\(mount.target)\" is not an absolute path without \"..\".",
-                remedy: "Write it from the container's root."
+                remedy: "Write an absolute path in the container."
             )
         }
         return .init(

@@ -44,8 +44,8 @@ package enum CRIUKernelCache {
         guard result.isSuccess, !result.output.isEmpty, result.output.count <= byteLimit else {
             throw ContainerError(
                 .toolMissing,
-                "CRIU kept nothing of what it found out about the kernel: \(result.complaint)",
-                remedy: "Look at what `criu check` says."
+                "CRIU did not cache its kernel checks: \(result.complaint)",
+                remedy: "Run `criu check` to see why."
             )
         }
         return result.output

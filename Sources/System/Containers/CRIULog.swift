@@ -127,9 +127,10 @@ extension CRIULog {
     private static let dumpCauses: [Cause] = [
         Cause(
             marks: ["send_fds failed"],
-            reason: "the program has something open that cannot be passed on, as io_uring is.",
+            reason: "the program has a descriptor open that CRIU cannot dump, such as io_uring.",
             remedy:
-                "Switch io_uring off in the program; Godwit's containers normally refuse it so that programs do without."
+                "Disable io_uring in the program; Godwit's containers normally block it, so that programs fall "
+                + "back to other calls."
         ),
         Cause(
             marks: ["Connected TCP socket"],
@@ -164,8 +165,8 @@ extension CRIULog {
         ),
         Cause(
             marks: ["Can't dump file", "of that type"],
-            reason: "the program has a device open that CRIU cannot keep.",
-            remedy: "A GPU must be released first; other devices cannot be kept."
+            reason: "the program has a device open that CRIU cannot checkpoint.",
+            remedy: "A GPU must be released first; other devices cannot be checkpointed."
         ),
         Cause(
             marks: ["Can't get rlimit"],
@@ -201,14 +202,14 @@ extension CRIULog {
         ),
         Cause(
             marks: ["): File ", " has bad build-ID"],
-            reason: "the program or library /%1 is another build than at the checkpoint.",
-            remedy: "Put back the one that it was.",
+            reason: "the program or library /%1 has changed since the checkpoint.",
+            remedy: "Put back the original build.",
             isOutside: true
         ),
         Cause(
             marks: ["): File ", " has bad mode"],
             reason: "the file /%1, which the program had open, has other permissions than at the checkpoint.",
-            remedy: "Give it back those that it had.",
+            remedy: "Restore its original permissions.",
             isOutside: true
         ),
         Cause(

@@ -35,8 +35,8 @@ struct ObstacleSearch {
             return CheckpointObstacle(
                 kind: .ioUring,
                 process: process,
-                reason: "Process \(process) uses io_uring, which CRIU cannot keep.",
-                remedy: "Switch io_uring off in the program."
+                reason: "Process \(process) uses io_uring, which CRIU cannot checkpoint.",
+                remedy: "Disable io_uring in the program."
             )
         }
         if ["/dev/nvidia", "/dev/dri/", "/dev/kfd"].contains(where: target.hasPrefix) {
@@ -70,7 +70,8 @@ struct ObstacleSearch {
         return CheckpointObstacle(
             kind: .stopped,
             process: process,
-            reason: "Process \(process) has been stopped (SIGSTOP), and this node's cgroups keep CRIU from it.",
+            reason:
+                "Process \(process) has been stopped (SIGSTOP), and this node's cgroups prevent CRIU from dumping it.",
             remedy: "Let it run with `kill -CONT \(process)`, or use a node with cgroup version 2."
         )
     }

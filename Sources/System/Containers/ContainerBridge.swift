@@ -57,7 +57,7 @@ package struct ContainerBridge: Sendable, Equatable {
         else { return absent("\(name) is down", "Set it up: ip link set \(name) up") }
         guard (try? OwnedDescriptor(opening: "/dev/net/tun", O_RDWR)) != nil else {
             let remedy =
-                "Load it (`modprobe tun`) and run the agent as root; what arrives for frozen containers is held with it."
+                "Load it (`modprobe tun`) and run the agent as root; it buffers packets for frozen containers."
             return absent("no TAP devices (/dev/net/tun)", remedy)
         }
         return .present("network.bridge", name)

@@ -313,7 +313,7 @@ extension ContainerRuntime {
                 kind: .space,
                 process: nil,
                 reason: "The checkpoint needs about \(needed) in \(folder), where \(space.available) are free.",
-                remedy: "Free memory or space there, or choose another folder for checkpoints under way."
+                remedy: "Free memory or space there, or choose another folder for checkpoints in progress."
             )
         ]
     }

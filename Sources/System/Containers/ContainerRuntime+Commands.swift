@@ -86,7 +86,7 @@ extension ContainerRuntime {
             else {
                 throw ContainerError(
                     .programInvalid,
-                    "The job's program runs already.",
+                    "The job's program is already running.",
                     remedy: "Use `godwit job exec`."
                 )
             }

@@ -37,8 +37,8 @@ extension ContainerRuntime {
         guard !lines.contains(where: { $0.utf8.contains(UInt8(ascii: "\n")) }) else {
             throw ContainerError(
                 .settingInvalid,
-                "A path holds a line end.",
-                remedy: "Choose folders without line ends."
+                "A path contains a newline.",
+                remedy: "Choose folder names without newlines."
             )
         }
         let timeout =
@@ -87,8 +87,9 @@ extension ContainerRuntime {
         if words.first == "fenced" {
             throw ContainerError(
                 .fenced,
-                "This node has been out of touch with its cluster for too long, so nothing may be started on it.",
-                remedy: "It starts jobs again as soon as it hears from the cluster's leader; look at its network."
+                "This node's lease has expired, because it has been out of touch with its cluster for too long, "
+                    + "so it cannot start containers.",
+                remedy: "It starts jobs again when it reaches the leader; check its network."
             )
         }
         throw failure(of: operation, folder, shimSaid: report)

@@ -13,7 +13,7 @@ extension ContainerRuntime {
             throw ContainerError(
                 .restoreFailed,
                 "The checkpoint in \(request.folder) is incomplete: \(name) is missing.",
-                remedy: "Take the generation before it."
+                remedy: "Restore the previous generation."
             )
         }
         let dumped = try ContainerFolder.readSpecification(at: "\(request.folder)/container.json")
@@ -140,7 +140,7 @@ extension ContainerRuntime {
         throw ContainerError(
             saysDiskIsFull(result.complaint) ? .diskFull : .restoreFailed,
             "The files of the checkpoint could not be unpacked: \(lastSentence(of: result.complaint))",
-            remedy: "Free space in \(configuration.stateFolder), or take the generation before it.",
+            remedy: "Free space in \(configuration.stateFolder), or restore the previous generation.",
             details: result.complaint
         )
     }

@@ -377,7 +377,7 @@ package final class ContainerRuntime: Sendable {
         let complaint = criu.map { "; \($0.tool.banner) does not: \($0.complaint)" } ?? ""
         throw ContainerError(
             .toolMissing,
-            "This node has no CRIU that works\(complaint), so nothing can be \(activity) on it.",
+            "This node has no working CRIU\(complaint), so nothing can be \(activity) on it.",
             remedy: "\(BundledPrograms.remedy()), and restart the agent; `godwitd doctor` says more."
         )
     }

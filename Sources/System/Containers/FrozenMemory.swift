@@ -152,7 +152,7 @@ package final class FrozenMemory: PageSource {
     private static let gone = ContainerError(
         .checkpointFailed,
         "The CRIU that holds the memory of a container does not answer any more.",
-        remedy: "The job goes on from its last checkpoint; look at the memory and at the kernel's log of this node."
+        remedy: "The job resumes from its last checkpoint; check this node's memory and kernel log."
     )
 }
 
@@ -171,8 +171,8 @@ extension ContainerRuntime {
         if let obstacle = lazyRestoreObstacle {
             throw ContainerError(
                 .checkpointObstructed,
-                "No container can be moved before its memory on this node: \(obstacle).",
-                remedy: "Move it with all of its memory."
+                "Post-copy migration is not possible on this node: \(obstacle).",
+                remedy: "Migrate it with a full memory copy."
             )
         }
         var options = CheckpointOptions(folder: folder, afterwards: .stayFrozen, tcpEstablished: tcpEstablished)

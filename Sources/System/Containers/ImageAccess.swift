@@ -44,7 +44,7 @@ package struct ImageAccess: Sendable {
             throw ContainerError(
                 .settingInvalid,
                 "The secret of `registryLogin` holds neither USER:PASSWORD nor Docker's config.json.",
-                remedy: "Store it anew with `godwit secret set`."
+                remedy: "Store it again with `godwit secret set`."
             )
         }
         let parts = reference.trimmingPrefix("docker://").split(separator: "/")

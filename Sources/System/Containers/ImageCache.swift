@@ -99,7 +99,7 @@ package actor ImageCache {
         throw ContainerError(
             .imageMissing,
             "The image \(pinned.key) is not on this node any more, and \(Self.place(of: source)) now holds another one, \(image.key).",
-            remedy: "Put the image back where it came from, or start the job anew with the image that is there."
+            remedy: "Put the image back where it came from, or restart the job with the current image."
         )
     }
 

@@ -51,8 +51,8 @@ struct PathGuard: Sendable {
         if let own = try privatePath(among: shown, at: NodePath(real), mounts) {
             throw ContainerError(
                 .pathRefused,
-                "\(path) would open \(own) to the job; Godwit's keys, state and sockets are open to no job.",
-                remedy: "No right allows it: name a path that neither holds that one nor lies in it."
+                "\(path) would expose \(own) to the job; no job may access Godwit's keys, state or sockets.",
+                remedy: "No role allows it: name a path that neither contains that path nor lies inside it."
             )
         }
         do throws(AccessDenial) { try securityContext?.check(real, isWritten: use == .mount(isWritten: true)) } catch {
@@ -90,7 +90,8 @@ struct PathGuard: Sendable {
             }
             throw ContainerError(
                 .pathRefused,
-                "The account \(securityContext.account), which \(securityContext.user) stands for, may not read \(path).",
+                "The Unix user \(securityContext.account), to which \(securityContext.user) is mapped, may not "
+                    + "read \(path).",
                 remedy:
                     "Its owner can allow that, or an administrator adds a group with `godwit access unix-users set`."
             )

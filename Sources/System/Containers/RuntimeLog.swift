@@ -79,9 +79,9 @@ enum RuntimeLog {
             if message.contains("read-only file system") {
                 return error(
                     .settingInvalid,
-                    "\(mount.source) could not be mounted at \(mount.target): nothing is there to mount it over, and nothing can be made "
-                        + "there, since what is mounted above it is read-only.",
-                    "Make that file or folder in the source of the outer mount, or let that be written to."
+                    "\(mount.source) could not be mounted at \(mount.target): the mount point does not exist, "
+                        + "and cannot be created because the outer mount is read-only.",
+                    "Create that file or folder in the source of the outer mount, or make that mount writable."
                 )
             }
             return error(

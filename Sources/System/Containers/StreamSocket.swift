@@ -49,7 +49,7 @@ enum StreamSocket {
             guard left > 0 else {
                 throw ContainerError(
                     .timedOut,
-                    "A container's memory did not go on arriving within \(limit.text).",
+                    "No more of the container's memory arrived within \(limit.text).",
                     remedy: "The job is restored again; look at the load of this node."
                 )
             }

@@ -140,8 +140,8 @@ final class CurlTransfer {
         case CURLE_PEER_FAILED_VERIFICATION:
             let remedy =
                 request.sink == nil && request.source == nil
-                ? "check its name, or name its authority in the setting caFile"
-                : "check its name, or have the node trust its authority"
+                ? "check its name, or name its CA in the setting caFile"
+                : "check its name, or have the node trust its CA"
             return HTTPError(.refused, "the certificate of \(server) is not trusted; \(remedy)")
         case CURLE_TOO_MANY_REDIRECTS,
             CURLE_UNSUPPORTED_PROTOCOL where request.followsRedirects:

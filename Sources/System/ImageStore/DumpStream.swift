@@ -151,8 +151,8 @@ package final class DumpWriter: Sendable {
         guard ByteCount(rawValue: needed) + .mebibytes(8) <= space else {
             throw ImageStoreError(
                 .noSpace,
-                "The job's memory and files are \(ByteCount(rawValue: needed)), and \(imagesFolder) has room for \(space). Free memory, or give "
-                    + "checkpoints.tmpfs more room."
+                "The job's memory and files are \(ByteCount(rawValue: needed)), and \(imagesFolder) has space "
+                    + "for \(space). Free memory, or give checkpoints.tmpfs more space."
             )
         }
         for (file, path) in zip(files, paths) {
@@ -175,7 +175,7 @@ package final class DumpWriter: Sendable {
                 let region = piece.region
                 guard files.indices.contains(piece.file), files[piece.file].kind != .folder,
                     region.isPossible(inFileOf: files[piece.file].size)
-                else { throw ImageStoreError(.damaged, "The source sent a piece that no file of its list has.") }
+                else { throw ImageStoreError(.damaged, "The source sent a chunk that belongs to none of its files.") }
                 let open = try PositionedFile(paths[piece.file], O_WRONLY)
                 try unsafe piece.stored.withUnsafeBytes { stored in
                     guard let present = unsafe codec.decode(stored, of: region) else {

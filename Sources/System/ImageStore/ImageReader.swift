@@ -78,7 +78,7 @@ final class ImageReader: Sendable {
             throw ImageStoreError.undecodable(place, error)
         }
         guard index.isSealed == (seal != nil) else {
-            throw ImageStoreError.damaged(place, "its index and its data are not sealed alike")
+            throw ImageStoreError.damaged(place, "only one of its index and its data is encrypted")
         }
         guard index.job == place.job, index.generation == place.generation else {
             throw ImageStoreError.damaged(
@@ -127,8 +127,8 @@ final class ImageReader: Sendable {
         guard let key = keychain.bytes(source.key, for: place.job) else {
             throw ImageStoreError.damaged(
                 place,
-                "data that it shares with generation \(source.generation) is sealed under checkpoint key \(source.key), which this cluster "
-                    + "does not have"
+                "data that it shares with generation \(source.generation) is encrypted with checkpoint key "
+                    + "\(source.key), which this cluster does not have"
             )
         }
         return try ImageSealing(key: source.key, salt: source.salt, key)

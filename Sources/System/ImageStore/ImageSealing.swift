@@ -28,7 +28,7 @@ struct ImageSealing: Sendable {
     init(_ key: CheckpointKeychain.Key) throws {
         var salt = [UInt8](repeating: 0, count: Self.saltByteCount)
         guard unsafe RAND_bytes(&salt, Int32(Self.saltByteCount)) == 1 else {
-            throw ImageStoreError(.system, "The kernel gives no random bytes to seal a checkpoint with.")
+            throw ImageStoreError(.system, "The kernel gives no random bytes to encrypt a checkpoint with.")
         }
         try self.init(key: key.number, salt: salt, key.bytes)
         hasOutline = key.isPerJob
@@ -131,7 +131,8 @@ struct ImageSealing: Sendable {
                 )
             }
             throw refuse(
-                "it is sealed under checkpoint key \(number), which this cluster does not have, so it is of another cluster"
+                "it is encrypted with checkpoint key \(number), which this cluster does not have, so it comes "
+                    + "from another cluster"
             )
         }
         let sealing = try ImageSealing(key: number, salt: Array(file[24..<prefixByteCount]), key)
@@ -142,7 +143,8 @@ struct ImageSealing: Sendable {
         }
         guard isGood else {
             throw refuse(
-                "its index does not open under checkpoint key \(number): it was changed, or is of another cluster"
+                "its index cannot be decrypted with checkpoint key \(number): it was changed, or comes from "
+                    + "another cluster"
             )
         }
         body.removeLast(ImageCipher.tagByteCount)
@@ -160,13 +162,13 @@ struct ImageSealing: Sendable {
         if form == forms.bare { return (nil, prefixByteCount..<file.count) }
         guard form == forms.outlined else {
             throw refuse(
-                "its index is sealed in form \(form), which this release does not know; upgrade this node's agent"
+                "its index is encrypted in format \(form), which this release does not know; upgrade this node's agent"
             )
         }
         let (start, end) = (prefixByteCount + 8, file.count - 8)
         let length = number(in: file[prefixByteCount..<start])
         guard length <= end - start, number(in: file[end...]) == XXHash64.hash(file.span.extracting(first: end)) else {
-            throw refuse("its index does not open: it was changed, or is cut off")
+            throw refuse("its index cannot be decrypted: it was changed, or is cut off")
         }
         return (start..<start + Int(length), start + Int(length)..<end)
     }
@@ -228,7 +230,7 @@ struct ImageSealing: Sendable {
                 text.map { unsafe $0 + count }
             )
                 == 1
-        guard isDone else { throw ImageStoreError(.system, "libcrypto could not seal a checkpoint.") }
+        guard isDone else { throw ImageStoreError(.system, "libcrypto could not encrypt a checkpoint.") }
     }
 
     /// Decrypts all but the last `tagByteCount` bytes and says whether exactly this was sealed so.

@@ -66,7 +66,8 @@ package final class OutgoingImage: Sendable {
         guard let seal = reader.seal else {
             throw ImageStoreError(
                 .unsuitable,
-                "Checkpoint \(place.generation) of job \(place.job) is not sealed, so it stays on its node; the next one will be."
+                "Checkpoint \(place.generation) of job \(place.job) is not encrypted, so it stays on its node; "
+                    + "the next one will be."
             )
         }
         guard !FileSystem.exists(place.damagePath) else {
@@ -217,8 +218,8 @@ package final class IncomingImage: Sendable {
         guard available < needed + store.configuration.reserve else { return }
         throw ImageStoreError(
             .noSpace,
-            "A copy of checkpoint \(place.generation) of job \(place.job) needs \(needed) in \(store.folder), but \(available) are free and "
-                + "\(store.configuration.reserve) of them are held back."
+            "A copy of checkpoint \(place.generation) of job \(place.job) needs \(needed) in \(store.folder), "
+                + "but \(available) are free and \(store.configuration.reserve) of them are reserved."
         )
     }
 
@@ -260,8 +261,8 @@ package final class IncomingImage: Sendable {
         guard fits else {
             throw ImageStoreError(
                 .noSpace,
-                "What comes of checkpoint \(place.generation) of job \(place.job) while it is written takes more than \(room ?? .zero), "
-                    + "which is left for copies."
+                "The streamed copy of checkpoint \(place.generation) of job \(place.job) exceeds the "
+                    + "\(room ?? .zero) that is left for copies."
             )
         }
         state.withLock { $0.counted += UInt64(byteCount) }
@@ -288,7 +289,7 @@ package final class IncomingImage: Sendable {
     package func finish() async throws -> CheckpointRecord {
         try await WorkerThreads.run { [self] cancellation in
             guard let index = state.withLock({ $0.index }) else {
-                throw ImageStoreError(.unsuitable, "No index of the copy has come.")
+                throw ImageStoreError(.unsuitable, "The copy's index has not arrived.")
             }
             do {
                 let file = try PositionedFile("\(place.partialPath)/index", O_WRONLY | O_CREAT | O_TRUNC)

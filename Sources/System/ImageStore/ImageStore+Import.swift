@@ -127,8 +127,8 @@ package final class ArchivedImage: Sendable {
         guard available < needed + store.configuration.reserve else { return }
         throw ImageStoreError(
             .noSpace,
-            "Importing this checkpoint needs \(needed) in \(store.folder) for a while, but \(available) are free and "
-                + "\(store.configuration.reserve) of them are held back."
+            "Importing this checkpoint needs \(needed) in \(store.folder) for a while, but \(available) are "
+                + "free and \(store.configuration.reserve) of them are reserved."
         )
     }
 
@@ -219,7 +219,7 @@ package final class ArchivedImage: Sendable {
         let place = try store.place(job, generation)
         return try await WorkerThreads.run { [self] cancellation in
             guard let index = state.withLock({ $0.index }) else {
-                throw ImageStoreError(.unsuitable, "The tar has not come in full.")
+                throw ImageStoreError(.unsuitable, "The archive is incomplete.")
             }
             return try store.changing(place) {
                 guard !FileSystem.exists(place.path) else {

@@ -101,7 +101,7 @@ extension ImageStore {
         throw ImageStoreError(
             .noSpace,
             "A checkpoint of job \(job) needs about \(needed) in \(folder), but \(available) are free and "
-                + "\(configuration.reserve) of them are held back. Free space on that disk, or keep fewer generations: "
+                + "\(configuration.reserve) of them are reserved. Free space on that disk, or keep fewer generations: "
                 + "checkpoints there take \(held)."
         )
     }

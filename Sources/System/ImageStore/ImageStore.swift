@@ -348,7 +348,7 @@ extension ImageStore {
 
     func jobFolder(_ job: JobID) throws -> String {
         guard Self.isJobName(job.rawValue) else {
-            throw ImageStoreError(.unsuitable, "\"\(job)\" cannot be the identity of a job.")
+            throw ImageStoreError(.unsuitable, "\"\(job)\" cannot be the id of a job.")
         }
         return "\(folder)/\(job)"
     }

@@ -114,7 +114,7 @@ final class CancellationFlag: Sendable {
     var isSet: Bool { value.load(ordering: .relaxed) }
 
     func check() throws {
-        if isSet { throw ImageStoreError(.cancelled, "The operation was called off.") }
+        if isSet { throw ImageStoreError(.cancelled, "The operation was cancelled.") }
     }
 }
 

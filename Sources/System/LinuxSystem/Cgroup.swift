@@ -155,7 +155,7 @@ package struct Cgroup: Sendable, Equatable {
                 error.operation,
                 error.path,
                 code: EBUSY,
-                remedy: "More memory is in use than that and cannot be given back: choose a higher limit."
+                remedy: "More memory is in use than that and cannot be reclaimed: choose a higher limit."
             )
         }
     }
@@ -166,7 +166,8 @@ package struct Cgroup: Sendable, Equatable {
             file,
             code: EBUSY,
             remedy:
-                "\(ByteCount.bytes(Int64(clamping: use))) are in use and cannot be given back: choose a higher limit than \(limit)."
+                "\(ByteCount.bytes(Int64(clamping: use))) are in use and cannot be reclaimed: choose a higher "
+                + "limit than \(limit)."
         )
     }
 

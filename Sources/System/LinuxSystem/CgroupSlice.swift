@@ -129,7 +129,7 @@ package struct CgroupSlice: Sendable, Equatable {
                         folder,
                         code: ENOENT,
                         remedy:
-                            "The group above does not hand it down: delegate it (Delegate=yes) or choose another slice."
+                            "The parent cgroup does not enable it: delegate it (Delegate=yes) or choose another slice."
                     )
                 }
                 try Self.enable(name, in: folder)

@@ -25,14 +25,14 @@ extension NodeProbe {
                 .absent(
                     "cgroup",
                     "nothing mounted at \(configuration.cgroupRoot)",
-                    cost: "No container can run: CPU time cannot be measured or shared out.",
+                    cost: "No container can run: CPU time cannot be measured or allocated.",
                     remedy: "Mount cgroup v2 at \(configuration.cgroupRoot), as systemd does.",
                     isRequired: true
                 )
             ]
         }
         let needs: [(controller: String, isRequired: Bool, cost: String)] = [
-            ("cpu", true, "The CPU cannot be shared out by deadline."),
+            ("cpu", true, "The CPU cannot be allocated by deadline."),
             ("cpuacct", true, "The CPU time of jobs cannot be read, so no deadline can be kept."),
             ("memory", false, "Memory limits of jobs are not enforced, and one job can exhaust the machine."),
             ("freezer", true, "Containers cannot be frozen, so checkpoints are not possible."),
@@ -83,7 +83,7 @@ extension NodeProbe {
         return .absent(
             "cgroup.swap",
             "swap is not accounted",
-            cost: "A job over its memory limit slows the machine down by swapping instead of ending.",
+            cost: "A job over its memory limit slows the machine down by swapping instead of being killed.",
             remedy: "Boot with swapaccount=1, or switch swap off."
         )
     }
@@ -151,7 +151,7 @@ extension NodeProbe {
         return .absent(
             "tar",
             tool.map { "\($0.banner) at \($0.path)" } ?? "not found",
-            cost: "The files that a container wrote cannot be taken into its checkpoints.",
+            cost: "The files that a container wrote cannot be included in its checkpoints.",
             remedy: "Install GNU tar (apt install tar).",
             isRequired: true
         )
@@ -167,7 +167,7 @@ extension NodeProbe {
                 .absent(
                     "criu",
                     "not found",
-                    cost: "No checkpoints: jobs start anew after a failure and cannot migrate.",
+                    cost: "No checkpoints: jobs restart from the beginning after a failure and cannot migrate.",
                     remedy: install
                 )
             ]
@@ -178,7 +178,7 @@ extension NodeProbe {
                 .absent(
                     "criu",
                     "\(version): \(criu.complaint)",
-                    cost: "No checkpoints: jobs start anew after a failure and cannot migrate.",
+                    cost: "No checkpoints: jobs restart from the beginning after a failure and cannot migrate.",
                     remedy: criu.tool.hasTimedOut ? Self.overloadRemedy : install
                 )
             ]
@@ -192,7 +192,7 @@ extension NodeProbe {
         return .absent(
             "criu.lazyPages",
             obstacle ?? "CRIU cannot use userfaultfd",
-            cost: "A container runs again only when all of its memory has arrived.",
+            cost: "A restored container resumes only after all of its memory has arrived.",
             remedy: obstacle == nil ? "Boot a kernel with CONFIG_USERFAULTFD=y and let the agent use it." : install
         )
     }
@@ -263,7 +263,7 @@ extension NodeProbe {
         guard let space = try? FileSystem.space(at: existing(folder)) else {
             return .absent(
                 "stateSpace",
-                "\(folder) cannot be looked at",
+                "\(folder) cannot be inspected",
                 cost: "Jobs and checkpoints cannot be kept.",
                 remedy: "Make the folder, or name another in the configuration.",
                 isRequired: true
@@ -314,7 +314,7 @@ extension NodeProbe {
             .absent(
                 "userfaultfd",
                 reason,
-                cost: "Migration must move all memory before the container runs again.",
+                cost: "Migration must copy all memory before the container resumes.",
                 remedy:
                     "Boot a kernel with CONFIG_USERFAULTFD=y, and allow the system call in the agent's seccomp profile."
             ),
@@ -339,7 +339,7 @@ extension NodeProbe {
             : .absent(
                 "clock",
                 "not known to be synchronized",
-                cost: "Deadlines are as wrong as this machine's clock, and logs of several nodes do not line up.",
+                cost: "Deadlines are off by this clock's error, and the logs of different nodes do not line up.",
                 remedy: "Run an NTP client (apt install chrony)."
             )
         return [systemd, clock, openFiles()]

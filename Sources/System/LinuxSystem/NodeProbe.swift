@@ -31,7 +31,7 @@ package struct CRIUFacts: Sendable, Equatable {
     package var pageServerObstacle: String? {
         if !works { return "no CRIU works on this node" }
         if let version = tool.version, version >= Self.oldestWithPageServer { return nil }
-        return "CRIU \(tool.version?.description ?? "of unknown version") hands out memory in another way than "
+        return "CRIU \(tool.version?.description ?? "of unknown version") serves memory pages differently from "
             + "\(Self.oldestWithPageServer) and newer"
     }
 }

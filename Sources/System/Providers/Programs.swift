@@ -45,7 +45,7 @@ enum Programs {
         var (rest, here, linkCount) = (path.split(separator: "/")[...], "", 0)
         while let step = rest.popFirst() {
             let next = "\(here)/\(step)"
-            guard let status = FileSystem.status(next), linkCount < 40 else { return "\(next) cannot be looked at" }
+            guard let status = FileSystem.status(next), linkCount < 40 else { return "\(next) cannot be inspected" }
             guard status.user == 0 || status.user == geteuid() else {
                 return "\(next) belongs to user \(status.user), who could act as the agent; chown it to root"
             }

@@ -26,7 +26,7 @@ package enum NetworkPrograms {
             report(
                 "wireguard",
                 wireGuard,
-                "As a gateway it carries no packets to other sites or guests; `godwit forward` still works.",
+                "As a gateway it carries no packets to other sites or VPN clients; `godwit forward` still works.",
                 WireGuardProgram.remedy
             ),
             report(

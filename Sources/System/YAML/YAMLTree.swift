@@ -126,7 +126,7 @@ struct YAMLTree {
         throw DocumentProblems(
             place,
             path: path,
-            "\(first) is a curly quote, which does not quote anything here; type straight quotes: \" or '"
+            "\(first) is a curly quote, which YAML does not treat as a quote; type straight quotes: \" or '"
         )
     }
 

@@ -194,7 +194,7 @@ package enum GossipKeyringError: Error, Sendable, Equatable, CustomStringConvert
         case .unknown(let number, let numbers):
             "the keyring has no key \(number), only \(numbers.map(String.init).joined(separator: ", ")): add it first"
         case .inUse(let number):
-            "gossip is sealed with key \(number): use another key on every agent, then remove this one"
+            "gossip is encrypted with key \(number): use another key on every agent, then remove this one"
         case .unusable(let number, let byteCount):
             "a key has \(GossipKeyring.keyByteCount) bytes and a number from 1; this has \(byteCount) bytes and the number \(number)"
         }

@@ -288,8 +288,8 @@ package enum GossipSealError: Error, Sendable, Equatable, CustomStringConvertibl
     package var description: String {
         switch self {
         case .size(let count):
-            "a datagram of \(count) bytes cannot be sealed: \(GossipSeal.clearByteCount) to"
-                + " \(GossipSeal.sealedByteLimit - GossipSeal.overheadByteCount) are possible"
+            "a datagram of \(count) bytes cannot be encrypted: \(GossipSeal.clearByteCount) to "
+                + "\(GossipSeal.encryptedByteLimit - GossipSeal.overheadByteCount) are possible"
         case .countersSpent: "all nonces of this process are used: restart the agent"
         case .library(let text): text
         }

@@ -99,7 +99,7 @@ extension ContainerRuntime {
                 throw ContainerError(
                     .pathRefused,
                     "The account \(account) cannot \(error.operation) \(error.path.replacing(held, with: path)): \(error.reason).",
-                    remedy: "Mend that, or name another folder in `output`."
+                    remedy: "Fix that, or name another folder in `output`."
                 )
             }
         }

@@ -70,9 +70,9 @@ struct EC2Client: Sendable {
     private static func meaning(of code: String, status: Int) -> (ProviderError.Kind, remedy: String) {
         switch code {
         case notFound, "IncorrectInstanceState", "IncorrectState", "IncorrectSpotRequestState", "ConcurrentTagAccess":
-            (.uncertain, "it is asked again later")
+            (.uncertain, "the request will be retried")
         case _ where passing.contains(code) || status == 429:
-            (.uncertain, "it is asked again later; if that lasts, ask AWS for a higher rate of requests")
+            (.uncertain, "the request will be retried; if this persists, ask AWS for a higher rate of requests")
         // These come with status 500, and yet nothing was done.
         case _ where code.hasPrefix("Insufficient") && code.hasSuffix("Capacity"), "UnfulfillableCapacity":
             (.refused, "wait, or add a class of another type or in another subnet")
@@ -87,7 +87,7 @@ struct EC2Client: Sendable {
         case "OperationNotPermitted": (.refused, "switch off the instance's protection against stop and termination")
         case "" where status < 500: (.uncertain, "check the setting endpoint")
         case _ where (400..<500).contains(status): (.refused, "check the options of the class, and the region")
-        default: (.uncertain, "it is asked again later")
+        default: (.uncertain, "the request will be retried")
         }
     }
 }

@@ -150,6 +150,6 @@ package struct EC2Provider: Provider {
             if next.isEmpty { return found }
             guard parameters.updateValue(next, forKey: "NextToken") != next else { break }
         }
-        throw ProviderError(.uncertain, "EC2 DescribeInstances: the pages do not end")
+        throw ProviderError(.uncertain, "EC2 DescribeInstances: pagination does not end")
     }
 }

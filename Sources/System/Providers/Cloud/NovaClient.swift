@@ -34,9 +34,9 @@ final class NovaClient: Sendable {
                 case 406: (.refused, "Nova must know microversion 2.90, which came with Xena")
                 case 409 where message.contains("Multiple possible networks"):
                     (.refused, "give the class the option network, an id from `openstack network list`")
-                case 408, 429: (.uncertain, "it is asked again later")
+                case 408, 429: (.uncertain, "the request will be retried")
                 case 400..<500: (.refused, "check the options of the class")
-                default: (.uncertain, "it is asked again later")
+                default: (.uncertain, "the request will be retried")
                 }
             let words = message.isEmpty ? "" : ": \(printable(message, hiding: secrets))"
             return ProviderError(kind, "\(subject): status \(answer.status)\(words); \(remedy)")

@@ -232,6 +232,6 @@ package struct OpenStackProvider: Provider {
             guard mayGoOn, let last = page.items.last else { return items }
             marker = "&marker=\(percentEncoded(id(last)))"
         }
-        throw ProviderError(.uncertain, "Nova: the pages of a list do not end")
+        throw ProviderError(.uncertain, "Nova: pagination does not end")
     }
 }
