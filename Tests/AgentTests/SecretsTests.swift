@@ -325,7 +325,7 @@ struct SecretsTests {
                 )
             )
             b = try await bench.agent("b", store: reopened)
-            #expect(await b.assembly.subsystems.problems().contains(lack))
+            #expect(await b.assembly.subsystems.problems().map(\.message).contains(lack))
             let shown = try await b.ask(.jobShow, .with { $0.job.nameOrID = "one" })
             #expect(shown.specificationJson.contains("(sealed)"))
             let later = try await Self.submit("later", to: b, on: "d")
@@ -335,7 +335,7 @@ struct SecretsTests {
             try FileSystem.move("\(bench.folder)/a/sealing.key", to: "\(bench.folder)/b/sealing-old.key")
             b = try await bench.agent("b", store: Self.disk("b", bench))
             for one in [job, later] { #expect(await Self.opens(one, b)) }
-            #expect(await !b.assembly.subsystems.problems().contains(lack))
+            #expect(await !b.assembly.subsystems.problems().map(\.message).contains(lack))
         }
     }
 

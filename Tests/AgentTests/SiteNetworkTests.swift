@@ -40,7 +40,9 @@ struct SiteNetworkTests {
         let service = NetworkService(context, hub: hub, guards: [], parts: []) { IPAddress("10.0.0.1") }
         func expectTold(_ words: String) async throws {
             let before = kernel.content
-            try await ClusterBench.until { await [.network(service)].problems().joined().contains(words) }
+            try await ClusterBench.until {
+                await [.network(service)].problems().map(\.message).joined().contains(words)
+            }
             #expect(await replica.state.network.offer(of: own.node) == nil && kernel.content == before, "\(words)")
         }
         try kernel.addLink(NetworkNames.bridge, .bridge, hardwareAddress: nil)

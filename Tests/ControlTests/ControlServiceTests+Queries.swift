@@ -141,7 +141,9 @@ extension ControlServiceTests {
             )
             #expect(status.cluster == "flock" && status.leader == "knot" && status.capacityVcpus == 2)
             await control.bench.advance(5)
-            #expect(await control.problems.lines().count == 1)
+            #expect(status.verdict == "critical")
+            #expect(status.problemDetails.map(\.reason.code) == ["storageFailed", "prerequisiteMissing"])
+            #expect(await control.problems.all().count == 1)
         }
     }
 

@@ -1,3 +1,4 @@
+import ClusterModel
 import Reports
 import ControlMessages
 import SwiftProtobuf
@@ -44,18 +45,18 @@ struct ClusterTests {
         let reply = Scene.status { $0.health.leaderlessSeconds = 12 }
         let verdict = ClusterVerdict(reply, .reader())
         #expect(verdict.summary == "no leader")
-        #expect(verdict.problems.count == 1 && verdict.problems[0].contains("in 18 s it freezes its jobs"))
+        #expect(verdict.problems.count == 1 && verdict.problems[0].message.contains("in 18 s it freezes its jobs"))
         let late = Scene.status { $0.health.leaderlessSeconds = 40 }
-        #expect(ClusterVerdict(late, .reader()).problems[0].contains("it has frozen its jobs"))
+        #expect(ClusterVerdict(late, .reader()).problems.map(\.message)[0].contains("it has frozen its jobs"))
         let electing = Scene.status { $0.leader = "" }
-        #expect(ClusterVerdict(electing, .reader()).problems[0].contains("an election is under way"))
+        #expect(ClusterVerdict(electing, .reader()).problems.map(\.message)[0].contains("an election is under way"))
     }
 
     @Test func everyProblemSaysWhatToDo() {
-        let remedies = ["Start the agent", "Look at", "look at", "Ask another", "renew it", "mend"]
+        let remedies = ["Start the agent", "check the", "Ask another", "renew it", "job explain"]
         let cut = Scene.status { $0.health.leaderlessSeconds = 12 }
         for reply in [Scene.withoutQuorum, Scene.degraded, cut, Scene.status { $0.leader = "" }] {
-            for problem in ClusterVerdict(reply, .reader()).problems {
+            for problem in ClusterVerdict(reply, .reader()).problems.map(\.message) {
                 #expect(remedies.contains { problem.contains($0) }, "\(problem)")
                 #expect(problem.hasSuffix("."))
             }
@@ -67,9 +68,9 @@ struct ClusterTests {
             ($0.health.lostNodes, $0.health.suspectNodes) = (["knot", "ruff"], ["stint"])
             $0.health.revokedNodes = ["ruff", "stint"]
         }
-        let problems = ClusterVerdict(reply, .reader()).problems
+        let problems = ClusterVerdict(reply, .reader()).problems.map(\.message)
         #expect(problems.count == 2 && problems[1].hasPrefix("knot is lost"), "\(problems)")
-        #expect(problems[0].hasPrefix("ruff and stint are shut out, because their certificates were revoked"))
+        #expect(problems[0].hasPrefix("ruff and stint are excluded because their certificates were revoked"))
         #expect(problems[0].contains("'godwit node remove'") && problems[0].contains("'godwit ca issue'"))
         #expect(ClusterVerdict(reply, .reader()).summary == "degraded")
     }
@@ -82,14 +83,14 @@ struct ClusterTests {
                 .with { ($0.node, $0.notAfterUnixSeconds) = ("ruff", noon - 3600) }, .with { $0.node = "stint" },
             ]
         }
-        let problems = ClusterVerdict(reply, .reader()).problems
+        let problems = ClusterVerdict(reply, .reader()).problems.map(\.message)
         #expect(problems.count == 2, "\(problems)")
         #expect(
             problems[0].hasPrefix(
-                "The certificate of ruff expired 11:00:00 (1 h ago), so no other agent lets it in: renew it"
+                "The certificate of ruff expired 11:00:00 (1 h ago), so the other agents refuse it: renew it"
             )
         )
-        #expect(problems[1].hasPrefix("The certificate of stint expired, so no other agent lets it in: renew it"))
+        #expect(problems[1].hasPrefix("The certificate of stint expired, so the other agents refuse it: renew it"))
     }
 
     @Test func agentsThatDoNotVoteYetAreNamed() {
@@ -98,20 +99,24 @@ struct ClusterTests {
                 ($0.health.voterCount, $0.health.votersAnswering) = (voters, voters)
                 $0.health.futureVoters = waiting
             }
-            return ClusterVerdict(reply, .reader()).problems
+            return ClusterVerdict(reply, .reader()).problems.map(\.message)
         }
         #expect(
             problems(1, "n2", "n3")[0].hasPrefix(
-                "n2 and n3 do not vote yet: until then the loss of one voter stops the cluster."
+                "n2 and n3 do not vote yet. If a voter fails now, the cluster loses its quorum."
             )
         )
-        #expect(problems(3, "n4", "n5")[0].hasPrefix("n4 and n5 do not vote yet: until then only 1 may fail."))
+        #expect(
+            problems(3, "n4", "n5")[0].hasPrefix(
+                "n4 and n5 do not vote yet. The cluster tolerates the failure of 1 more voter."
+            )
+        )
         #expect(problems(3).isEmpty)
     }
 
     @Test func manyNamesAreCounted() {
         let reply = Scene.status { $0.health.lostNodes = (1...9).map { "n\($0)" } }
-        let problems = ClusterVerdict(reply, .reader()).problems
+        let problems = ClusterVerdict(reply, .reader()).problems.map(\.message)
         #expect(problems[0].hasPrefix("n1, n2, n3, n4, n5 and 4 others are lost"))
     }
 

@@ -240,13 +240,13 @@ struct PeersConnectionTests {
                 refusals.note(event)
                 if case .certificateRefused = event { break }
             }
-            let told = refusals.problems
+            let told = refusals.problems.map(\.message)
             #expect(told.count == 1 && told[0].hasPrefix("Node b cannot be reached: "), "\(told)")
             #expect(told[0].contains("it was revoked") && told[0].contains("godwit ca issue"), "\(told)")
             refusals.note(.connected(agents[1].node))
             #expect(refusals.problems.isEmpty)
             refusals.note(.refused(agents[1].node, RPCFailure(.conflict, "it is of another history")))
-            #expect(refusals.problems == ["Node b refuses this agent: it is of another history."])
+            #expect(refusals.problems.map(\.message) == ["Node b refuses this agent: it is of another history."])
             refusals.forget(agents[1].node)
             #expect(refusals.problems.isEmpty)
         }

@@ -390,7 +390,7 @@ private struct Administration {
             try expectInTime(try cluster.leader() === leader, "n1 was held up, and \(needed.name) leads")
             throw broken
         }
-        try await cluster.expectStatus("but do", "not answer", "one more and the cluster stops", asking: leader)
+        try await cluster.expectStatus("Voter", "not answer", "the cluster loses its quorum", asking: leader)
         try await dead.start()
         _ = try await run.eventually("answers of all voters", every: pause) {
             try await leader.ask { try await $0.call(.status) }.health.silentVoters.isEmpty ? true : nil
@@ -446,7 +446,7 @@ private struct Administration {
         }
         try await work.finish()
         let moved = try await expectMoved(loss, from: agent)
-        try await cluster.expectStatus("\(agent.name) is shut out", "revoked", "node remove", asking: n(2))
+        try await cluster.expectStatus("\(agent.name) is excluded", "revoked", "node remove", asking: n(2))
         try expectInTime(WallClock.now() + .seconds(3) < identity.certificate.notAfter, "the certificate has run out")
         try await cluster.refused("status", asking: agent, because: "was revoked", "ca issue")
         _ = try await run.eventually("word of \(agent.name) on why it is alone", every: pause) {

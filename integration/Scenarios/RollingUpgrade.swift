@@ -206,7 +206,7 @@ private struct UpgradeStory {
     private func closeGates() async throws {
         let before = try await cluster.agreedLeader(of: cluster.agents)
         let (leader, other) = (before.agent, cluster.others(than: before.agent)[0])
-        try await cluster.expectStatus("godwit access close", asking: other)
+        try await cluster.expectStatus("godwit access enforce", asking: other)
         try await cluster.done("ca revoke user/open", of: old, asking: other)
         let told = try await cluster.done("cluster events --user tester", asking: leader)
         try await cluster.done("access close", asking: other)

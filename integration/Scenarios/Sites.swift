@@ -77,7 +77,7 @@ struct GatewaysInTurn: SitesScenario {
             asking: sites["south3"]
         )
         try await expectTraffic(sites, work, without: "west1", "revoked")
-        try await sites.expectAnswer("status", at: "north3", has: "west1 is shut out")
+        try await sites.expectAnswer("status", at: "north3", has: "west1 is excluded")
         // Its agent still runs, and would carry streams if anybody let it.
         try await run.eventually("the end of the connections of west1", every: .milliseconds(500)) {
             let words = [

@@ -46,16 +46,18 @@ package enum LegacyMessages {
         return message.hasPrefix("ended by signal ") ? Reason(.signalled, numbers: ["signal": number]) : nil
     }
 
-    /// The specific reason of a problem that an agent reports, if it has one.
-    package static func reason(ofProblem message: String) -> Reason? {
-        if message.contains("has expired: ") { return Reason(.certificateExpired) }
+    /// The reason of a problem that a 0.4.0 agent reports.
+    package static func reason(ofProblem message: String) -> Reason {
+        if message.contains("has expired: ") {
+            return Reason(.peerRefused, names: ["cause": Reason.Code.certificateExpired.rawValue])
+        }
         if message.hasPrefix("The certificate of ") { return Reason(.ownCertificateExpiring) }
-        if message.hasPrefix("Node ") { return Reason(.peerRefused) }
-        return message.hasPrefix("Job '") ? Reason(.jobProblem) : nil
+        if message.hasPrefix("State cannot be written") { return Reason(.storageFailed) }
+        if message.hasPrefix("Node ") {
+            return Reason(message.contains(" is being drained, ") ? .drainBlocked : .peerRefused)
+        }
+        return Reason(message.hasPrefix("Job '") ? .jobProblem : .agentProblem)
     }
-
-    /// The reason of a job's message, if that only says that the job runs.
-    package static func reason(ofState message: String) -> Reason? { message == "Runs." ? Reason(.running) : nil }
 
     /// Whether the message of a waiting job says that no node can restore its checkpoint.
     package static func awaitsCompatibleNode(_ message: String) -> Bool {

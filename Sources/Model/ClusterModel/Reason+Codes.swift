@@ -13,15 +13,6 @@ extension Reason.Code {
     /// The certificate of the other side has expired.
     package static let certificateExpired = Self(rawValue: "certificateExpired")
 
-    // MARK: Problems of an agent
-
-    /// The agent's own certificate has expired, or will soon.
-    package static let ownCertificateExpiring = Self(rawValue: "ownCertificateExpiring")
-    /// Another agent refuses this one, or is refused by it.
-    package static let peerRefused = Self(rawValue: "peerRefused")
-    /// A job needs attention, whichever agent reports it.
-    package static let jobProblem = Self(rawValue: "jobProblem")
-
     // MARK: Decisions
 
     /// The job was admitted without a deadline.

@@ -295,7 +295,7 @@ package nonisolated struct WireStatusReply: @unchecked Sendable {
     set {_uniqueStorage()._allocatedVcpus = newValue}
   }
 
-  /// Empty when all is well; else one line per problem, with the remedy.
+  /// One line for each problem that agents report, with the remedy. Problems that follow from `health` are not among them.
   package var problems: [String] {
     get {_storage._problems}
     set {_uniqueStorage()._problems = newValue}
@@ -344,10 +344,22 @@ package nonisolated struct WireStatusReply: @unchecked Sendable {
     set {_uniqueStorage()._warnings = newValue}
   }
 
-  /// node names; they are trusted like the authority
+  /// node names; they are as trusted as the CA
   package var voters: [String] {
     get {_storage._voters}
     set {_uniqueStorage()._voters = newValue}
+  }
+
+  /// Every problem: first those that follow from `health`, then those of `problems` in the same order. Absent from 0.4.0.
+  package var problemDetails: [WireProblem] {
+    get {_storage._problemDetails}
+    set {_uniqueStorage()._problemDetails = newValue}
+  }
+
+  /// healthy | degraded | critical, by the worst problem. Absent from 0.4.0.
+  package var verdict: String {
+    get {_storage._verdict}
+    set {_uniqueStorage()._verdict = newValue}
   }
 
   package var unknownFields = SwiftProtobuf.UnknownStorage()
@@ -355,6 +367,36 @@ package nonisolated struct WireStatusReply: @unchecked Sendable {
   package init() {}
 
   fileprivate var _storage = _StorageClass.defaultInstance
+}
+
+package nonisolated struct WireProblem: Sendable {
+  // SwiftProtobuf.Message conformance is added in an extension below. See the
+  // `Message` and `Message+*Additions` files in the SwiftProtobuf library for
+  // methods supported on all messages.
+
+  package var reason: WireReason {
+    get {_reason ?? WireReason()}
+    set {_reason = newValue}
+  }
+  /// Returns true if `reason` has been explicitly set.
+  package var hasReason: Bool {self._reason != nil}
+  /// Clears the value of `reason`. Subsequent reads from it will return its default value.
+  package mutating func clearReason() {self._reason = nil}
+
+  /// warning | critical
+  package var severity: String = String()
+
+  /// for people, with the remedy
+  package var message: String = String()
+
+  /// the other agents that report it about themselves
+  package var reportedBy: [String] = []
+
+  package var unknownFields = SwiftProtobuf.UnknownStorage()
+
+  package init() {}
+
+  fileprivate var _reason: WireReason? = nil
 }
 
 /// Whether the cluster can decide and act, as the agent that answers sees it. What `godwit status` says to do follows from these numbers.
@@ -1394,6 +1436,9 @@ package nonisolated struct WireCertificateRevokeReply: Sendable {
 
   /// of a user: the jobs that keep running
   package var runningCount: UInt32 = 0
+
+  /// of a node: what the loss of its vote means for the cluster
+  package var warnings: [String] = []
 
   package var unknownFields = SwiftProtobuf.UnknownStorage()
 
@@ -4236,7 +4281,7 @@ nonisolated extension WireStatusRequest: SwiftProtobuf.Message, SwiftProtobuf._M
 
 nonisolated extension WireStatusReply: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
   package static let protoMessageName: String = _protobuf_package + ".StatusReply"
-  package static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}cluster\0\u{3}agent_version\0\u{1}leader\0\u{1}term\0\u{3}node_count\0\u{3}jobs_running\0\u{3}jobs_queued\0\u{3}jobs_at_risk\0\u{3}capacity_vcpus\0\u{3}allocated_vcpus\0\u{1}problems\0\u{3}uptime_seconds\0\u{3}jobs_suspended\0\u{3}jobs_ended\0\u{1}health\0\u{3}age_seconds\0\u{3}jobs_unknown\0\u{1}warnings\0\u{1}voters\0")
+  package static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}cluster\0\u{3}agent_version\0\u{1}leader\0\u{1}term\0\u{3}node_count\0\u{3}jobs_running\0\u{3}jobs_queued\0\u{3}jobs_at_risk\0\u{3}capacity_vcpus\0\u{3}allocated_vcpus\0\u{1}problems\0\u{3}uptime_seconds\0\u{3}jobs_suspended\0\u{3}jobs_ended\0\u{1}health\0\u{3}age_seconds\0\u{3}jobs_unknown\0\u{1}warnings\0\u{1}voters\0\u{3}problem_details\0\u{1}verdict\0")
 
   fileprivate class _StorageClass {
     var _cluster: String = String()
@@ -4258,6 +4303,8 @@ nonisolated extension WireStatusReply: SwiftProtobuf.Message, SwiftProtobuf._Mes
     var _jobsUnknown: UInt32 = 0
     var _warnings: [String] = []
     var _voters: [String] = []
+    var _problemDetails: [WireProblem] = []
+    var _verdict: String = String()
 
       // This property is used as the initial default value for new instances of the type.
       // The type itself is protecting the reference to its storage via CoW semantics.
@@ -4287,6 +4334,8 @@ nonisolated extension WireStatusReply: SwiftProtobuf.Message, SwiftProtobuf._Mes
       _jobsUnknown = source._jobsUnknown
       _warnings = source._warnings
       _voters = source._voters
+      _problemDetails = source._problemDetails
+      _verdict = source._verdict
     }
   }
 
@@ -4324,6 +4373,8 @@ nonisolated extension WireStatusReply: SwiftProtobuf.Message, SwiftProtobuf._Mes
         case 17: try { try decoder.decodeSingularUInt32Field(value: &_storage._jobsUnknown) }()
         case 18: try { try decoder.decodeRepeatedStringField(value: &_storage._warnings) }()
         case 19: try { try decoder.decodeRepeatedStringField(value: &_storage._voters) }()
+        case 20: try { try decoder.decodeRepeatedMessageField(value: &_storage._problemDetails) }()
+        case 21: try { try decoder.decodeSingularStringField(value: &_storage._verdict) }()
         default: break
         }
       }
@@ -4393,6 +4444,12 @@ nonisolated extension WireStatusReply: SwiftProtobuf.Message, SwiftProtobuf._Mes
       if !_storage._voters.isEmpty {
         try visitor.visitRepeatedStringField(value: _storage._voters, fieldNumber: 19)
       }
+      if !_storage._problemDetails.isEmpty {
+        try visitor.visitRepeatedMessageField(value: _storage._problemDetails, fieldNumber: 20)
+      }
+      if !_storage._verdict.isEmpty {
+        try visitor.visitSingularStringField(value: _storage._verdict, fieldNumber: 21)
+      }
     }
     try unknownFields.traverse(visitor: &visitor)
   }
@@ -4421,10 +4478,61 @@ nonisolated extension WireStatusReply: SwiftProtobuf.Message, SwiftProtobuf._Mes
         if _storage._jobsUnknown != rhs_storage._jobsUnknown {return false}
         if _storage._warnings != rhs_storage._warnings {return false}
         if _storage._voters != rhs_storage._voters {return false}
+        if _storage._problemDetails != rhs_storage._problemDetails {return false}
+        if _storage._verdict != rhs_storage._verdict {return false}
         return true
       }
       if !storagesAreEqual {return false}
     }
+    if lhs.unknownFields != rhs.unknownFields {return false}
+    return true
+  }
+}
+
+nonisolated extension WireProblem: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
+  package static let protoMessageName: String = _protobuf_package + ".Problem"
+  package static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}reason\0\u{1}severity\0\u{1}message\0\u{3}reported_by\0")
+
+  package mutating func decodeMessage<D: SwiftProtobuf.Decoder>(decoder: inout D) throws {
+    while let fieldNumber = try decoder.nextFieldNumber() {
+      // The use of inline closures is to circumvent an issue where the compiler
+      // allocates stack space for every case branch when no optimizations are
+      // enabled. https://github.com/apple/swift-protobuf/issues/1034
+      switch fieldNumber {
+      case 1: try { try decoder.decodeSingularMessageField(value: &self._reason) }()
+      case 2: try { try decoder.decodeSingularStringField(value: &self.severity) }()
+      case 3: try { try decoder.decodeSingularStringField(value: &self.message) }()
+      case 4: try { try decoder.decodeRepeatedStringField(value: &self.reportedBy) }()
+      default: break
+      }
+    }
+  }
+
+  package func traverse<V: SwiftProtobuf.Visitor>(visitor: inout V) throws {
+    // The use of inline closures is to circumvent an issue where the compiler
+    // allocates stack space for every if/case branch local when no optimizations
+    // are enabled. https://github.com/apple/swift-protobuf/issues/1034 and
+    // https://github.com/apple/swift-protobuf/issues/1182
+    try { if let v = self._reason {
+      try visitor.visitSingularMessageField(value: v, fieldNumber: 1)
+    } }()
+    if !self.severity.isEmpty {
+      try visitor.visitSingularStringField(value: self.severity, fieldNumber: 2)
+    }
+    if !self.message.isEmpty {
+      try visitor.visitSingularStringField(value: self.message, fieldNumber: 3)
+    }
+    if !self.reportedBy.isEmpty {
+      try visitor.visitRepeatedStringField(value: self.reportedBy, fieldNumber: 4)
+    }
+    try unknownFields.traverse(visitor: &visitor)
+  }
+
+  package static func ==(lhs: WireProblem, rhs: WireProblem) -> Bool {
+    if lhs._reason != rhs._reason {return false}
+    if lhs.severity != rhs.severity {return false}
+    if lhs.message != rhs.message {return false}
+    if lhs.reportedBy != rhs.reportedBy {return false}
     if lhs.unknownFields != rhs.unknownFields {return false}
     return true
   }
@@ -6340,7 +6448,7 @@ nonisolated extension WireCertificateRevokeRequest: SwiftProtobuf.Message, Swift
 
 nonisolated extension WireCertificateRevokeReply: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
   package static let protoMessageName: String = _protobuf_package + ".CertificateRevokeReply"
-  package static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}revocation\0\u{3}held_count\0\u{1}held\0\u{3}running_count\0")
+  package static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}revocation\0\u{3}held_count\0\u{1}held\0\u{3}running_count\0\u{1}warnings\0")
 
   package mutating func decodeMessage<D: SwiftProtobuf.Decoder>(decoder: inout D) throws {
     while let fieldNumber = try decoder.nextFieldNumber() {
@@ -6352,6 +6460,7 @@ nonisolated extension WireCertificateRevokeReply: SwiftProtobuf.Message, SwiftPr
       case 2: try { try decoder.decodeSingularUInt32Field(value: &self.heldCount) }()
       case 3: try { try decoder.decodeRepeatedStringField(value: &self.held) }()
       case 4: try { try decoder.decodeSingularUInt32Field(value: &self.runningCount) }()
+      case 5: try { try decoder.decodeRepeatedStringField(value: &self.warnings) }()
       default: break
       }
     }
@@ -6374,6 +6483,9 @@ nonisolated extension WireCertificateRevokeReply: SwiftProtobuf.Message, SwiftPr
     if self.runningCount != 0 {
       try visitor.visitSingularUInt32Field(value: self.runningCount, fieldNumber: 4)
     }
+    if !self.warnings.isEmpty {
+      try visitor.visitRepeatedStringField(value: self.warnings, fieldNumber: 5)
+    }
     try unknownFields.traverse(visitor: &visitor)
   }
 
@@ -6382,6 +6494,7 @@ nonisolated extension WireCertificateRevokeReply: SwiftProtobuf.Message, SwiftPr
     if lhs.heldCount != rhs.heldCount {return false}
     if lhs.held != rhs.held {return false}
     if lhs.runningCount != rhs.runningCount {return false}
+    if lhs.warnings != rhs.warnings {return false}
     if lhs.unknownFields != rhs.unknownFields {return false}
     return true
   }

@@ -26,7 +26,7 @@ package enum PeerEvent: Sendable {
 package final class PeerRefusals: Sendable {
     /// Who is not asked again may have let this agent in long since: so long a refusal is told.
     private static let life = Duration.seconds(60)
-    private let refusals = Mutex<[NodeID: (text: String, at: ContinuousClock.Instant)]>([:])
+    private let refusals = Mutex<[NodeID: (problem: Problem, at: ContinuousClock.Instant)]>([:])
 
     package init() {}
 
@@ -35,9 +35,9 @@ package final class PeerRefusals: Sendable {
         refusals.withLock { refusals in
             switch event {
             case .refused(let node, let failure):
-                refusals[node] = ("Node \(node) refuses this agent: \(failure.message).", .now)
+                refusals[node] = (Self.problem(with: node, "refuses this agent", failure), .now)
             case .certificateRefused(let node, let failure):
-                refusals[node] = ("Node \(node) cannot be reached: \(failure.message).", .now)
+                refusals[node] = (Self.problem(with: node, "cannot be reached", failure), .now)
             case .connected(let node): refusals[node] = nil
             case .closed, .unreachable: break
             }
@@ -47,11 +47,18 @@ package final class PeerRefusals: Sendable {
     /// Says nothing more about a node that has left.
     package func forget(_ node: NodeID) { refusals.withLock { $0[node] = nil } }
 
-    /// A sentence for each node, by name.
-    package var problems: [String] {
+    private static func problem(with node: NodeID, _ what: String, _ failure: RPCFailure) -> Problem {
+        Problem(
+            Reason(.peerRefused, node: node, names: ["cause": failure.reason.code.rawValue]),
+            message: "Node \(node) \(what): \(failure.message)."
+        )
+    }
+
+    /// One problem for each node, by name.
+    package var problems: [Problem] {
         refusals.withLock { refusals in
             refusals = refusals.filter { $0.value.at.duration(to: .now) < Self.life }
-            return refusals.sorted { $0.key < $1.key }.map(\.value.text)
+            return refusals.sorted { $0.key < $1.key }.map(\.value.problem)
         }
     }
 }

@@ -1,3 +1,4 @@
+package import ClusterModel
 package import Methods
 package import Replication
 package import ServiceLifecycle
@@ -12,15 +13,15 @@ package struct Subsystem: Sendable {
     package let controllers: [any LeaderController]
     /// What runs on every agent, in the order of starting; they stop in the reverse one.
     package let services: [any Service]
-    /// What is wrong with it now, for `godwit status`: one line each, with the remedy.
-    let problems: @Sendable () async -> [String]
+    /// What is wrong with it now, for `godwit status`.
+    let problems: @Sendable () async -> [Problem]
 
     package init(
         _ name: String,
         routes: [Route] = [],
         controllers: [any LeaderController] = [],
         services: [any Service] = [],
-        problems: @escaping @Sendable () async -> [String] = { [] }
+        problems: @escaping @Sendable () async -> [Problem] = { [] }
     ) {
         (self.name, self.routes, self.controllers) = (name, routes, controllers)
         (self.services, self.problems) = (services, problems)
@@ -29,10 +30,10 @@ package struct Subsystem: Sendable {
 
 extension [Subsystem] {
     /// What is wrong with any of them, in their order.
-    package func problems() async -> [String] {
-        var lines: [String] = []
-        for subsystem in self { lines += await subsystem.problems() }
-        return lines
+    package func problems() async -> [Problem] {
+        var problems: [Problem] = []
+        for subsystem in self { problems += await subsystem.problems() }
+        return problems
     }
 }
 

@@ -213,7 +213,7 @@ struct SystemAgent: Sendable {
             port: configuration.metrics.port,
             group: group,
             registry: base.registry,
-            problems: { await assembly.problems.lines() }
+            problems: { await assembly.problems.all().map(\.message) }
         )
         return services + [metrics]
     }

@@ -28,7 +28,7 @@ extension Subsystem {
             routes: [renew, TrustSources.route(trust.replica)],
             services: [trust, renewal]
         ) {
-            renewal.problem.map { [$0] } ?? []
+            renewal.problem.map { [Problem(Reason(.ownCertificateExpiring, node: node), message: $0)] } ?? []
         }
     }
 }

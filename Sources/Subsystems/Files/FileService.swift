@@ -121,7 +121,10 @@ extension Subsystem {
                 Route(streaming: .keptRead, service.readKept),
             ],
             services: [service],
-            problems: { [service.host?.keptOutputProblem].compactMap(\.self) }
+            problems: {
+                service.host?.keptOutputProblem.map { [Problem(Reason(.outputKept, node: service.node), message: $0)] }
+                    ?? []
+            }
         )
     }
 }

@@ -19,7 +19,8 @@ extension Subsystem {
         ]
         return Subsystem("network", routes: routes, services: [service]) {
             let own = await service.unreported.map { "The network of node \(context.own.node): \($0)" }
-            return await context.replica.state.networkProblems + [own].compactMap(\.self)
+            let lines = await context.replica.state.networkProblems + [own].compactMap(\.self)
+            return lines.map { Problem(Reason(.networkProblem), message: $0) }
         }
     }
 }

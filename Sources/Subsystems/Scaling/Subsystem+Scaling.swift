@@ -56,7 +56,7 @@ extension Subsystem {
             controllers: [ScalingController(endpoint: endpoint)],
             services: [operations] + (notice.map { [ReclaimService(means: means, notice: $0)] } ?? [])
         ) {
-            await control.problems()
+            await control.problems().map { Problem(Reason(.autoscalingProblem), message: $0) }
         }
     }
 }

@@ -32,7 +32,7 @@ extension Subsystem {
             ],
             controllers: [SealingController(keys: keeper.keys)],
             services: [service],
-            problems: { await service.problems() }
+            problems: { await service.problems().map { Problem(Reason(.secretsProblem), message: $0) } }
         )
     }
 }

@@ -80,7 +80,9 @@ extension Subsystem {
             Route(.siteShow) { request, _ in try await service.show(request.site) },
             Route(.siteTrace) { request, _ in try await service.trace(request) },
         ]
-        return Subsystem("sites", routes: routes) { await service.problems() }
+        return Subsystem("sites", routes: routes) {
+            await service.problems().map { Problem(Reason(.siteProblem), message: $0) }
+        }
     }
 }
 

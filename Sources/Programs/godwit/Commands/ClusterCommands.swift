@@ -15,11 +15,11 @@ struct StatusCommand: GodwitCommand {
         discussion: statusDiscussion
     )
 
-    @OptionGroup var watching: WatchOptions
+    @OptionGroup var status: StatusOptions
     @OptionGroup(title: "Global options") var options: ClusterOptions
 
     func run(in context: CommandContext) async throws -> ExitStatus {
-        try await options.printStatus(watching, in: context)
+        try await status.run(options, in: context)
     }
 }
 
@@ -42,22 +42,11 @@ struct ClusterStatus: GodwitCommand {
         discussion: statusDiscussion
     )
 
-    @OptionGroup var watching: WatchOptions
+    @OptionGroup var status: StatusOptions
     @OptionGroup(title: "Global options") var options: ClusterOptions
 
     func run(in context: CommandContext) async throws -> ExitStatus {
-        try await options.printStatus(watching, in: context)
-    }
-}
-
-extension ClusterOptions {
-    fileprivate func printStatus(_ watching: WatchOptions, in context: CommandContext) async throws -> ExitStatus {
-        try await printRepeatedly(every: watching.period, in: context) {
-            try await $0.call(.status)
-        } table: {
-            $1.status($0)
-        }
-        return .success
+        try await status.run(options, in: context)
     }
 }
 

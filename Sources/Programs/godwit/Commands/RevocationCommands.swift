@@ -66,6 +66,7 @@ struct AuthorityRevoke: GodwitCommand {
                         + "are revoked"
             ] + Self.jobLines(reply)
         }
+        for warning in reply.warnings { context.diagnostics.write("godwit: warning: \(oneLine(warning))\n") }
         return .success
     }
 

@@ -6,9 +6,9 @@ extension Presentation {
     /// The cluster in a few lines.
     func status(_ reply: WireStatusReply) -> [String] {
         var fields = FieldList()
-        let verdict = reply.hasHealth ? ClusterVerdict(reply, self) : nil
+        let verdict = ClusterVerdict(reply, self)
         fields.add("cluster", reply.cluster, .strong)
-        if let verdict { fields.add("health", verdict.summary, verdict.tone) }
+        fields.add("health", verdict.summary, verdict.tone)
         let since = reply.health.leaderSinceUnixSeconds
         fields.add(
             "leader",
@@ -16,16 +16,16 @@ extension Presentation {
                 ? "none" : "\(reply.leader) (term \(reply.term))" + (since > 0 ? ", since \(moment(since))" : ""),
             reply.leader.isEmpty ? .bad : .plain
         )
-        if verdict != nil { fields.add("voters", ClusterVerdict.voters(reply.health)) }
+        if reply.hasHealth { fields.add("voters", ClusterVerdict.voters(reply.health)) }
         if !reply.voters.isEmpty {
             let names = reply.voters.joined(separator: ", ")
-            fields.add(verdict == nil ? "voters" : "", "\(names): as trusted as the CA")
+            fields.add(reply.hasHealth ? "" : "voters", "\(names): as trusted as the CA")
         }
         let teller = reply.health.answeredBy.isEmpty ? "" : "\(reply.health.answeredBy) answers: "
         fields.add("agent", "\(teller)\(reply.agentVersion), up \(length(reply.uptimeSeconds))")
         fields.add(
             "nodes",
-            verdict == nil ? String(reply.nodeCount) : ClusterVerdict.nodes(reply.nodeCount, reply.health)
+            reply.hasHealth ? ClusterVerdict.nodes(reply.nodeCount, reply.health) : String(reply.nodeCount)
         )
         let share = reply.capacityVcpus > 0 ? reply.allocatedVcpus / reply.capacityVcpus : 0
         fields.add(
@@ -41,11 +41,10 @@ extension Presentation {
         if reply.jobsAtRisk > 0 {
             fields.add("at risk", "\(count(reply.jobsAtRisk, "job")) may miss the deadline", .bad)
         }
-        let problems = (verdict?.problems ?? []) + reply.problems
-        for (index, problem) in problems.enumerated() {
-            fields.add(index == 0 ? "problems" : "", problem, index == 0 && verdict?.tone == .bad ? .bad : .warning)
+        for (index, problem) in verdict.problems.enumerated() {
+            fields.add(index == 0 ? "problems" : "", problem.line, problem.severity == .critical ? .bad : .warning)
         }
-        if problems.isEmpty { fields.add("problems", "none", .good) }
+        if verdict.problems.isEmpty { fields.add("problems", "none", .good) }
         for (index, warning) in reply.warnings.enumerated() {
             fields.add(index == 0 ? "warnings" : "", warning, .warning)
         }

@@ -1,6 +1,6 @@
 import ClusterState
 import ControlMessages
-import JobModel
+package import JobModel
 package import Jobs
 package import Replication
 package import SubsystemCore
@@ -10,13 +10,13 @@ package struct AgentProblems: Sendable {
     let node: OwnNode
     let replica: Replica
     let controller: NodeController
-    let reported: @Sendable () async -> [String]
+    let reported: @Sendable () async -> [Problem]
 
     package init(
         node: OwnNode,
         replica: Replica,
         controller: NodeController,
-        reported: @escaping @Sendable () async -> [String]
+        reported: @escaping @Sendable () async -> [Problem]
     ) {
         self.node = node
         self.replica = replica
@@ -24,31 +24,35 @@ package struct AgentProblems: Sendable {
         self.reported = reported
     }
 
-    /// What is wrong with this agent, one line each, with the remedy.
-    package func lines() async -> [String] {
-        var lines: [String] = []
-        if let problem = await controller.storageProblem {
-            lines.append(problem)
-        } else if let failure = await replica.lastFailure {
-            lines.append("State cannot be written: \(failure)")
+    /// What is wrong with this agent and its jobs.
+    package func all() async -> [Problem] {
+        var problems: [Problem] = []
+        func add(_ code: Reason.Code, _ message: String?) {
+            if let message { problems.append(Problem(Reason(code, node: node.node), message: message)) }
         }
-        if let problem = await replica.standstill { lines.append(problem) }
-        if let problem = await replica.snapshotProblem { lines.append(problem) }
-        lines += await reported()
-        lines += node.capabilities.filter { !$0.isPresent && $0.isRequired }.map { "\($0.cost) \($0.remedy)" }
+        let writeFailure = await replica.lastFailure.map { "State cannot be written: \($0)" }
+        add(.storageFailed, await controller.storageProblem ?? writeFailure)
+        add(.replicaStopped, await replica.standstill)
+        if let message = await replica.snapshotProblem {
+            problems.append(Problem(Reason(.snapshotTooLarge), message: message))
+        }
+        problems += await reported()
+        for missing in node.capabilities where !missing.isPresent && missing.isRequired {
+            add(.prerequisiteMissing, "\(missing.cost) \(missing.remedy)")
+        }
         let statuses = await controller.allRuntimeStatuses
         let state = await replica.state
         for record in state.activeJobs + state.jobs(in: .waitingDeadline).prefix(JobSummaries.unpagedLimit) {
             let name = record.specification.name
-            // The first tries may do; then somebody should know.
+            // The first retries often succeed.
             if let obstacle = record.restoreObstacle, obstacle.tries > 2 {
-                lines.append("Job '\(name)' waits to go on from its checkpoint. \(obstacle.reason)")
+                let names = ["jobName": name, "detail": obstacle.reason]
+                problems.append(Problem(Reason(.restoreStuck, job: record.id, names: names)))
             }
-            guard statuses[record.id]?.condition == "atrisk" else { continue }
-            lines.append(
-                "Job '\(name)' is expected to miss its deadline; `godwit job explain --all \(name)` says why."
-            )
+            if statuses[record.id]?.condition == "atrisk" {
+                problems.append(Problem(Reason(.deadlineAtRisk, job: record.id, names: ["jobName": name])))
+            }
         }
-        return lines
+        return problems
     }
 }

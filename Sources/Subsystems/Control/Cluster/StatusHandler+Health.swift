@@ -122,9 +122,7 @@ extension StatusHandler {
     /// Learners that the cluster can use as voters, and that have not answered for long enough yet.
     static func futureVoters(_ there: [NodeRecord], _ membership: Raft.Membership) -> [String] {
         func isVoter(_ record: NodeRecord) -> Bool { membership.isVoter(RaftMemberID(rawValue: record.member)) }
-        let able = there.filter {
-            isVoter($0) || $0.machineRank == nil && $0.label(NodeOffer.noVote.key) != NodeOffer.noVote.value
-        }
+        let able = there.filter { $0.mayBecomeVoter(in: membership) }
         guard VoterPlan.wantedCount(at: able.map(\.site)) > membership.voters.count else { return [] }
         return able.filter { !isVoter($0) }.map(\.node.rawValue)
     }
@@ -157,5 +155,13 @@ extension StatusHandler {
         case .active, .joining: now - revoked <= limit
         case .left: false
         }
+    }
+}
+
+extension NodeRecord {
+    /// Whether the node votes or could: autoscaled machines and nodes that opted out cannot.
+    func mayBecomeVoter(in membership: Raft.Membership) -> Bool {
+        membership.isVoter(RaftMemberID(rawValue: member))
+            || machineRank == nil && label(NodeOffer.noVote.key) != NodeOffer.noVote.value
     }
 }

@@ -1,3 +1,5 @@
+import Placement
+import Raft
 import Certificates
 import ClusterState
 import ControlMessages
@@ -31,6 +33,7 @@ struct RevocationHandler: Sendable {
             case .identity(let identity): PeerIdentity.node(inURI: identity)
             case .certificate(let serial, _): trust?.node(ofSerial: serial)
             }
+        let warnings = await warnings(revoking: voter)
         if let voter { try await takeVote(of: voter, isForced: request.force) }
         let revocation = ClusterState::Revocation(
             subject,
@@ -40,7 +43,7 @@ struct RevocationHandler: Sendable {
         )
         _ = try await replica.commit(.trust(.revoke(revocation)))
         var reply = WireCertificateRevokeReply()
-        reply.revocation = wire(revocation)
+        (reply.revocation, reply.warnings) = (wire(revocation), warnings)
         // After the revocation, so that the user adds no more. The role is no part of the name.
         if case .user(let cluster, let owner, _) = try? PeerIdentity(uri: request.identity, organizationalUnit: "read"),
             cluster == call.peer.cluster, await replica.state.objection(toVersion: 9) == nil
@@ -50,6 +53,35 @@ struct RevocationHandler: Sendable {
             reply.runningCount = UInt32(runningCount)
         }
         return reply
+    }
+
+    /// What it means for the cluster that a node is about to lose its vote; nothing if it has none.
+    private func warnings(revoking node: NodeID?) async -> [String] {
+        let (group, state) = await (replica.status, replica.state)
+        guard let node, let member = state.node(node).map({ RaftMemberID(rawValue: $0.member) }),
+            group.membership.isVoter(member)
+        else { return [] }
+        let remaining = state.nodes.filter {
+            $0.node != node && $0.state == .active && state.access.mayVote($0.node)
+                && $0.mayBecomeVoter(in: group.membership)
+        }
+        let role = member == group.leader ? "the leader; the other voters must elect a new one" : "a voter"
+        var lines = ["Node \(node) was \(role)."]
+        if group.membership.voters.count == 1 {
+            lines = [
+                "Node \(node) was the only voter. Give it a new certificate, or run `godwitd recover` on another node."
+            ]
+        } else if case let count = VoterPlan.wantedCount(at: remaining.map(\.site)),
+            count < group.membership.voters.count
+        {
+            lines.append(
+                "The cluster goes from \(group.membership.voters.count) voters to \(count)"
+                    + (count == 1 ? ", whose loss would stop it. " : ". ")
+                    + (state.access.voters.isEmpty ? "Add a node" : "Name another node with `godwit access voters`")
+                    + " to replace \(node)."
+            )
+        }
+        return lines
     }
 
     /// Takes the vote of a node that is about to be shut out, so that no quorum counts on a vote that nobody listens

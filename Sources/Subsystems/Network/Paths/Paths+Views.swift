@@ -20,7 +20,9 @@ extension Subsystem {
             Route(.siteLinks) { request, _ in try await paths.links(from: request.from) },
             Route(.packetTrace) { request, _ in try await paths.trace(request) },
         ]
-        return Subsystem("paths", routes: routes, services: [paths]) { await paths.problems() }
+        return Subsystem("paths", routes: routes, services: [paths]) {
+            await paths.problems().map { Problem(Reason(.networkProblem), message: $0) }
+        }
     }
 }
 

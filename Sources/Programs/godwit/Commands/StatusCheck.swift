@@ -1,0 +1,63 @@
+import ArgumentParser
+import ControlMessages
+import JobClient
+import JobModel
+import Methods
+import Reports
+
+/// The options of `godwit status`, under both of its names.
+struct StatusOptions: ParsableArguments {
+    @Flag(help: "Act as a monitoring plug-in: exit with 0 (OK), 1 (WARNING), 2 (CRITICAL) or 3 (UNKNOWN).")
+    var check = false
+
+    @OptionGroup var watching: WatchOptions
+
+    /// Prints the status, or checks it.
+    func run(_ options: ClusterOptions, in context: CommandContext) async throws -> ExitStatus {
+        guard check else {
+            try await options.printRepeatedly(every: watching.period, in: context) {
+                try await $0.call(.status)
+            } table: {
+                $1.status($0)
+            }
+            return .success
+        }
+        guard !watching.watch else { throw CommandFailure(.usage, "--check asks only once; leave out --watch") }
+        do {
+            let reply = try await options.withConnection(in: context) { try await $0.call(.status) }
+            let style = options.outputOptions.presentation(on: context.output, in: context)
+            let verdict = ClusterVerdict(reply, style)
+            let text =
+                options.outputOptions.output == .json
+                ? try jsonText(reply, isIndented: context.output.isTerminal) : Self.report(reply, verdict)
+            try context.output.send(text)
+            return ExitStatus(rawValue: Int32(verdict.health.level))
+        } catch var failure as CommandFailure {
+            // An agent that does not answer is an outage. Any other failure says nothing about the cluster.
+            let level = [.unreachable, .timedOut].contains(failure.status) ? 2 : 3
+            failure.status = ExitStatus(rawValue: Int32(level))
+            guard options.outputOptions.output != .json else { throw failure }
+            try context.output.send("GODWIT \(Self.states[level]) - \(Self.plain(failure.message))\n")
+            return failure.status
+        }
+    }
+
+    private static let states = ["OK", "WARNING", "CRITICAL", "UNKNOWN"]
+
+    /// A summary with performance data, then one line for each problem.
+    private static func report(_ reply: WireStatusReply, _ verdict: ClusterVerdict) -> String {
+        var codes: [String] = []
+        for code in verdict.problems.map(\.reason.code.rawValue) where !codes.contains(code) { codes.append(code) }
+        let summary =
+            "cluster \(reply.cluster): \(verdict.summary)"
+            + (codes.isEmpty ? "" : " (\(codes.joined(separator: ", ")))")
+        let figures =
+            "problems=\(verdict.problems.count) nodes=\(reply.nodeCount) jobs_running=\(reply.jobsRunning) "
+            + "jobs_queued=\(reply.jobsQueued) jobs_at_risk=\(reply.jobsAtRisk)"
+        let first = "GODWIT \(states[verdict.health.level]) - \(plain(summary)) | \(figures)"
+        return ([first] + verdict.problems.map { plain($0.line) }).joined(separator: "\n") + "\n"
+    }
+
+    /// In a plug-in's output, a bar begins the performance data.
+    private static func plain(_ text: String) -> String { String(oneLine(text).map { $0 == "|" ? "/" : $0 }) }
+}

@@ -1,0 +1,92 @@
+package import ClusterModel
+package import ControlMessages
+import SwiftProtobuf
+import Transport
+
+// Agents and clients both judge a status here, so they agree, and a reply of a 0.4.0 agent is judged too.
+extension WireStatusReply {
+    /// Every problem: first those that follow from `health`, then those that agents report.
+    ///
+    /// `now` is in seconds since 1970, and `moment` writes such a time.
+    package func allProblems(now: Double, moment: (Double) -> String) -> [Problem] {
+        (hasHealth ? healthReasons(now: now) : []).map { Problem($0, moment: moment) } + reportedProblems
+    }
+
+    /// The problems that agents report: those of `problems`, with their reasons.
+    package var reportedProblems: [Problem] {
+        guard !verdict.isEmpty else {
+            return problems.map { Problem(LegacyMessages.reason(ofProblem: $0), message: $0) }
+        }
+        return problemDetails.suffix(problems.count).map(Problem.init)
+    }
+
+    /// Fills in `problems`, `problemDetails` and `verdict`; `health` must be complete.
+    package mutating func report(_ reported: [Problem], now: Timestamp) {
+        let all = (hasHealth ? healthReasons(now: now.seconds) : []).map { Problem($0) } + reported
+        (problems, problemDetails, verdict) = (reported.map(\.line), all.map(\.wire), Health(of: all).rawValue)
+    }
+
+    private func healthReasons(now: Double) -> [Reason] {
+        let quorum = health.voterCount / 2 + 1
+        let hasQuorum = health.votersAnswering >= quorum
+        let timeout = ["partitionTimeoutSeconds": health.partitionTimeoutSeconds]
+        let votes = ["voters": Double(health.voterCount), "votersAnswering": Double(health.votersAnswering)]
+        let spare = ["spareVoters": Double(health.votersAnswering) - Double(quorum)]
+        // Restarting the agent of such a node would not help, so it is left out of the other problems.
+        let expired = health.expiringCertificates.filter { $0.notAfterUnixSeconds <= now }.map(\.node)
+        let excluded = Set(health.revokedNodes + expired)
+        let silentVoters = health.silentVoters.filter { !excluded.contains($0) }
+        var reasons: [Reason] = []
+        func add(_ code: Reason.Code, _ nodes: [String], _ numbers: [String: Double] = [:]) {
+            guard !nodes.isEmpty else { return }
+            reasons.append(Reason(code, numbers: numbers, names: ["nodes": nodes.joined(separator: ",")]))
+        }
+        if !hasQuorum {
+            var reason = Reason(.noQuorum, numbers: votes.merging(timeout) { first, _ in first })
+            reason.numbers["quorum"] = Double(quorum)
+            if !silentVoters.isEmpty { reason.names["nodes"] = silentVoters.joined(separator: ",") }
+            reasons.append(reason)
+        } else if leader.isEmpty {
+            reasons.append(Reason(.noLeader, numbers: votes))
+        } else if health.leaderlessSeconds > 0 {
+            var reason = Reason(.leaderUnreachable, node: NodeID(rawValue: health.answeredBy))
+            reason.numbers["leaderlessSeconds"] = health.leaderlessSeconds
+            let left = health.partitionTimeoutSeconds - health.leaderlessSeconds
+            if left > 0 { reason.numbers["freezesInSeconds"] = left }
+            reasons.append(reason)
+        }
+        if hasQuorum { add(.votersUnreachable, silentVoters, spare) }
+        add(.nodesRevoked, health.revokedNodes)
+        add(.nodesLost, health.lostNodes.filter { !excluded.contains($0) })
+        // Without a quorum the silent voters are named already, and no job restarts elsewhere.
+        let suspects = health.suspectNodes.filter {
+            !excluded.contains($0) && (hasQuorum || !health.silentVoters.contains($0))
+        }
+        add(.nodesSuspect, suspects, hasQuorum ? timeout : [:])
+        reasons += health.expiringCertificates.map { expiry in
+            Reason(
+                expiry.notAfterUnixSeconds <= now ? .nodeCertificateExpired : .ownCertificateExpiring,
+                node: NodeID(rawValue: expiry.node),
+                numbers: expiry.notAfterUnixSeconds > 0 ? ["notAfterUnixSeconds": expiry.notAfterUnixSeconds] : [:]
+            )
+        }
+        if hasQuorum { add(.votersPending, health.futureVoters, spare) }
+        return reasons
+    }
+}
+
+extension Problem {
+    /// Reads a problem from its message; a severity of a later release counts as critical.
+    package init(_ wire: WireProblem) {
+        self.init(Reason(wire.reason) ?? Reason(.agentProblem), message: wire.message)
+        severity = Severity(rawValue: wire.severity) ?? .critical
+        reportedBy = wire.reportedBy.map { NodeID(rawValue: $0) }
+    }
+
+    fileprivate var wire: WireProblem {
+        .with {
+            ($0.reason, $0.severity, $0.message) = (reason.wire, severity.rawValue, message)
+            $0.reportedBy = reportedBy.map(\.rawValue)
+        }
+    }
+}

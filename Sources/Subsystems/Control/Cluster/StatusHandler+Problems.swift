@@ -1,0 +1,87 @@
+import ClusterState
+import ControlMessages
+import JobModel
+import Methods
+import Peers
+import Placement
+import Raft
+
+// What is wrong anywhere in the cluster.
+extension StatusHandler {
+    private static let problemLimit = 50
+
+    /// Combines this agent's problems with those of the surveyed agents: each once, critical ones first.
+    static func merge(_ own: [Problem], _ survey: Survey) -> [Problem] {
+        let expired = Set(survey.expired)
+        // An expired certificate is reported once, with its node and the remedy, and its consequences are not.
+        func followsFromExpiry(_ problem: Problem) -> Bool {
+            !expired.isEmpty && problem.reason.names["cause"] == Reason.Code.certificateExpired.rawValue
+        }
+        let own = own.filter { !followsFromExpiry($0) }
+        var relayed: [Problem] = []
+        for (node, word) in survey.words.sorted(by: { $0.key < $1.key }) {
+            for var problem in word.status?.reportedProblems ?? [] where !followsFromExpiry(problem) {
+                let code = problem.reason.code
+                // This agent finds blocked drains itself; only 0.4.0 agents report them to their peers.
+                if code == .drainBlocked { continue }
+                if expired.contains(node), [.ownCertificateExpiring, .peerRefused].contains(code) { continue }
+                let isAboutReporter = problem.reason.node == node
+                if !isAboutReporter, own.contains(where: { $0.message == problem.message }) { continue }
+                // A job's problem is the same whoever reports it.
+                let reporters = problem.reason.job != nil || code == .jobProblem ? [] : [node]
+                if let index = relayed.firstIndex(where: { $0.message == problem.message }) {
+                    relayed[index].reportedBy += reporters
+                } else {
+                    problem.reportedBy = reporters
+                    relayed.append(problem)
+                }
+            }
+        }
+        let all = own + relayed
+        let sorted = all.filter { $0.severity == .critical } + all.filter { $0.severity != .critical }
+        guard sorted.count > problemLimit else { return sorted }
+        let rest = Reason(.moreProblems, numbers: ["problems": Double(sorted.count - problemLimit)])
+        return sorted.prefix(problemLimit) + [Problem(rest)]
+    }
+
+    /// Reports that fewer nodes vote than administrators have named, unless the missing ones are about to.
+    static func tooFewVoters(_ state: ClusterState, _ reply: WireStatusReply, site: SiteID) -> Problem? {
+        let named = state.access.voters.sorted()
+        let wanted = VoterPlan.wantedCount(at: named.map { state.node($0)?.site ?? site })
+        let unavailable = named.filter {
+            state.node($0)?.state != .active || reply.health.suspectNodes.contains($0.rawValue)
+        }
+        guard !reply.voters.isEmpty, reply.voters.count + reply.health.futureVoters.count < wanted, !unavailable.isEmpty
+        else { return nil }
+        return Problem(
+            Reason(
+                .tooFewVoters,
+                numbers: ["namedVoters": Double(named.count), "voters": Double(reply.voters.count)],
+                names: ["nodes": unavailable.map(\.rawValue).joined(separator: ",")]
+            )
+        )
+    }
+
+    /// The jobs that keep draining nodes from becoming empty.
+    func drainProblems(_ state: ClusterState) -> [Problem] {
+        let draining = state.nodes.filter { $0.state.isLive && $0.isDraining }
+        guard !draining.isEmpty else { return [] }
+        let nodes = NodeView.all(of: state, suspects: [], now: now())
+        return draining.flatMap { record in
+            state.jobsLeft(on: record.node).compactMap { job -> Problem? in
+                guard job.state == .running, job.migration == nil, job.request?.isMovingAway != true else { return nil }
+                let choice = MigrationPlan().choose(job, among: nodes, now: now())
+                let failure = job.failedMigrations.flatMap { $0.pauseEnd > now() ? $0.reason : nil }
+                guard let detail = choice.to == nil ? choice.reason : failure else { return nil }
+                return Problem(
+                    Reason(
+                        choice.to == nil ? .drainBlocked : .drainDelayed,
+                        node: record.node,
+                        job: job.id,
+                        names: ["jobName": job.specification.name, "detail": detail]
+                    )
+                )
+            }
+        }
+    }
+}

@@ -1,0 +1,56 @@
+import ClusterModel
+import ControlMessages
+import Methods
+import Reports
+import SwiftProtobuf
+import Testing
+
+@testable import godwit
+
+/// The verdict of `godwit status`, and `--check`.
+struct StatusCheckTests {
+    private func check(_ reply: WireStatusReply, _ more: String...) async -> (status: Int32, lines: [Substring]) {
+        let run = await execute(["status", "--check"] + more, agent: ScriptedAgent().answer(reply))
+        return (run.status.rawValue, run.output.split(separator: "\n"))
+    }
+
+    private func reporting(_ code: Reason.Code, _ message: String) -> WireStatusReply {
+        Scene.status { $0.report([Problem(Reason(code), message: message)], now: Timestamp(seconds: noon)) }
+    }
+
+    @Test func anyProblemEndsHealth() {
+        let replies = [
+            Scene.status { $0.health.futureVoters = ["n4", "n5"] }, reporting(.outputKept, "Output is kept."),
+            Scene.status { $0.problems = ["Something that a 0.4.0 agent says."] },
+        ]
+        for reply in replies { #expect(ClusterVerdict(reply, .reader()).summary == "degraded") }
+        #expect(ClusterVerdict(reporting(.storageFailed, "The disk is full."), .reader()).summary == "critical")
+    }
+
+    @Test func problemsOfTheHealthFiguresAreListedOnce() {
+        var reply = Scene.withoutQuorum
+        reply.report([Problem(Reason(.outputKept), message: "Output is kept.")], now: Timestamp(seconds: noon))
+        #expect(reply.problems == ["Output is kept."] && reply.verdict == "critical")
+        #expect(reply.problemDetails.map(\.reason.code) == ["noQuorum", "outputKept"])
+        #expect(ClusterVerdict(reply, .reader()).problems.map(\.reason.code) == [.noQuorum, .outputKept])
+    }
+
+    @Test func theExitStatusIsThatOfAPlugIn() async {
+        let healthy = await check(Scene.status { _ in })
+        #expect(healthy.status == 0 && healthy.lines.count == 1)
+        #expect(healthy.lines.first?.hasPrefix("GODWIT OK - cluster lab: healthy | problems=0 nodes=5 ") == true)
+        let degraded = await check(reporting(.outputKept, "a|b\nc"))
+        #expect(degraded.status == 1 && degraded.lines.count == 2 && degraded.lines.last?.contains("|") == false)
+        #expect(degraded.lines.first?.hasPrefix("GODWIT WARNING - cluster lab: degraded (outputKept) | ") == true)
+        #expect(await check(Scene.withoutQuorum).status == 2)
+        let json = await check(Scene.withoutQuorum, "-o", "json")
+        #expect(json.status == 2 && json.lines.first?.hasPrefix("{") == true)
+    }
+
+    @Test func anAgentThatDoesNotAnswerIsCriticalAndARefusalUnknown() async {
+        let silent = await execute("status", "--check", unreachable: CommandFailure(.unreachable, "no agent answers"))
+        #expect(silent.status.rawValue == 2 && silent.output == "GODWIT CRITICAL - no agent answers\n")
+        let refused = await execute("status", "--check", unreachable: CommandFailure(.forbidden, "it was revoked"))
+        #expect(refused.status.rawValue == 3 && refused.output == "GODWIT UNKNOWN - it was revoked\n")
+    }
+}
