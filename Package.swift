@@ -271,7 +271,7 @@ let layers: [[Target]] = [
             path: "integration",
             data: [
                 "Benchmarks", "workloads", "LateTasks", "ThreadSanitizer", "late-tasks", "library", "providers",
-                "machines", "sites", "slurm", "test", "traces", "README.md",
+                "machines", "sites", "slurm", "test", "traces", "tutorials", "README.md",
             ]
         ),
         tests("ClusterModelTests", ["JobFile"]),
