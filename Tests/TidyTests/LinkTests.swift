@@ -75,7 +75,9 @@ struct LinkTests {
         let pages = try Self.pagesOfTheRepository()
         #expect(pages.values.map(\.links.count).reduce(0, +) > 100, "this test no longer finds the links")
         expectNone(
-            Self.problems(in: pages) { FileManager.default.fileExists(atPath: Repository.root.appending(path: $0).path) }
+            Self.problems(in: pages) {
+                FileManager.default.fileExists(atPath: Repository.root.appending(path: $0).path)
+            }
         )
     }
 
