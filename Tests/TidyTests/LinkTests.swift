@@ -1,7 +1,7 @@
 import Foundation
 import Testing
 
-/// Links in Markdown files lead to files and headings that exist. Links to other sites are not followed.
+/// Links in Markdown files lead to files and headings that exist; links to other sites are not followed.
 struct LinkTests {
     static let index = "agents/docs/README.md"
 
