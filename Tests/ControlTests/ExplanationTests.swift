@@ -45,6 +45,17 @@ struct ExplanationTests {
         }
     }
 
+    @Test func `A voter with a full disk is not reported as one that does not answer`() {
+        var reply = WireStatusReply.with { $0.leader = "a" }
+        (reply.health.voterCount, reply.health.votersAnswering) = (5, 3)
+        (reply.health.silentVoters, reply.health.suspectNodes) = (["b", "c"], ["b", "c"])
+        let disk = Problem(Reason(.storageFailed, node: NodeID(rawValue: "b")), message: "The disk is full.")
+        reply.report([disk], now: .epoch)
+        let problems = reply.allProblems(now: 0) { _ in "" }
+        #expect(problems.map(\.reason.code) == [.votersUnreachable, .nodesSuspect, .storageFailed])
+        #expect(problems.map { $0.nodes.map(\.rawValue) } == [["c"], ["c"], ["b"]])
+    }
+
     @Test func `An image is missing only when no node has it`() async throws {
         try await ClusterBench.with(["a", "b", "c"]) { _, agents in
             let text = Self.job("one", "constraints: {node: b}")

@@ -168,7 +168,7 @@ struct ChoiceTests {
         #expect(choice.keepsDeadline == true)
         #expect(
             choice.reason
-                == "Goes to node1, the only node that can run it now (0.50 of 1.00 vCPUs allocated)."
+                == "Goes to node1, the only node that can run it now (0.50 of 1.00 vCPUs committed)."
         )
     }
 

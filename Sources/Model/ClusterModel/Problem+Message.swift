@@ -13,7 +13,7 @@ extension Problem {
         case .noQuorum:
             let remedy =
                 nodes.isEmpty
-                ? "Check the network between the voters, and their certificates."
+                ? "Check the network between the voters, their disks and their certificates."
                 : "Start the \(form("agent", "agents")) of \(list), or fix the network. If a quorum is lost for good, "
                     + "stop every agent and run 'godwitd recover' on one remaining node."
             return "No quorum: \(answering) of \(count("voters")) \(count("voters") == 1 ? "voter" : "voters") "

@@ -231,6 +231,6 @@ extension Placement {
             }
         }
         let late = count == 1 && !selection.keepsDeadline ? " It will probably miss its deadline." : ""
-        return "Goes to \(record.node), \(why) (\(promise) allocated).\(late)"
+        return "Goes to \(record.node), \(why) (\(promise) committed).\(late)"
     }
 }

@@ -9,7 +9,8 @@ extension WireStatusReply {
     ///
     /// `now` is in seconds since 1970, and `moment` writes such a time.
     package func allProblems(now: Double, moment: (Double) -> String) -> [Problem] {
-        (hasHealth ? healthReasons(now: now) : []).map { Problem($0, moment: moment) } + reportedProblems
+        let reported = reportedProblems
+        return healthReasons(beside: reported, now: now).map { Problem($0, moment: moment) } + reported
     }
 
     /// The problems that agents report: those of `problems`, with their reasons.
@@ -22,11 +23,12 @@ extension WireStatusReply {
 
     /// Fills in `problems`, `problemDetails` and `verdict`; `health` must be complete.
     package mutating func report(_ reported: [Problem], now: Timestamp) {
-        let all = (hasHealth ? healthReasons(now: now.seconds) : []).map { Problem($0) } + reported
+        let all = healthReasons(beside: reported, now: now.seconds).map { Problem($0) } + reported
         (problems, problemDetails, verdict) = (reported.map(\.line), all.map(\.wire), Health(of: all).rawValue)
     }
 
-    private func healthReasons(now: Double) -> [Reason] {
+    private func healthReasons(beside reported: [Problem], now: Double) -> [Reason] {
+        guard hasHealth else { return [] }
         let quorum = health.voterCount / 2 + 1
         let hasQuorum = health.votersAnswering >= quorum
         let timeout = ["partitionTimeoutSeconds": health.partitionTimeoutSeconds]
@@ -34,7 +36,9 @@ extension WireStatusReply {
         let spare = ["spareVoters": Double(health.votersAnswering) - Double(quorum)]
         // Restarting the agent of such a node would not help, so it is left out of the other problems.
         let expired = health.expiringCertificates.filter { $0.notAfterUnixSeconds <= now }.map(\.node)
-        let excluded = Set(health.revokedNodes + expired)
+        // A node with a full disk drops out of Raft, but it has answered, and its own problem names the cause.
+        let unwritable = reported.filter { $0.reason.code == .storageFailed }.flatMap(\.nodes).map(\.rawValue)
+        let excluded = Set(health.revokedNodes + expired + unwritable)
         let silentVoters = health.silentVoters.filter { !excluded.contains($0) }
         var reasons: [Reason] = []
         func add(_ code: Reason.Code, _ nodes: [String], _ numbers: [String: Double] = [:]) {
@@ -48,7 +52,7 @@ extension WireStatusReply {
             reasons.append(reason)
         } else if leader.isEmpty {
             reasons.append(Reason(.noLeader, numbers: votes))
-        } else if health.leaderlessSeconds > 0 {
+        } else if health.leaderlessSeconds > 0, !unwritable.contains(health.answeredBy) {
             var reason = Reason(.leaderUnreachable, node: NodeID(rawValue: health.answeredBy))
             reason.numbers["leaderlessSeconds"] = health.leaderlessSeconds
             let left = health.partitionTimeoutSeconds - health.leaderlessSeconds
