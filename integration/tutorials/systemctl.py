@@ -30,7 +30,9 @@ def start() -> None:
 
 
 match sys.argv[1:]:
-    case ["enable", "--now", "godwitd"]:
+    case ["cat", "godwitd.service"]:
+        pass
+    case ["enable", "--now", "godwitd.service"]:
         start()
     case ["is-system-running"]:
         print("running")
