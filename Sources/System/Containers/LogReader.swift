@@ -120,13 +120,16 @@ package struct LogReader: Sendable {
             if let chunk = read(at: position), Self.lines(in: chunk).consumed > 0 { continue }
             let isGap = next > position.file + 1 || (!files.contains(position.file) && position.offset == 0)
             position = LogPosition(file: next, offset: 0)
-            if isGap { return [Self.gap] }
+            guard isGap else { continue }
+            // With the time of the line after it, so that clients which resume by time find the lines in order.
+            let after = read(at: position).flatMap { Self.lines(in: $0).lines.first }
+            return [Self.gap(at: after?.writtenAt ?? WallClock.now())]
         }
     }
 
-    private static var gap: LogLine {
+    private static func gap(at time: Timestamp) -> LogLine {
         let text =
-            "\(WallClock.now().rawValue) stderr F godwit: older lines are missing here: the log was rotated before they were read"
+            "\(time.rawValue) stderr F godwit: older lines are missing here: the log was rotated before they were read"
         guard let line = LogLine(parsing: Array(text.utf8)[...]) else {
             preconditionFailure("a log line of our own is malformed: \(text)")
         }

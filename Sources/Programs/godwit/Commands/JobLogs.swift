@@ -117,20 +117,20 @@ struct LogReader {
         var isOpen = (output: false, error: false)
         var place = LogPlace()
         var attempts = 0
+        var (wasConnected, hadEnded) = (isJobKnown, false)
         var begun: [Bool: WireLogLine] = [:]
         defer { try? show([false, true].compactMap { begun[$0] }, of: job, &isOpen, style, context) }
         while true {
             do {
                 let question = request
                 try await options.withConnection(in: context) { connection in
+                    wasConnected = true
                     try await connection.stream(.jobLogs, question) { reply in
                         let lines = place.new(reply.lines)
                         // An agent that has nothing new to say is not better than none.
                         if !lines.isEmpty { attempts = 0 }
                         if place.hasGap {
-                            context.diagnostics.write(
-                                "godwit: lines are missing here; 'godwit job logs \(job)' has all that are kept\n"
-                            )
+                            context.diagnostics.write("godwit: lines are missing here: the log was rotated meanwhile\n")
                             place.hasGap = false
                         }
                         let wanted = lines.filter { $0.timeUnixSeconds >= since }
@@ -139,17 +139,20 @@ struct LogReader {
                 }
                 return
             } catch let failure as CommandFailure where failure.status == .unreachable {
-                guard request.follow, place.isKnown || isJobKnown else { throw failure }
+                guard request.follow, wasConnected else { throw failure }
                 // The job lives on while its agent restarts.
                 if attempts == 0 {
                     context.diagnostics.write("godwit: \(oneLine(failure.message)); reconnecting\n")
                 }
-                // What has ended writes nothing more: then the reason is another one.
-                if attempts > 0, await hasEnded(job, in: context) { throw failure }
-                guard attempts < JobFollower.reconnectLimit else { throw failure }
+                // A job that has ended gets one more attempt: it may have ended while its agent was down.
+                guard attempts < JobFollower.reconnectLimit, !hadEnded else { throw failure }
+                hadEnded = await hasEnded(job, in: context)
                 attempts += 1
-                place.begin(isTail: self.request.tailLines > 0)
-                request.tailLines = LogPlace.tailLineCount
+                if place.isKnown {
+                    // Any number of lines may have been written meanwhile, so no tail is long enough.
+                    place.begin(isTail: self.request.tailLines > 0)
+                    request.tailLines = 0
+                }
                 try await context.sleep(.seconds(1))
             }
         }
@@ -224,49 +227,43 @@ struct LogReader {
     }
 }
 
-/// How far output was read, so that it can be gone on with after a connection broke: lines have a time and no number.
+/// How far output has been read, so that a new connection repeats nothing. Lines have a time but no number.
 struct LogPlace {
-    /// How many of the last lines are asked for then; an agent sends no more.
-    static let tailLineCount: UInt32 = 10_000
-
-    private var time = -Double.infinity
+    /// The time of the last line that was read, and the latest time of any; they differ if the clock stepped back.
+    private var (time, latest) = (-Double.infinity, -Double.infinity)
     private var firstTime: Double?
-    /// Lines of exactly that time that were read.
+    /// How many lines in a row had `time`.
     private var count = 0
-    /// Lines of that time that come once more.
+    /// How many of those are still to be repeated.
     private var known = 0
+    /// `time` and `latest` when the connection broke.
+    private var (repeatedTime, repeatsUntil) = (-Double.infinity, -Double.infinity)
     private var isBeginning = false
-    /// Whether more was written since than came again.
+    /// Whether the log now begins after the last line that was read.
     var hasGap = false
 
     /// Whether anything was read.
-    var isKnown: Bool { time > -.infinity }
+    var isKnown: Bool { firstTime != nil }
 
-    /// The same lines come again from here on, or the last of them; `isTail`: those that were read first had others of
-    /// their time before them.
+    /// Notes that the log is read again from its start; `isTail`: the first read left out earlier lines.
     mutating func begin(isTail: Bool = false) {
         known = isTail && time == firstTime ? .max : count
-        isBeginning = true
+        (repeatedTime, repeatsUntil, isBeginning) = (time, latest, true)
     }
 
     /// Those of these lines that were not read before.
     mutating func new(_ lines: [WireLogLine]) -> [WireLogLine] {
         if isBeginning, let first = lines.first {
-            (hasGap, isBeginning) = (first.timeUnixSeconds > time && isKnown, false)
+            (hasGap, isBeginning) = (first.timeUnixSeconds > latest && isKnown, false)
         }
         firstTime = firstTime ?? lines.first?.timeUnixSeconds
         return lines.filter { line in
-            if line.timeUnixSeconds < time, known > 0 { return false }
-            if line.timeUnixSeconds == time, known > 0 {
-                known -= 1
+            if known > 0, line.timeUnixSeconds <= repeatsUntil {
+                if line.timeUnixSeconds == repeatedTime { known -= 1 }
                 return false
             }
-            known = 0
-            if line.timeUnixSeconds > time {
-                (time, count) = (line.timeUnixSeconds, 1)
-            } else if line.timeUnixSeconds == time {
-                count += 1
-            }
+            count = line.timeUnixSeconds == time ? count + 1 : 1
+            (time, latest) = (line.timeUnixSeconds, max(latest, line.timeUnixSeconds))
             return true
         }
     }
