@@ -133,7 +133,7 @@ extension Relay {
     func tellSeedProblems() {
         let failures = linked.isEmpty ? settings.seeds.compactMap { attempts[Target(address: $0)]?.failure } : []
         let lines = failures.prefix(3).map { "No link through `cluster.join`: \(advice($0, to: nil))" }
-        shared.withLock { $0.seedProblems = lines }
+        shared.withLock { $0.seedProblems = lines + [missingGatewayProblem].compactMap(\.self) }
     }
 
     /// Keeps addresses to dial when the state and the seeds lead nowhere.

@@ -22,7 +22,22 @@ extension Relay {
             from == to
             ? "within site \(from)" : "outgoing at site \(from) and incoming \(to.map { "at site \($0)" } ?? "there")"
         return "A firewall rule seems to be missing: allow TCP port \(address.port ?? PeerAddress.standardPort) of "
-            + "\(address.host), \(direction). If it is there, a machine or the line is down."
+            + "\(address.host), \(direction). If the rule exists, a machine or the network is down."
+    }
+
+    /// What to do when site `hidden` may be behind NAT, where no firewall rule makes its private addresses reachable.
+    private static func natRemedy(for hidden: SiteID, joining open: SiteID) -> String {
+        "If site \(hidden) is behind NAT, it must dial out: its `cluster.join` must name a gateway of site \(open) at "
+            + "an address that it can reach. `godwit node invite --site \(open) --role gateway` adds a gateway."
+    }
+
+    /// Why a worker that has reached only workers of another site may never hear from the leader.
+    var missingGatewayProblem: String? {
+        guard !own.isGateway, !linked.contains(where: { $0.isGateway || $0.site == own.site }),
+            let seed = linked.min(by: { $0.node < $1.node })
+        else { return nil }
+        return "Node \(seed.node) in `cluster.join` is not a gateway, so the nodes of site \(seed.site) must reach "
+            + "this node directly. " + Self.natRemedy(for: own.site, joining: seed.site)
     }
 
     /// Why this node has no link to a site, by what has worked before; nil when it has one or has not tried.
@@ -34,7 +49,13 @@ extension Relay {
         if proven == nil, let address = dialledAs[site] {
             return "Site \(site) no longer dials node \(own.node). " + Self.rule(address, from: site, to: own.site)
         }
-        guard let failure = (proven ?? (evenIfNeverLinked ? failed.first : nil))?.value.failure else { return nil }
+        let chosen = proven ?? (evenIfNeverLinked ? failed.first { !$0.key.address.isPrivate } ?? failed.first : nil)
+        guard let (target, attempt) = chosen, let failure = attempt.failure else { return nil }
+        if proven == nil, site != own.site, failure.blocked == target.address, target.address.isPrivate {
+            return "No link to site \(site): its private address \(target.address.text()) does not answer. "
+                + Self.natRemedy(for: site, joining: own.site)
+                + " If the sites are routed to each other, check the firewall between them."
+        }
         return "No link to \(site == own.site ? "a gateway of " : "")site \(site): \(advice(failure, to: site))"
     }
 
@@ -59,5 +80,17 @@ extension Relay {
         if off.count > 1, off.count * 2 > offsets.count { return [line(own.node, -off[0].value, "the others")] }
         guard own.isGateway else { return [] }
         return off.map { line($0.key, $0.value, offsets.count > 1 ? "the others" : "that of node \(own.node)") }
+    }
+}
+
+extension PeerAddress {
+    /// Whether the Internet does not route it: RFC 1918, carrier-grade NAT (RFC 6598) or unique local (RFC 4193).
+    var isPrivate: Bool {
+        guard let address = IPv4Address(host) else {
+            return host.contains(":") && ["fc", "fd"].contains(where: host.lowercased().hasPrefix)
+        }
+        return ["10.0.0.0/8", "172.16.0.0/12", "192.168.0.0/16", "100.64.0.0/10"].contains {
+            IPv4Prefix($0)?.contains(address) == true
+        }
     }
 }
