@@ -21,6 +21,7 @@ let scenarios: [any Scenario.Type] = [
     QueueOrder.self, QueueTraces.self, MachinesComeAndGo.self, ProvidersFail.self,
     EverythingAtOnce.self, LeastRights.self, RulesNamesGuests.self, OtherSystemsFiles.self, DayCommands.self,
     FilesInAndOut.self, RegistryRequests.self, MachineShutdown.self, LeaseLoss.self,
+    BackupAndRestore.self, LogsAcrossRestart.self, GatewayInterfaces.self,
 ]
 
 let usage = """

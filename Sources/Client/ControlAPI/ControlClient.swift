@@ -29,7 +29,8 @@ package final class ControlClient: Sendable {
     ///
     /// Without a `group` one event loop serves all clients of the process, and never ends. Throws the only agent's
     /// failure, or one that names each agent's; a refusal (`forbidden`, `unimplemented`) ends the search, since the
-    /// next agent of the cluster would say the same. An agent that is known to be revoked is passed over.
+    /// next agent of the cluster would say the same. An agent that is known to be revoked is passed over. One that is
+    /// starting is taken only if no other answers; its refusals then say what it waits for.
     package static func connect(
         _ credentials: Credentials,
         software: String,
@@ -51,6 +52,8 @@ package final class ControlClient: Sendable {
         _ group: any EventLoopGroup
     ) async throws -> RPCClient {
         var failures: [RPCFailure] = []
+        // Closes when it is dropped.
+        var starting: RPCClient?
         for agent in credentials.agents {
             do {
                 let client = try await RPCClient.connect(
@@ -60,13 +63,18 @@ package final class ControlClient: Sendable {
                     configuration: configuration,
                     group: group
                 )
-                guard let objection = await credentials.revocations?.objection(to: client) else { return client }
+                guard let objection = await credentials.revocations?.objection(to: client) else {
+                    guard client.isAgentStarting else { return client }
+                    starting = starting ?? client
+                    continue
+                }
                 await client.close()
                 failures.append(objection)
             } catch let failure as RPCFailure where failure.code == .unavailable {
                 failures.append(failure)
             }
         }
+        if let starting { return starting }
         if failures.count == 1 { throw failures[0] }
         guard !failures.isEmpty else {
             throw RPCFailure(.invalid, "no agent's address is known: name one with --agent or in $GODWIT_AGENT")

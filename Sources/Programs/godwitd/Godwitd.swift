@@ -20,7 +20,7 @@ struct Godwitd: AsyncParsableCommand {
             configuration. See getting-started/first-cluster.md in the manual, in /usr/share/doc/godwit.
             """,
         version: productVersion,
-        subcommands: [RunCommand.self, ConfigCommand.self, DoctorCommand.self, RecoverCommand.self]
+        subcommands: [RunCommand.self, ConfigCommand.self, DoctorCommand.self, RecoverCommand.self, RestoreCommand.self]
     )
 }
 
@@ -124,8 +124,27 @@ struct DoctorCommand: AsyncParsableCommand {
     @Option(name: [.customShort("o"), .long], help: "table or json.")
     var output: DoctorOutput = .table
 
+    @Option(
+        help: ArgumentHelp(
+            "Write a text file for a bug report instead: capabilities, configuration, status and log, without secrets. "
+                + "The agent need not run. Reads /etc/godwit/agent.yaml unless --config is given.",
+            valueName: "file"
+        )
+    )
+    var bundle: String?
+
+    @Option(help: ArgumentHelp("With --bundle: read the agent's log from this file, not the journal.", valueName: "file"))
+    var log: String?
+
+    func validate() throws {
+        if log != nil, bundle == nil { throw ValidationError("--log needs --bundle") }
+    }
+
     func run() async throws {
         try await AgentProgram.exitOnFailure {
+            if let bundle {
+                return try await AgentProgram.writeBundle(to: bundle, configurationPath: config, logPath: log)
+            }
             try await AgentProgram.doctor(configurationPath: config, asJSON: output == .json)
         }
     }

@@ -36,3 +36,14 @@ extension Method<WireClusterEventsRequest, WireClusterEventsReply> {
         isEndless: { $0.follow }
     )
 }
+
+extension Method<WireClusterBackupRequest, WireClusterBackupReply> {
+    /// The replicated state, with its keys encrypted for the caller.
+    package static let clusterBackup = Self(
+        .clusterBackup,
+        place: .leader,
+        right: .user(.admin),
+        effect: .act,
+        flow: .replies
+    )
+}

@@ -57,6 +57,9 @@ package nonisolated struct WireHello: Sendable {
   /// of an agent: changes with the revocations that can concern nodes; 0: it tells of none
   package var revocationsDigest: UInt64 = 0
 
+  /// of an agent: it refuses users' calls for now, so a client should prefer another agent
+  package var isStarting: Bool = false
+
   package var unknownFields = SwiftProtobuf.UnknownStorage()
 
   package init() {}
@@ -316,7 +319,7 @@ fileprivate nonisolated let _protobuf_package = "godwit.v1"
 
 nonisolated extension WireHello: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
   package static let protoMessageName: String = _protobuf_package + ".Hello"
-  package static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{3}minimum_version\0\u{3}maximum_version\0\u{1}cluster\0\u{1}software\0\u{3}receive_window_bytes\0\u{3}maximum_frame_bytes\0\u{3}maximum_streams\0\u{3}revocations_digest\0")
+  package static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{3}minimum_version\0\u{3}maximum_version\0\u{1}cluster\0\u{1}software\0\u{3}receive_window_bytes\0\u{3}maximum_frame_bytes\0\u{3}maximum_streams\0\u{3}revocations_digest\0\u{3}is_starting\0")
 
   package mutating func decodeMessage<D: SwiftProtobuf.Decoder>(decoder: inout D) throws {
     while let fieldNumber = try decoder.nextFieldNumber() {
@@ -332,6 +335,7 @@ nonisolated extension WireHello: SwiftProtobuf.Message, SwiftProtobuf._MessageIm
       case 6: try { try decoder.decodeSingularUInt32Field(value: &self.maximumFrameBytes) }()
       case 7: try { try decoder.decodeSingularUInt32Field(value: &self.maximumStreams) }()
       case 8: try { try decoder.decodeSingularFixed64Field(value: &self.revocationsDigest) }()
+      case 9: try { try decoder.decodeSingularBoolField(value: &self.isStarting) }()
       default: break
       }
     }
@@ -362,6 +366,9 @@ nonisolated extension WireHello: SwiftProtobuf.Message, SwiftProtobuf._MessageIm
     if self.revocationsDigest != 0 {
       try visitor.visitSingularFixed64Field(value: self.revocationsDigest, fieldNumber: 8)
     }
+    if self.isStarting != false {
+      try visitor.visitSingularBoolField(value: self.isStarting, fieldNumber: 9)
+    }
     try unknownFields.traverse(visitor: &visitor)
   }
 
@@ -374,6 +381,7 @@ nonisolated extension WireHello: SwiftProtobuf.Message, SwiftProtobuf._MessageIm
     if lhs.maximumFrameBytes != rhs.maximumFrameBytes {return false}
     if lhs.maximumStreams != rhs.maximumStreams {return false}
     if lhs.revocationsDigest != rhs.revocationsDigest {return false}
+    if lhs.isStarting != rhs.isStarting {return false}
     if lhs.unknownFields != rhs.unknownFields {return false}
     return true
   }

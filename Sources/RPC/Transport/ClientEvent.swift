@@ -33,5 +33,6 @@ struct ClientGreeting: Sendable {
     let version: ProtocolVersion
     let software: String
     let revocationsDigest: UInt64
+    let isStarting: Bool
     let frameLimit: Int
 }

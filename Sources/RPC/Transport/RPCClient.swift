@@ -43,6 +43,8 @@ package final class RPCClient: Sendable {
     package let agentSoftware: String
     /// `RevocationList.digest` of the agent, as it said in its hello.
     package let revocationsDigest: UInt64
+    /// Whether the agent was starting when it said hello.
+    package let isAgentStarting: Bool
     /// The protocol version that both sides agreed on.
     package let version: ProtocolVersion
     /// Where all of this connection's work is done.
@@ -66,7 +68,7 @@ package final class RPCClient: Sendable {
         (self.channel, self.queue, self.connection, self.window) = (channel, queue, connection, window)
         (peer, agentSoftware, version) = (greeting.peer, greeting.software, greeting.version)
         (certificate, agentFrameLimit) = (greeting.certificate, greeting.frameLimit)
-        revocationsDigest = greeting.revocationsDigest
+        (revocationsDigest, isAgentStarting) = (greeting.revocationsDigest, greeting.isStarting)
         eventLoop = channel.eventLoop
     }
 

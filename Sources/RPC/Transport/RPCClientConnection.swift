@@ -232,6 +232,7 @@ final class RPCClientConnection: ChannelInboundHandler {
                     version: version,
                     software: hello.software,
                     revocationsDigest: hello.revocationsDigest,
+                    isStarting: hello.isStarting,
                     frameLimit: agentFrameLimit
                 )
             )

@@ -24,6 +24,8 @@ package struct RPCServerConfiguration: Sendable {
     package var observe: @Sendable (RPCServerEvent) -> Void
     /// Whether a call goes on until somebody ends it: a stop does not wait for those.
     package var isEndless: @Sendable (RPCRequest) -> Bool
+    /// Whether the agent still refuses users; its hello says so.
+    package var isStarting: @Sendable () -> Bool = { false }
     /// Makes a handler that sees the bytes of each connection to a port before TLS does.
     package var prelude: (@Sendable () -> any ChannelHandler)?
 

@@ -125,6 +125,7 @@ final class RPCServerConnection: ChannelDuplexHandler {
                         hello.cluster = server.cluster.rawValue
                         hello.software = server.configuration.software
                         hello.revocationsDigest = server.revocationsDigest
+                        hello.isStarting = server.configuration.isStarting()
                         hello.maximumFrameBytes = UInt32(clamping: limits.maximumFrameBytes)
                         hello.maximumStreams = UInt32(clamping: limits.maximumStreamsPerConnection)
                     }

@@ -29,8 +29,11 @@ package final class AgentReadiness: Sendable {
     /// Lets users in from now on.
     package func open() { isOpen.withLock { $0 = true } }
 
+    /// Whether users are still kept out.
+    package var isStarting: Bool { !isOpen.withLock(\.self) }
+
     func requireOpen() throws {
-        guard isOpen.withLock(\.self) else {
+        guard !isStarting else {
             throw RPCFailure(
                 .unavailable,
                 (["this agent is starting and has not found its cluster yet; try again, or ask another agent"]

@@ -28,6 +28,8 @@ package struct ClusterRecovery: Sendable {
     private let decisions: [NumberedDecision]
     private let forgotten: [JobID]
     private var archived: [ArchivedJob] = []
+    /// Whether the state is that of a backup.
+    private var isRestore = false
 
     /// Terms that the lost voters may have begun, so that what people see of terms goes on rising; nothing rests on it.
     private static let termGap: UInt64 = 1000
@@ -84,6 +86,28 @@ package struct ClusterRecovery: Sendable {
         }
     }
 
+    /// Takes the snapshot in a backup as if it were the log of one of its nodes.
+    package init(backup snapshot: [UInt8], index: LogIndex, term: Term, time: Timestamp, on node: NodeID) throws {
+        do { state = try ClusterState(snapshot: snapshot) } catch {
+            throw Refusal(
+                description: "This godwitd cannot read the state in the backup (\(error)). Use the release that made "
+                    + "the backup, or a newer one."
+            )
+        }
+        let members = state.nodes.filter { $0.state != .left }
+        guard let record = members.first(where: { $0.node == node }) else {
+            let names = members.prefix(10).map(\.node.rawValue).joined(separator: ", ")
+            throw Refusal(
+                description: "Node \(node) is not in the backup. Give this machine the certificate of a node that "
+                    + "is (\(names)): `godwit ca issue --node NAME --site SITE` makes one."
+            )
+        }
+        (self.node, member, isRestore) = (node, RaftMemberID(rawValue: record.member), true)
+        membership = Raft.Membership()
+        (lastIndex, self.term, lastTime) = (index, term, time)
+        (decisions, forgotten) = ([], [])
+    }
+
     private static func newestTime(of entries: [LogEntry]) -> Timestamp? {
         for stored in entries.reversed() {
             guard let entry = try? Entry.decode(stored.command.span), case .proposal(let bytes) = entry.payload,
@@ -119,6 +143,10 @@ package struct ClusterRecovery: Sendable {
     ) throws -> StateBatch {
         precondition(lineage != 0 && member != self.member)
         var state = state
+        if isRestore, let lastTime {
+            let what = "Node \(node) restored the backup of \(lastTime) (`godwitd restore`)."
+            _ = state.apply(.trust(.auditEntry(by: "node:\(node)", what: what, time: now)))
+        }
         state.begin(Recovery(lineage: lineage, node: node, time: now), member: member.rawValue)
         let stored = StoredKeyring(
             version: (state.keyring?.version ?? 0) + 1,
@@ -143,6 +171,8 @@ package struct ClusterRecovery: Sendable {
             forgotten: forgotten
         )
         batch.archived = archived
+        // A backup has no archive, and no other node can supply it.
+        if isRestore, state.lastArchived > 0 { batch.settled = [1..<state.lastArchived + 1] }
         return batch
     }
 
@@ -157,7 +187,7 @@ package struct ClusterRecovery: Sendable {
             (jobs.count { $0.state == .suspended }, "suspended"), (jobs.count { $0.state.isFinal }, "ended"),
         ]
         let told = counts.filter { $0.0 > 0 }.map { "\($0.0) \($0.1)" }.joined(separator: ", ")
-        var lines = ["voters: \(names(of: membership.voters))"]
+        var lines = isRestore ? [] : ["voters: \(names(of: membership.voters))"]
         if membership.isJoint { lines.append("voters before: \(names(of: membership.outgoingVoters))") }
         let made = lastTime.map { ", made \($0) (\(max(.zero, now - $0).text) ago)" } ?? ""
         lines.append("last entry: \(lastIndex)\(made)")

@@ -1,5 +1,5 @@
 import JobModel
-import ClusterState
+package import ClusterState
 import Storage
 
 // The bytes of a snapshot: one JSON text, or for a large state packed parts, the first with all but the jobs.
@@ -27,7 +27,7 @@ extension ClusterState {
 
     /// Writes away from the caller's actor, and leaves its thread to others between the parts.
     @concurrent
-    func snapshot() async throws -> [UInt8] {
+    package func snapshot() async throws -> [UInt8] {
         guard isLarge else { return try StateCoding.encode(self) }
         var parts = PackedParts()
         try parts.append(replacingJobs(by: []))

@@ -49,45 +49,62 @@ extension AgentProgram {
         if let lack = try OwnKeys(folder: folder).lack(in: recovery.state) {
             write("This node did not vote: if a voter is left, recover that one instead. \(lack)\n")
         }
-        let answering = await agents(answeringAmong: recovery.others)
-        guard answering.isEmpty else {
-            let names = answering.map { "\($0.node) (\($0.address))" }.joined(separator: ", ")
-            throw Failure(
-                "an agent of the old cluster still answers: \(names). Stop it first: what it goes on doing, this node would not know. "
-                    + "Nothing was changed"
-            )
-        }
-        if !isConfirmed { try confirm(recovery.node) }
+        try await requireStopped(recovery.others)
+        if !isConfirmed { try confirm(recovery.node, loss: "Writes that are missing from this node's log are lost.") }
 
         let copy = "\(folder)/state.before-recovery-\(stamp(now))"
         try await store.copy(to: copy)
-        var generator = SystemRandomNumberGenerator()
-        let lineage = UInt64.random(in: 1 ... .max, using: &generator)
-        let member = RaftMemberID.random(using: &generator)
-        try await store.beginAnew(
-            try recovery.beginning(lineage: lineage, member: member, keyring: .random(), now: now)
-        )
-
-        let delay = FencingConfiguration(partitionTimeout: configuration.cluster.partitionTimeout)
-            .raised(to: recovery.siteTimeout).lossDelay
+        try await store.beginAnew(beginning(of: recovery))
         write(
-            """
-            Node \(recovery.node) is a cluster of its own now. The old log is kept in \(copy); it holds secrets, remove it when it is not needed.
-            Start the agent of \(recovery.node). For \(delay.text) it begins no container: so long may those of the other nodes still run. Then the jobs from \
-            there are queued again. If `godwit site set` gave a site more time while this node was lost, wait that long before you start it.
-            On every other node, before its agent is started again, move the folder 'state' within its folders.state aside, and start it
-            with --join: it joins as a new member. Its checkpoints and logs can stay.
+            "Node \(recovery.node) is now a cluster of one. The old log is kept in \(copy); it holds secrets, so "
+                + "remove it when it is no longer needed.\n" + nextSteps(after: recovery, configuration)
+        )
+    }
 
-            """
+    /// The first write of the new cluster, with a new lineage, member number and gossip key.
+    static func beginning(of recovery: ClusterRecovery) throws -> StateBatch {
+        var generator = SystemRandomNumberGenerator()
+        return try recovery.beginning(
+            lineage: .random(in: 1 ... .max, using: &generator),
+            member: .random(using: &generator),
+            keyring: .random(),
+            now: WallClock.now()
+        )
+    }
+
+    /// How long containers of the old cluster may still run.
+    static func lossDelay(of recovery: ClusterRecovery, _ configuration: AgentConfiguration) -> Duration {
+        FencingConfiguration(partitionTimeout: configuration.cluster.partitionTimeout)
+            .raised(to: recovery.siteTimeout).lossDelay
+    }
+
+    static func nextSteps(after recovery: ClusterRecovery, _ configuration: AgentConfiguration) -> String {
+        """
+        Start the agent of \(recovery.node). It starts no container for up to \(lossDelay(of: recovery, configuration).text), until the leases \
+        of the other nodes have expired; then their jobs are queued again. If `godwit site set` has raised a partition timeout beyond \
+        that, wait that long before you start it.
+        On every other node, move the directory 'state' within folders.state aside, and start the agent with --join. It joins as a new \
+        member. Its checkpoints and logs can stay.
+
+        """
+    }
+
+    /// Refuses while an agent of the old cluster accepts connections.
+    static func requireStopped(_ nodes: [(node: NodeID, address: String)]) async throws {
+        let answering = await agents(answeringAmong: nodes)
+        guard !answering.isEmpty else { return }
+        let names = answering.map { "\($0.node) (\($0.address))" }.joined(separator: ", ")
+        throw Failure(
+            "an agent of the old cluster still answers: \(names). Stop it first, or jobs could run twice. Nothing was changed"
         )
     }
 
     /// Asks for the node's name on the terminal.
-    private static func confirm(_ node: NodeID) throws {
+    static func confirm(_ node: NodeID, loss: String) throws {
         guard isatty(0) == 1 else {
-            throw Failure("nobody can be asked here: say --yes if you are sure. Nothing was changed", exitCode: 64)
+            throw Failure("there is no terminal to ask on; add --yes to confirm. Nothing was changed", exitCode: 64)
         }
-        write("What the lost voters had accepted and this node had not is gone. Type '\(node)' to go on: ")
+        write("\(loss) Type '\(node)' to continue: ")
         guard readLine() == node.rawValue else { throw Failure("not confirmed; nothing was changed") }
     }
 

@@ -111,7 +111,7 @@ extension AgentProgram {
     }
 
     /// Reads the configuration twice: its defaults depend on the role, and the certificate that it names says the role.
-    private static func readIdentity(
+    static func readIdentity(
         configurationPath: String,
         settings: [String]
     ) throws -> (AgentConfiguration, IdentityBundle) {

@@ -52,11 +52,15 @@ package enum AgentProgram {
         let configuration =
             try configurationPath.map { try readConfiguration(path: $0, role: .worker) }
             ?? AgentConfiguration(role: .worker)
-        let reports = await probe(configuration).capabilities + NetworkPrograms.capabilities()
+        let reports = await capabilities(configuration)
         write(asJSON ? DoctorReport.json(reports) : DoctorReport.table(reports))
         if reports.contains(where: { $0.isRequired && !$0.isPresent }) {
             throw Failure("containers cannot run here; the table names what is missing and the remedy")
         }
+    }
+
+    static func capabilities(_ configuration: AgentConfiguration) async -> [CapabilityReport] {
+        await probe(configuration).capabilities + NetworkPrograms.capabilities()
     }
 
     /// What this machine can do, with the programs that the configuration names.

@@ -105,6 +105,7 @@ struct SystemAgent: Sendable {
         dependencies.systemHost = host
         assembly = try await Assembly(base, dependencies)
         var serving = AgentProgram.serverConfiguration(configuration, handler: assembly.handler, logger: base.logger)
+        serving.isStarting = { [gate = assembly.gate] in gate.isStarting }
         serving.prelude = { [relay] in relay.greetingReader() }
         server = RPCServer(configuration: serving, tls: tls.server, group: group, handler: assembly.handler)
         lateServer.connect(server)
@@ -117,14 +118,14 @@ struct SystemAgent: Sendable {
             configuration,
             port: address.port ?? configuration.listen.port
         )
-        assembly.cluster.isReached(at: reachable)
+        assembly.cluster.isReached(at: reachable, choice: gatewayAddress)
         let linking = try await startLinks(reachable, port: address.port ?? configuration.listen.port)
         defer { linking.cancel() }
         let intake = Task(name: "cluster.intake") { await assembly.cluster.takeIn() }
         defer { intake.cancel() }
         let (node, cluster) = (base.node, base.settings.facts.cluster)
         let notifier = NotifierService(ServiceNotifier(), logger: base.logger) {
-            let place = "node \(node) of cluster \(cluster) answers on \(reachable.text())"
+            let place = "node \(node) of cluster \(cluster) answers on \((assembly.cluster.advertised ?? reachable).text())"
             return await base.replica.status.awaited(from: base.settings.seeds).map { "waits for \($0); \(place)" }
                 ?? place
         }
@@ -163,6 +164,15 @@ struct SystemAgent: Sendable {
         await linking.value
         await relay.close()
         return assembly.departure.reason
+    }
+
+    /// Nil unless this is a gateway whose configuration names no address.
+    private var gatewayAddress: GatewayAddress? {
+        guard base.settings.facts.role == .gateway, configuration.cluster.advertise == nil,
+            (try? PeerAddress(configuration.listen.address)) == nil
+        else { return nil }
+        let isIPv4Only = configuration.listen.address == "0.0.0.0"
+        return GatewayAddress { isIPv4Only && $0.contains(":") ? nil : Machine.address(toward: $0) }
     }
 
     /// Opens the second port, and keeps links until the task is cancelled.

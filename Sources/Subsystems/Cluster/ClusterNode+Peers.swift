@@ -81,7 +81,8 @@ extension ClusterNode: PeerDelegate {
                 )
             )
         )
-        // No longer a single node, this one now says which version it knows.
+        // No longer a single node, this one now says which version it knows. A gateway may also change its address
+        // for the newcomer, which can learn that only from the answer.
         await register()
         directory.learn(node, member: request.member, address: request.address, from: .joined)
         view.withLock { $0.isTakingIn = true }

@@ -44,6 +44,8 @@ package final class ClusterNode: CallRouting, Service {
         var entering: Set<RaftMemberID> = []
         /// Where others reach this agent; known when it listens.
         var address: PeerAddress?
+        /// Set on a gateway that chooses its own address.
+        var gatewayAddress: GatewayAddress?
         /// What the directory was told last.
         var learned: (nodes: [NodeRecord], membership: Raft.Membership)?
         var left = Derived<NodeRecord, [(NodeID, RaftMemberID)]>()
@@ -84,10 +86,25 @@ package final class ClusterNode: CallRouting, Service {
 
     // MARK: A life among others
 
-    /// Takes note of the address under which others reach this agent.
-    package func isReached(at address: PeerAddress) {
-        view.withLock { $0.address = address }
+    /// Sets the address at which others reach this agent; with `choice` it follows the site's workers from then on.
+    package func isReached(at address: PeerAddress, choice: GatewayAddress? = nil) {
+        view.withLock { ($0.address, $0.gatewayAddress) = (address, choice) }
         gossip.isReached(at: address)
+    }
+
+    /// Changes the address of a gateway if its workers are on another of its interfaces.
+    private func reviewAddress() async {
+        let records = await replica.state.nodes
+        let changed: PeerAddress? = view.withLock { view in
+            guard let current = view.address,
+                let better = view.gatewayAddress?.replacement(for: current, at: facts.site, among: records)
+            else { return nil }
+            view.address = better
+            return better
+        }
+        guard let changed else { return }
+        gossip.isReached(at: changed)
+        logger.notice("cluster.address.changed", metadata: ["address": "\(changed.text())"])
     }
 
     /// That address; nil until the agent listens.
@@ -338,6 +355,7 @@ package final class ClusterNode: CallRouting, Service {
 
     /// What this node has, when the cluster does not know it so: after a join, a move, or having been declared lost.
     private func dueRegistration() async -> NodeRegistration? {
+        await reviewAddress()
         guard fence.mayRun else { return nil }
         let state = await replica.state
         let wanted = registration(in: state)

@@ -35,6 +35,8 @@ package final class GossipService: Service, GossipStreams {
 
     private struct State {
         var address: PeerAddress?
+        /// The address at which the pools were opened.
+        var opened: PeerAddress?
         var endpoint: MemberEndpoint?
         var pools: GossipPools?
         var hasLeft = false
@@ -113,6 +115,12 @@ package final class GossipService: Service, GossipStreams {
             var version: UInt64 = 0
             var oneSite = Derived<NodeRecord, Bool>()
             while !Task.isCancelled {
+                if let stale = self.state.withLock({ $0.opened == $0.address ? nil : $0.pools.take() }) {
+                    // The socket is bound to the old address. The pause raises the incarnation, which counts seconds.
+                    await stale.close()
+                    try? await Task.sleep(for: .seconds(1))
+                    version = 0
+                }
                 if let keyring = await self.replica.state.keyring, keyring.version != version {
                     if await self.use(keyring) { version = keyring.version }
                 }
@@ -220,7 +228,8 @@ package final class GossipService: Service, GossipStreams {
             logger: logger
         )
         let hasLeft = state.withLock { state in
-            if !state.hasLeft { (state.pools, state.endpoint) = (made, gossipPort.endpoint) }
+            if !state.hasLeft { (state.pools, state.endpoint, state.opened) = (made, gossipPort.endpoint, address) }
+            state.followed = nil
             return state.hasLeft
         }
         if hasLeft { await made.close() }

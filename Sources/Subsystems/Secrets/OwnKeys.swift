@@ -23,6 +23,12 @@ package struct OwnKeys: Sendable {
         self.init(try Self.read(path), others: try others.map { try Self.read("\(folder)/\($0)") })
     }
 
+    /// Stores the key of a backup where ``init(folder:)`` finds it.
+    package static func keep(backupKey: [UInt8], in folder: String) throws {
+        _ = try SealingKey(secret: backupKey)
+        try SecretStore.replace("\(folder)/sealing-backup.key", with: backupKey)
+    }
+
     init(_ own: SealingKey, others: [SealingKey] = []) {
         publicKey = own.publicKey.base64
         keys = Dictionary(([own] + others).map { ($0.publicKey.base64, $0) }) { first, _ in first }

@@ -113,8 +113,12 @@ extension OwnKeys {
     ///
     /// So whoever has the entry that makes it a voter can open the secrets, even when the leader is lost right then.
     package func commands(beforeVoteOf members: [UInt64], in state: ClusterState) throws -> [Command] {
+        try commands(sharingWith: Set(members.compactMap(state.sealingKey(of:))), in: state)
+    }
+
+    /// The commands that add shares for these public keys to every key that this node can open.
+    func commands(sharingWith recipients: Set<String>, in state: ClusterState) throws -> [Command] {
         guard state.sealsSecrets else { return [] }
-        let recipients = Set(members.compactMap(state.sealingKey(of:)))
         // A plain key is sealed by the controller, for all voters at once.
         return try SealingPlan(keys: self).shares(state, for: recipients, withdraws: false).compactMap { command in
             guard case .shareKey(let number, _) = command, state.checkpointKey(number)?.shares != nil else {

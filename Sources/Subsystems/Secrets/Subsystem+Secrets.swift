@@ -29,6 +29,7 @@ extension Subsystem {
                 Route(.secretSet) { try await keeper.set($0, $1, at: now()) },
                 Route(.secretRemove) { try await keeper.remove($0, $1, at: now()) },
                 Route(.secretList, keeper.list),
+                Route(streaming: .clusterBackup) { try await keeper.backUp($0, $1, at: now()) },
             ],
             controllers: [SealingController(keys: keeper.keys)],
             services: [service],

@@ -63,7 +63,8 @@ package struct ContainersConfiguration: Sendable, Equatable {
     /// Holds the address of the server that knows the cluster's names, while this node has one.
     package var nameServerFile: String { "\(runtimeFolder)/name-server" }
 
-    var containersFolder: String { "\(stateFolder)/containers" }
+    /// Holds a directory for each container.
+    package var containersFolder: String { "\(stateFolder)/containers" }
     var imagesFolder: String { "\(stateFolder)/images" }
     var leaseMarksFolder: String { "\(runtimeFolder)/lease-expired" }
     var runcRoot: String { "\(runtimeFolder)/runc" }

@@ -23,22 +23,39 @@ extension Machine {
                 family == AF_INET
                 ? MemoryLayout<sockaddr_in>.size : family == AF_INET6 ? MemoryLayout<sockaddr_in6>.size : 0
             guard length > 0 else { continue }
-            var text = [CChar](repeating: 0, count: Int(NI_MAXHOST))
-            guard
-                unsafe getnameinfo(
-                    address,
-                    socklen_t(length),
-                    &text,
-                    socklen_t(text.count),
-                    nil,
-                    0,
-                    NI_NUMERICHOST
-                ) == 0
-            else { continue }
-            let name = String(decoding: text.prefix { $0 != 0 }.map(UInt8.init(bitPattern:)), as: UTF8.self)
+            guard let name = unsafe text(of: address, length: socklen_t(length)) else { continue }
             if family == AF_INET, !name.hasPrefix("169.254.") { four.append(name) }
             if family == AF_INET6, !name.hasPrefix("fe80") { six.append(name) }
         }
         return four + six
+    }
+
+    /// The one of ``addresses()`` from which the kernel would send to an IP address; no packet is sent.
+    package static func address(toward host: String) -> String? {
+        var hints = unsafe addrinfo()
+        unsafe hints.ai_flags = AI_NUMERICHOST
+        unsafe hints.ai_socktype = Int32(SOCK_DGRAM.rawValue)
+        var found: UnsafeMutablePointer<addrinfo>?
+        // Any port will do: connecting a datagram socket only looks up the route.
+        guard unsafe getaddrinfo(host, "9", &hints, &found) == 0, let target = unsafe found?.pointee else { return nil }
+        defer { unsafe freeaddrinfo(found) }
+        let descriptor = unsafe socket(target.ai_family, Int32(SOCK_DGRAM.rawValue | SOCK_CLOEXEC.rawValue), 0)
+        guard descriptor >= 0 else { return nil }
+        defer { close(descriptor) }
+        // The local address has the family of the target, so it fits into its place.
+        var length = unsafe target.ai_addrlen
+        guard unsafe connect(descriptor, target.ai_addr, length) == 0,
+            unsafe getsockname(descriptor, target.ai_addr, &length) == 0,
+            let name = unsafe text(of: target.ai_addr, length: length)
+        else { return nil }
+        return addresses().contains(name) ? name : nil
+    }
+
+    private static func text(of address: UnsafePointer<sockaddr>, length: socklen_t) -> String? {
+        var text = [CChar](repeating: 0, count: Int(NI_MAXHOST))
+        guard unsafe getnameinfo(address, length, &text, socklen_t(text.count), nil, 0, NI_NUMERICHOST) == 0 else {
+            return nil
+        }
+        return String(decoding: text.prefix { $0 != 0 }.map(UInt8.init(bitPattern:)), as: UTF8.self)
     }
 }

@@ -1,0 +1,77 @@
+import COpenSSL
+
+/// The outer layer of a backup file: a checksum and, with a passphrase, encryption.
+///
+/// `proto/backup.proto` describes the layout.
+package enum BackupEnvelope {
+    private static let header = Array("godwit backup 1\n".utf8)
+    private static let (plain, encrypted): (UInt8, UInt8) = (0, 1)
+    private static let (saltByteCount, digestByteCount) = (16, 32)
+    private static let roundCount: Int32 = 600_000
+    private static let purpose = "godwit backup"
+
+    /// Reads the first line of a file that only its owner can read.
+    package static func passphrase(in path: String) throws -> [UInt8] {
+        let line = try SecretStore.read(path, missingHint: "name the file that holds the passphrase")
+            .prefix { $0 != 0x0A && $0 != 0x0D }
+        guard !line.isEmpty else { throw TLSError(.file, "the first line of \(path) is empty; put the passphrase there") }
+        return Array(line)
+    }
+
+    /// The bytes of a file with this content.
+    package static func wrap(_ content: [UInt8], passphrase: [UInt8]?) throws(TLSError) -> [UInt8] {
+        var file = header
+        if let passphrase {
+            let salt = try SecureRandom.bytes(saltByteCount)
+            file += [encrypted] + salt
+            file += try SealedMessage.seal(content, under: key(passphrase, salt: salt), purpose: purpose)
+        } else {
+            file += [plain] + content
+        }
+        return try file + digest(of: file, count: file.count)
+    }
+
+    /// The content of a file; `name` is for error messages.
+    package static func unwrap(_ file: [UInt8], name: String, passphrase: [UInt8]?) throws(TLSError) -> [UInt8] {
+        guard file.starts(with: header) else {
+            throw TLSError(.file, "\(name) was not written by `godwit cluster backup`, or by a newer release of it")
+        }
+        let end = file.count - digestByteCount
+        guard end > header.count, try digest(of: file, count: end).elementsEqual(file[end...]) else {
+            throw TLSError(.file, "\(name) is damaged or incomplete: its checksum does not match. Use another copy")
+        }
+        let body = file[(header.count + 1)..<end]
+        if file[header.count] == plain {
+            // Otherwise anybody could replace an encrypted backup with a state of their own.
+            guard passphrase == nil else {
+                throw TLSError(.file, "\(name) is not encrypted. If you expect that, leave out --passphrase-file")
+            }
+            return Array(body)
+        }
+        guard let passphrase else { throw TLSError(.file, "\(name) is encrypted; add --passphrase-file") }
+        let key = try key(passphrase, salt: Array(body.prefix(saltByteCount)))
+        guard let content = SealedMessage.open(Array(body.dropFirst(saltByteCount)), under: key, purpose: purpose)
+        else { throw TLSError(.file, "the passphrase does not decrypt \(name)") }
+        return content
+    }
+
+    private static func key(_ passphrase: [UInt8], salt: [UInt8]) throws(TLSError) -> [UInt8] {
+        LibSSL.enter()
+        var key = [UInt8](repeating: 0, count: 32)
+        let text = passphrase.map(CChar.init(truncatingIfNeeded:))
+        guard
+            unsafe PKCS5_PBKDF2_HMAC(text, Int32(text.count), salt, Int32(salt.count), roundCount, EVP_sha256(), 32, &key)
+                == 1
+        else { throw TLSError.library("deriving a key from a passphrase") }
+        return key
+    }
+
+    private static func digest(of bytes: [UInt8], count: Int) throws(TLSError) -> [UInt8] {
+        LibSSL.enter()
+        var digest = [UInt8](repeating: 0, count: digestByteCount)
+        guard unsafe EVP_Digest(bytes, count, &digest, nil, EVP_sha256(), nil) == 1 else {
+            throw TLSError.library("computing a checksum")
+        }
+        return digest
+    }
+}

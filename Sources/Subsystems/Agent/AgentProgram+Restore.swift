@@ -1,0 +1,111 @@
+import AgentConfiguration
+import ClusterState
+import Containers
+import ControlMessages
+import FoundationEssentials
+import JobModel
+import Jobs
+import LinuxSystem
+import Raft
+import Replication
+import Secrets
+import Storage
+import SwiftProtobuf
+import TLS
+import Transport
+
+// `godwitd restore`: a recovery from a lost quorum that starts from a backup instead of a surviving log.
+extension AgentProgram {
+    private static let backupByteLimit = 1 << 30
+
+    /// Makes this node a new cluster of one with the state and keys of a backup.
+    package static func restore(
+        path: String,
+        passphrasePath: String?,
+        configurationPath: String,
+        isConfirmed: Bool
+    ) async throws {
+        let (configuration, bundle) = try readIdentity(configurationPath: configurationPath, settings: [])
+        let file = try FileSystem.read(path, limit: backupByteLimit)
+        let passphrase = try passphrasePath.map(BackupEnvelope.passphrase(in:))
+        let backup = try WireClusterBackup(
+            serializedBytes: BackupEnvelope.unwrap(file, name: path, passphrase: passphrase)
+        )
+        try requireNoOrphans(configuration)
+        try await restore(backup, as: bundle.identity, configuration) { recovery, addresses in
+            try await requireStopped(addresses)
+            if !isConfirmed { try confirm(recovery.node, loss: "Every change since the backup is lost.") }
+            guard recovery.others.allSatisfy({ recovery.state.node($0.node)?.state.isLive != true }) else { return }
+            // The new leader waits only for nodes that it knows, and nodes may have joined after the backup.
+            let delay = lossDelay(of: recovery, configuration)
+            write("Waiting \(delay.text) for the leases of any nodes that joined after the backup to expire.\n")
+            try await Task.sleep(for: delay)
+        }
+    }
+
+    /// Writes the state and the key, unless `approve` throws; it gets the address of every node in the backup.
+    static func restore(
+        _ backup: WireClusterBackup,
+        as identity: PeerIdentity,
+        _ configuration: AgentConfiguration,
+        approve: (ClusterRecovery, [(node: NodeID, address: String)]) async throws -> Void
+    ) async throws {
+        let (content, folder) = (backup.content, configuration.folders.state)
+        guard let node = identity.node, identity.cluster.rawValue == content.cluster else {
+            throw Failure(
+                "the backup is of cluster \(content.cluster), but identity.bundle is the certificate of \(identity); "
+                    + "use the certificate of a node of that cluster",
+                exitCode: 78
+            )
+        }
+        let recovery = try ClusterRecovery(
+            backup: [UInt8](content.state),
+            index: content.index,
+            term: Term(rawValue: content.term),
+            time: Timestamp(seconds: content.timeUnixSeconds),
+            on: node
+        )
+        let (store, stored) = try await StateStore.open(folder: "\(folder)/state")
+        do {
+            guard stored == StoredState() else {
+                throw Failure(
+                    "\(folder)/state already holds a cluster's state, which a restore never overwrites. If it is "
+                        + "not needed, move that directory aside. Nothing was changed"
+                )
+            }
+            write("Node \(node) will become a new cluster of one, from a backup made by node \(content.leader).\n")
+            for line in recovery.summary(now: WallClock.now()) { write("  \(escapingControls(line))\n") }
+            if !content.warning.isEmpty { write(escapingControls(content.warning) + "\n") }
+            // Its own address too: this machine may be the replacement for one that still runs.
+            let own = recovery.state.node(node).map { [(node: node, address: $0.address)] } ?? []
+            try await approve(recovery, own + recovery.others)
+
+            // The key first: after a crash between the two, the restore can be repeated.
+            try OwnKeys.keep(backupKey: [UInt8](backup.privateKey), in: folder)
+            _ = try await store.upgrade(to: ClusterState.newestVersion, keepsCopy: false)
+            try await store.commit(beginning(of: recovery))
+        } catch {
+            try? await store.close()
+            throw error
+        }
+        try await store.close()
+        write("The backup is restored.\n" + nextSteps(after: recovery, configuration))
+    }
+
+    /// Refuses containers that outlived their state directory: no agent would adopt or stop them.
+    private static func requireNoOrphans(_ configuration: AgentConfiguration) throws {
+        guard let slice = try? CgroupSlice(in: CgroupHierarchy.detect(), path: configuration.cgroup.parent) else {
+            return
+        }
+        let folder = SystemContainerHost.containersConfiguration(configuration).containersFolder
+        let orphans = ((try? slice.names()) ?? []).filter { name in
+            ContainerID(rawValue: name).parts != nil && !FileSystem.exists("\(folder)/\(name)")
+                && (try? slice.cgroup(name).processes())?.isEmpty == false
+        }
+        guard let first = orphans.first else { return }
+        throw Failure(
+            "container \(first) of the old cluster still exists on this machine, so its job could run twice. Reboot "
+                + "the machine first. Nothing was changed"
+        )
+    }
+}

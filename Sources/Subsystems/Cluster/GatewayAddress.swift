@@ -1,0 +1,30 @@
+import AgentConfiguration
+import ClusterModel
+import ClusterState
+import Replication
+
+/// Chooses the address of a gateway with several interfaces: the one that faces the workers of its site.
+///
+/// Other sites do not depend on it, since a gateway's advert lists its other addresses too.
+package struct GatewayAddress: Sendable {
+    /// How many workers' routes are looked up.
+    private static let workerLimit = 16
+
+    private let source: @Sendable (String) -> String?
+    private var hosts = Derived<NodeRecord, [String]>()
+
+    /// `source` gives this machine's address on the route to an IP address.
+    package init(source: @escaping @Sendable (String) -> String?) { self.source = source }
+
+    /// The address to use instead; nil if the current one faces a worker, or no route to a worker is known.
+    mutating func replacement(for current: PeerAddress, at site: SiteID, among records: [NodeRecord]) -> PeerAddress? {
+        let facing = hosts.value(of: records) { [source] records in
+            let workers = records.filter { $0.site == site && $0.role == .worker && $0.state != .left }
+            // The oldest first, so that neither a restart nor a new worker changes the choice.
+            return workers.sorted { ($0.joined, $0.node) < ($1.joined, $1.node) }.prefix(Self.workerLimit)
+                .compactMap { (try? PeerAddress($0.address).host).flatMap(source) }
+        }
+        guard let host = facing.first, !facing.contains(current.host) else { return nil }
+        return try? PeerAddress(host).with(port: current.port ?? PeerAddress.standardPort)
+    }
+}

@@ -1,0 +1,57 @@
+import ClusterState
+import ControlMessages
+import FoundationEssentials
+import JobModel
+import Methods
+import Peers
+import Raft
+import Replication
+import SwiftProtobuf
+import TLS
+import Transport
+
+// Answers `godwit cluster backup`.
+extension SecretKeeper {
+    /// Fits a frame.
+    private static let backupPieceBytes = 256 << 10
+
+    /// Sends the state, with a share of each key for the caller's public key.
+    ///
+    /// An agent that forwards the call learns no secret, and the backup opens no key that is made later.
+    func backUp(_ request: WireClusterBackupRequest, _ replies: Replies<WireClusterBackupReply>, at time: Timestamp)
+        async throws
+    {
+        let recipient = [UInt8](request.publicKey)
+        guard (try? SealingKey.seal([], for: recipient, purpose: "")) != nil else {
+            throw RPCFailure(.invalid, "public_key is not an X25519 public key")
+        }
+        try await recordBackup(by: replies.call.peer.commonName, at: time)
+        var state = try await leadersState()
+        let status = await replica.status
+        for command in try keys.commands(sharingWith: [recipient.base64], in: state) {
+            if let refusal = state.apply(command).refusal { throw RPCFailure(refusal) }
+        }
+        let bytes = try await state.snapshot()
+        var first = WireClusterBackupReply()
+        (first.cluster, first.leader) = (replies.call.peer.cluster.rawValue, node.rawValue)
+        (first.version, first.timeUnixSeconds) = (productVersion, time.seconds)
+        (first.index, first.term, first.stateBytes) = (status.applied, status.term.rawValue, UInt64(bytes.count))
+        first.warning = keys.lack(in: state) ?? ""
+        try await replies.send(first)
+        for start in stride(from: 0, to: bytes.count, by: Self.backupPieceBytes) {
+            try await replies.send(.with { $0.state = Data(bytes[start...].prefix(Self.backupPieceBytes)) })
+        }
+    }
+
+    /// Writes the audit entry; no key leaves the leader before that.
+    private func recordBackup(by user: String, at time: Timestamp) async throws {
+        let what = "Asked for a backup of the cluster's state and keys."
+        let command: Command =
+            if let act = RunningAct.present {
+                .attributed(.handedOn(act: act, subject: .node(name: node), what: what))
+            } else {
+                .trust(.auditEntry(by: user, what: what, time: time))
+            }
+        if let refusal = try await replica.propose(command).refusal { throw RPCFailure(refusal) }
+    }
+}

@@ -1,0 +1,98 @@
+import AgentConfiguration
+import ClusterState
+import ControlMessages
+import Foundation
+import JobModel
+import LinuxSystem
+import Methods
+import Storage
+import SwiftProtobuf
+import TLS
+import Testing
+import Transport
+
+@testable import Agent
+@testable import AgentTestSupport
+@testable import Cluster
+@testable import Jobs
+@testable import Peers
+@testable import Replication
+@testable import Secrets
+
+/// A backup and its key bring back a cluster whose voters have lost their disks.
+@Suite(.timeLimit(.minutes(5)))
+struct BackupTests {
+    private static let value = "hunter2-of-the-coast"
+
+    private static func backup(asking agent: ClusterAgent) async throws -> WireClusterBackup {
+        let secret = try SecureRandom.bytes(SealingKey.byteCount)
+        let request = try WireClusterBackupRequest.with { $0.publicKey = Data(try SealingKey(secret: secret).publicKey) }
+        let replies = try await ClusterBench.oncePossible { try await agent.listen(.clusterBackup, request) }
+        var backup = WireClusterBackup()
+        (backup.content, backup.privateKey) = (try #require(replies.first), Data(secret))
+        backup.content.state = Data(replies.flatMap(\.state))
+        return backup
+    }
+
+    private static func restore(_ backup: WireClusterBackup, as name: String, in folder: String) async throws {
+        var configuration = AgentConfiguration(role: .worker)
+        configuration.folders.state = folder
+        let identity = PeersInMemoryNetwork.identity(NodeID(rawValue: name))
+        try await AgentProgram.restore(backup, as: identity, configuration) { _, addresses in
+            #expect(addresses.map(\.node.rawValue).sorted() == ["a", "b"])
+        }
+    }
+
+    @Test func `A job starts with its secret after a restore, once the old leases have expired`() async throws {
+        try await ClusterBench.with(["a", "b"], fencing: ClusterBench.shortFencing) { bench, agents in
+            let document = """
+                {name: one, image: {rootfs: /r}, command: [work], resources: {cpus: 0.1, memory: 64MiB},
+                 env: {TOKEN: \(Self.value)}}
+                """
+            let request = WireJobSubmitRequest.with { ($0.document.content, $0.idempotencyKey) = (Data(document.utf8), "1") }
+            let job = JobID(rawValue: try await ClusterBench.oncePossible { try await agents[0].ask(.jobSubmit, request).id })
+            try await ClusterBench.until { await agents[0].replica.state.job(job)?.sealedEnvironment != nil }
+            let backup = try await Self.backup(asking: agents[1])
+            #expect(backup.content.stateBytes == backup.content.state.count && backup.content.warning.isEmpty)
+            #expect(backup.content.state.range(of: Data(Self.value.utf8)) == nil, "an agent that forwards it sees this")
+            let recipient = try SealingKey(secret: [UInt8](backup.privateKey)).publicKey.base64
+            #expect(await agents[0].replica.state.checkpointKeys.allSatisfy { !$0.recipients.contains(recipient) })
+            for agent in agents { await agent.kill() }
+
+            let folder = "\(bench.folder)/a"
+            try FileSystem.removeAll("\(folder)/\(OwnKeys.fileName)")
+            try await Self.restore(backup, as: "a", in: folder)
+            let began = bench.clock.now
+            let (store, _) = try await StateStore.open(folder: folder + "/state")
+            let restored = try await bench.agent("a", store: store)
+            #expect(await restored.replica.state.lineage != 0)
+            #expect(await restored.replica.state.audit.contains { $0.what.contains("Asked for a backup") })
+            try await ClusterBench.until { !restored.host.running.isEmpty }
+            #expect(began.duration(to: bench.clock.now) >= bench.fencing.lossDelay)
+            let container = try #require(restored.host.running.first.flatMap(restored.host.container))
+            #expect(container.plan.specification.environment.map(\.value) == [Self.value])
+            await restored.kill()
+            try await store.close()
+        }
+    }
+
+    @Test func `A restore that does not fit is refused, and overwrites nothing`() async throws {
+        try await ClusterBench.with(["a", "b"]) { bench, agents in
+            let (backup, folder) = (try await Self.backup(asking: agents[0]), bench.folder + "/new")
+            func reason(_ backup: WireClusterBackup, as name: String = "b") async -> String {
+                do { try await Self.restore(backup, as: name, in: folder) } catch { return "\(error)" }
+                return "restored"
+            }
+            var (foreign, unreadable) = (backup, backup)
+            (foreign.content.cluster, unreadable.content.state) = ("other", Data("{".utf8))
+            #expect(await reason(foreign).contains("is of cluster other"))
+            #expect(await reason(unreadable).contains("cannot read the state"))
+            #expect(await reason(backup, as: "c").contains("not in the backup"))
+            #expect(!FileSystem.exists(folder))
+            #expect(await reason(backup) == "restored")
+            #expect(await reason(try await Self.backup(asking: agents[0])).contains("never overwrites"))
+            #expect(try FileSystem.read(folder + "/sealing-backup.key") == [UInt8](backup.privateKey))
+            #expect(await failure { _ = try await agents[0].listen(.clusterBackup, .init()) }?.code == .invalid)
+        }
+    }
+}
