@@ -26,7 +26,9 @@ struct BackupTests {
 
     private static func backup(asking agent: ClusterAgent) async throws -> WireClusterBackup {
         let secret = try SecureRandom.bytes(SealingKey.byteCount)
-        let request = try WireClusterBackupRequest.with { $0.publicKey = Data(try SealingKey(secret: secret).publicKey) }
+        let request = try WireClusterBackupRequest.with {
+            $0.publicKey = Data(try SealingKey(secret: secret).publicKey)
+        }
         let replies = try await ClusterBench.oncePossible { try await agent.listen(.clusterBackup, request) }
         var backup = WireClusterBackup()
         (backup.content, backup.privateKey) = (try #require(replies.first), Data(secret))
@@ -49,8 +51,12 @@ struct BackupTests {
                 {name: one, image: {rootfs: /r}, command: [work], resources: {cpus: 0.1, memory: 64MiB},
                  env: {TOKEN: \(Self.value)}}
                 """
-            let request = WireJobSubmitRequest.with { ($0.document.content, $0.idempotencyKey) = (Data(document.utf8), "1") }
-            let job = JobID(rawValue: try await ClusterBench.oncePossible { try await agents[0].ask(.jobSubmit, request).id })
+            let request = WireJobSubmitRequest.with {
+                ($0.document.content, $0.idempotencyKey) = (Data(document.utf8), "1")
+            }
+            let job = JobID(
+                rawValue: try await ClusterBench.oncePossible { try await agents[0].ask(.jobSubmit, request).id }
+            )
             try await ClusterBench.until { await agents[0].replica.state.job(job)?.sealedEnvironment != nil }
             let backup = try await Self.backup(asking: agents[1])
             #expect(backup.content.stateBytes == backup.content.state.count && backup.content.warning.isEmpty)

@@ -24,10 +24,10 @@ struct SupportBundleTests {
         let files = [
             "sealing.key": "PLANTED", "state/state.sqlite": "PLANTED", "proxy": "ada:PLANTED",
             "log": """
-                warning fetch.failed error="https://ada:PLANTED@files.example/PLANTED?sig=PLANTED refused" job=train
-                info request token=PLANTED password="PLANTED" header="Bearer PLANTED" login=ada:PLANTED
-                info pasted godwit1-\(String(repeating: "PLANTED", count: 8)) \u{1B}[2J
-                """,
+            warning fetch.failed error="https://ada:PLANTED@files.example/PLANTED?sig=PLANTED refused" job=train
+            info request token=PLANTED password="PLANTED" header="Bearer PLANTED" login=ada:PLANTED
+            info pasted godwit1-\(String(repeating: "PLANTED", count: 8)) \u{1B}[2J
+            """,
         ]
         for (name, text) in files { try FileSystem.writeAtomically(text, to: "\(folder)/\(name)", mode: 0o600) }
         var configuration = AgentConfiguration(role: .worker)

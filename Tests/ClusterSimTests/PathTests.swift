@@ -46,7 +46,7 @@ struct PathTests {
             (expected.outage, expected.words) = (0, "from g2 (site s1) to g0 (site s0) loses")
         case "data":
             world.lines[0][2]?.carriesData = false
-            (expected.outage, expected.words) = (1600, "has swallowed packets")
+            (expected.outage, expected.words) = (1600, "has dropped packets")
         default:
             world.drain(2, true)
             expected = ([0, 3], 0, "g2 is drained")

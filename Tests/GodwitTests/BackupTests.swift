@@ -31,7 +31,13 @@ struct BackupTests {
         let file = try folder.write("backup", "last")
         let unforced = await execute("cluster", "backup", file, agent: ScriptedAgent().stream(replies))
         #expect(unforced.status == .failure && unforced.diagnostics.contains("--force"))
-        let cut = await execute("cluster", "backup", file, "--force", agent: ScriptedAgent().stream(Array(replies.prefix(2))))
+        let cut = await execute(
+            "cluster",
+            "backup",
+            file,
+            "--force",
+            agent: ScriptedAgent().stream(Array(replies.prefix(2)))
+        )
         #expect(cut.status == .failure && cut.diagnostics.contains("incomplete"))
         #expect(try folder.read("backup") == "last" && FileSystem.list(folder.path) == ["backup"])
     }

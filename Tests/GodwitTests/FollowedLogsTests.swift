@@ -8,7 +8,9 @@ import Testing
 
 /// `job logs --follow` while the agent restarts.
 struct FollowedLogsTests {
-    private func lines(_ times: Double...) -> [WireLogLine] { times.map { time in .with { $0.timeUnixSeconds = time } } }
+    private func lines(_ times: Double...) -> [WireLogLine] {
+        times.map { time in .with { $0.timeUnixSeconds = time } }
+    }
 
     @Test(arguments: [false, true])
     func `The log is asked for again, and in full once a line was read`(hasLines: Bool) async {

@@ -128,7 +128,7 @@ struct RelayTests {
     }
 
     @Test(arguments: [
-        ("a1 h1 x1", "no link"), ("b1 h1 hw", "no way"), ("a1 h1 127.0.0.1", "no way"),
+        ("a1 h1 x1", "no link"), ("b1 h1 hw", "not a route"), ("a1 h1 127.0.0.1", "not a route"),
         ("a1 h1 hw h2", "only gateways"),
     ])
     func `Streams follow links that stand, and pass only gateways`(names: String, words: String) async throws {

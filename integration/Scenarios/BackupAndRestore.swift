@@ -42,7 +42,9 @@ struct BackupAndRestore: Scenario {
              resources: {cpus: 0.2, memory: 64MiB}, secrets: [{name: db, env: TOKEN}]
             """
         var jobs: [String] = []
-        for keys in ["name: keeper, constraints: {node: n2}", "name: runner", "name: later, schedule: R/2150-01-01T00:00/P1D"] {
+        for keys in [
+            "name: keeper, constraints: {node: n2}", "name: runner", "name: later, schedule: R/2150-01-01T00:00/P1D",
+        ] {
             jobs.append(try await n1.ask { try await $0.submit("{\(keys), \(common)}", folder: "/") })
         }
         for job in jobs.prefix(2) { try await expectSecret(in: job, on: n2) }

@@ -16,7 +16,8 @@ struct GatewayInterfaces: SitesScenario {
         try await ScenarioNetwork.mustRun(
             "nsenter",
             ["--net=/run/netns/\(ThreeSites.label)-north1", "ip", "-batch", "-"],
-            input: "address del 10.1.0.1/24 dev eth0\naddress add 192.0.2.1/24 dev eth0\naddress add 10.1.0.1/24 dev eth0\n"
+            input:
+                "address del 10.1.0.1/24 dev eth0\naddress add 192.0.2.1/24 dev eth0\naddress add 10.1.0.1/24 dev eth0\n"
         )
         await gateway.use(programs: sites.run.programs, settings: ["listen.address=0.0.0.0"])
         try await gateway.start()

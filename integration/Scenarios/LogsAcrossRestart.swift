@@ -12,7 +12,12 @@ struct LogsAcrossRestart: Scenario {
         + "agent that is starting"
 
     func run(_ run: ScenarioRun) async throws {
-        let cluster = try AgentCluster(run, count: 3, partitionTimeout: .seconds(120), settings: ["cluster.voter=never"])
+        let cluster = try AgentCluster(
+            run,
+            count: 3,
+            partitionTimeout: .seconds(120),
+            settings: ["cluster.voter=never"]
+        )
         do { try await tell(cluster) } catch {
             cluster.showLogs()
             throw error

@@ -20,7 +20,9 @@ struct Godwitd: AsyncParsableCommand {
             configuration. See getting-started/first-cluster.md in the manual, in /usr/share/doc/godwit.
             """,
         version: productVersion,
-        subcommands: [RunCommand.self, ConfigCommand.self, DoctorCommand.self, RecoverCommand.self, RestoreCommand.self]
+        subcommands: [
+            RunCommand.self, ConfigCommand.self, DoctorCommand.self, RecoverCommand.self, RestoreCommand.self,
+        ]
     )
 }
 
@@ -133,7 +135,9 @@ struct DoctorCommand: AsyncParsableCommand {
     )
     var bundle: String?
 
-    @Option(help: ArgumentHelp("With --bundle: read the agent's log from this file, not the journal.", valueName: "file"))
+    @Option(
+        help: ArgumentHelp("With --bundle: read the agent's log from this file, not the journal.", valueName: "file")
+    )
     var log: String?
 
     func validate() throws {

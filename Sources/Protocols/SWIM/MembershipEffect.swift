@@ -71,12 +71,12 @@ package struct MembershipStatistics: Sendable, Equatable {
     package var suspicions: UInt64 = 0
     /// Members that this node was first to declare dead, as far as it knows.
     package var verdicts: UInt64 = 0
-    /// Accusations of this node that it refuted.
+    /// Suspicions of this node that it refuted.
     package var refutations: UInt64 = 0
     /// Comparisons of views that found a difference.
     package var differences: UInt64 = 0
     /// Exchanges over streams that were begun.
     package var exchanges: UInt64 = 0
-    /// Times that this node was not run when it should have been.
+    /// Times that the agent stalled because it was not scheduled.
     package var standstills: UInt64 = 0
 }

@@ -14,7 +14,9 @@ package enum BackupEnvelope {
     package static func passphrase(in path: String) throws -> [UInt8] {
         let line = try SecretStore.read(path, missingHint: "name the file that holds the passphrase")
             .prefix { $0 != 0x0A && $0 != 0x0D }
-        guard !line.isEmpty else { throw TLSError(.file, "the first line of \(path) is empty; put the passphrase there") }
+        guard !line.isEmpty else {
+            throw TLSError(.file, "the first line of \(path) is empty; put the passphrase there")
+        }
         return Array(line)
     }
 
@@ -60,7 +62,16 @@ package enum BackupEnvelope {
         var key = [UInt8](repeating: 0, count: 32)
         let text = passphrase.map(CChar.init(truncatingIfNeeded:))
         guard
-            unsafe PKCS5_PBKDF2_HMAC(text, Int32(text.count), salt, Int32(salt.count), roundCount, EVP_sha256(), 32, &key)
+            unsafe PKCS5_PBKDF2_HMAC(
+                text,
+                Int32(text.count),
+                salt,
+                Int32(salt.count),
+                roundCount,
+                EVP_sha256(),
+                32,
+                &key
+            )
                 == 1
         else { throw TLSError.library("deriving a key from a passphrase") }
         return key

@@ -51,7 +51,8 @@ struct SupportBundle {
 
     private static func listing(of folder: String) throws -> String {
         let space = try FileSystem.space(at: folder)
-        let names = try FileSystem.list(folder) + ((try? FileSystem.list("\(folder)/state")) ?? []).map { "state/\($0)" }
+        let names =
+            try FileSystem.list(folder) + ((try? FileSystem.list("\(folder)/state")) ?? []).map { "state/\($0)" }
         let lines = names.sorted().prefix(200).compactMap { name in
             FileSystem.status("\(folder)/\(name)").map {
                 "\(name): mode \(String($0.mode, radix: 8)), \($0.size), modified \($0.modified)"

@@ -125,7 +125,8 @@ struct SystemAgent: Sendable {
         defer { intake.cancel() }
         let (node, cluster) = (base.node, base.settings.facts.cluster)
         let notifier = NotifierService(ServiceNotifier(), logger: base.logger) {
-            let place = "node \(node) of cluster \(cluster) answers on \((assembly.cluster.advertised ?? reachable).text())"
+            let place =
+                "node \(node) of cluster \(cluster) answers on \((assembly.cluster.advertised ?? reachable).text())"
             return await base.replica.status.awaited(from: base.settings.seeds).map { "waits for \($0); \(place)" }
                 ?? place
         }

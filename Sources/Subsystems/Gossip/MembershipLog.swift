@@ -72,7 +72,7 @@ struct MembershipLog {
                 "gossip.stoodStill",
                 metadata: [
                     "duration": "\(duration)", "count": "\(count)",
-                    "remedy": "the agent was not run for so long: give it more CPU time if that happens often",
+                    "remedy": "the agent stalled for this long: give it more CPU time if that happens often",
                 ]
             )
         }
@@ -123,13 +123,14 @@ extension GossipRefusal {
     /// What an administrator can do about it.
     var remedy: String {
         switch self {
-        case .tooShort, .tooLong: "something that is no agent sends to this port"
+        case .tooShort, .tooLong: "a program other than an agent sends to this port"
         case .version: "an agent of another release: upgrade one of the two"
         case .otherPool:
             "an agent that takes this node for one of its own site: compare the sites in their certificates"
         case .unknownKey: "the keyrings differ: a rotation is under way, or that agent missed one and must join again"
-        case .forged: "an agent of another cluster, or somebody who has no key: check who sends from there"
-        case .replayed: "the network doubled it; when it goes on, compare that machine's clock, or look who sends again"
+        case .forged: "an agent of another cluster, or a sender without the gossip key: check that address"
+        case .replayed:
+            "the network duplicated it; if this continues, check that machine's clock, and whether packets are replayed"
         case .ownName: "another agent has this node's name: issue a certificate of its own for it"
         }
     }

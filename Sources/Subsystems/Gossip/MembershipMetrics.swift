@@ -27,25 +27,28 @@ struct MembershipMetrics: Sendable {
             return (status, Meter(label: "godwit_members", dimensions: dimensions, factory: registry))
         }
         let counter = registry.counter
-        packetsIn = counter("godwit_gossip_packets_received_total", "Gossip datagrams that arrived, good or not.")
+        packetsIn = counter(
+            "godwit_gossip_packets_received_total",
+            "Gossip datagrams received, including invalid ones."
+        )
         packetsOut = counter("godwit_gossip_packets_sent_total", "Gossip datagrams that were sent.")
-        bytesIn = counter("godwit_gossip_bytes_received_total", "Bytes of the gossip datagrams that arrived, sealed.")
-        bytesOut = counter("godwit_gossip_bytes_sent_total", "Bytes of the gossip datagrams that were sent, sealed.")
+        bytesIn = counter("godwit_gossip_bytes_received_total", "Bytes of encrypted gossip received.")
+        bytesOut = counter("godwit_gossip_bytes_sent_total", "Bytes of encrypted gossip sent.")
         eventsDropped = counter(
             "godwit_membership_events_dropped_total",
-            "Events that a part of the agent was too slow to take; it looked at the whole view instead."
+            "Membership events that a slow subscriber missed; it read the whole member list instead."
         )
-        probesFailed = counter("godwit_membership_probes_failed_total", "Probes that nobody could get answered.")
+        probesFailed = counter("godwit_membership_probes_failed_total", "Probes without a direct or indirect answer.")
         suspicions = counter("godwit_membership_suspicions_total", "Suspicions of any member, begun here or elsewhere.")
         verdicts = counter("godwit_membership_verdicts_total", "Members that this node was first to declare dead.")
-        refutations = counter("godwit_membership_refutations_total", "Accusations of this node that it refuted.")
+        refutations = counter("godwit_membership_refutations_total", "Suspicions of this node that it refuted.")
         differences = counter("godwit_membership_differences_total", "Comparisons of views that found a difference.")
         exchanges = counter("godwit_membership_exchanges_total", "Exchanges over streams that this node began.")
         standstills = counter(
             "godwit_membership_standstills_total",
-            "Times that this node was not run when it should have been."
+            "Times that the agent stalled because it was not scheduled."
         )
-        registry.describe("godwit_members", "Members of this node's pools by what it thinks of them.")
+        registry.describe("godwit_members", "Members of this node's gossip pools, by status.")
         registry.describe("godwit_gossip_refused_total", "Gossip datagrams that were dropped, by reason.")
     }
 

@@ -133,7 +133,7 @@ package actor NetworkService: Service {
             made = nil
             problems.append("\(error)")
         }
-        return problems.map { $0 + " Meanwhile it gives no container an address; `godwit forward` works." }
+        return problems.map { $0 + " Until then its containers get no address; `godwit forward` works." }
     }
 
     private func makeSite(_ plan: NetworkPlan) throws {

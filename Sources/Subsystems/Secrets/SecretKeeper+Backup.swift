@@ -18,7 +18,11 @@ extension SecretKeeper {
     /// Sends the state, with a share of each key for the caller's public key.
     ///
     /// An agent that forwards the call learns no secret, and the backup opens no key that is made later.
-    func backUp(_ request: WireClusterBackupRequest, _ replies: Replies<WireClusterBackupReply>, at time: Timestamp)
+    func backUp(
+        _ request: WireClusterBackupRequest,
+        _ replies: Replies<WireClusterBackupReply>,
+        at time: Timestamp
+    )
         async throws
     {
         let recipient = [UInt8](request.publicKey)

@@ -75,7 +75,7 @@ final class LinkReader: ChannelInboundHandler {
     func userInboundEventTriggered(context: ChannelHandlerContext, event: Any) {
         guard let completion = event as? TLSHandshakeCompletion else { return }
         guard let shown = completion.certificate, shown.identity.cluster == cluster, shown.identity.node != nil else {
-            handshake.fail(TLSError(.wrongPeer, "what answers is no agent of cluster \(cluster)"))
+            handshake.fail(TLSError(.wrongPeer, "the peer is not an agent of cluster \(cluster)"))
             return context.close(promise: nil)
         }
         certificate = shown

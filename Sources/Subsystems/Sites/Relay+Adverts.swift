@@ -125,7 +125,7 @@ extension Relay {
         for leg in legs.values {
             // Bulk would begin again, and a stream without another way has nothing to gain: both wait for the link.
             guard let way = leg.way, !map.holds(way), let last = way.stations.last else { continue }
-            if !leg.isOpen || !leg.isBulk, ways[last.node] != nil { end(leg, "a link on the way is silent") }
+            if !leg.isOpen || !leg.isBulk, ways[last.node] != nil { end(leg, "a link on the route does not answer") }
         }
         // Until its advert comes, a newcomer counts as a worker of the site that it has dialled.
         let found = Set(ways.filter { $0.value.stations.last != before[$0.key]?.stations.last }.keys)

@@ -81,7 +81,7 @@ extension Relay {
         guard await dialler.ask(Greeting.mark + Greeting.link, on: channel, until: Greeting.mark) != nil else {
             throw DialFailure(
                 description:
-                    "what answers at \(target.address.text()) takes no link: it is overloaded, no agent, or must be upgraded"
+                    "\(target.address.text()) accepts no link: it is overloaded, is not an agent, or must be upgraded"
             )
         }
         let certificate = try await secure(channel, as: tls.client, target: target).get()

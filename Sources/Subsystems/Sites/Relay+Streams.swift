@@ -58,7 +58,7 @@ extension Relay {
     private func next(on way: [String], from link: Link) throws -> NodeID? {
         guard way.count <= Way.nodeLimit, Set(way).count == way.count, way.allSatisfy(isLabel),
             let place = way.firstIndex(of: own.node.rawValue), place > 0, way[place - 1] == link.peer.node.rawValue
-        else { throw RPCFailure(.invalid, "that is no way from \(link.peer.node) over \(own.node)") }
+        else { throw RPCFailure(.invalid, "that is not a route from \(link.peer.node) through \(own.node)") }
         let isLast = place == way.count - 1
         guard isLast || own.isGateway, place == 1 || link.peer.isGateway else {
             throw RPCFailure(.forbidden, "only gateways relay")

@@ -116,7 +116,7 @@ extension SiteService {
                 from == own
                 ? obstacles.first ?? "`godwit status` says more."
                 : "`godwit site trace \(from.node) \(to.node)` asks that node itself."
-            throw RPCFailure(.unavailable, "node \(own.node) knows no way from \(from.node) to \(to.node). \(hint)")
+            throw RPCFailure(.unavailable, "node \(own.node) knows no route from \(from.node) to \(to.node). \(hint)")
         }
         reply.hops.append(WireSiteHop(to, measured, how: "directly"))
         reply.roundTripSeconds = measured.inSeconds
@@ -139,7 +139,7 @@ extension SiteService {
     }
 
     private static func fate(after time: Duration) -> String {
-        "Its jobs go on for \(time.text) from then and are frozen, unless they say `onPartition: continue`."
+        "Its jobs keep running for \(time.text) from then, and are then frozen unless they have `onPartition: continue`."
     }
 
     private func linkProblems() async -> [String] {
@@ -200,8 +200,8 @@ extension Relay {
         }
         reply.why =
             way.nodes == best?.nodes
-            ? "It is the quickest way over the links that answer."
-            : "It was the quickest way when the connection was made, and is kept while it answers."
+            ? "It is the fastest route over the links that answer."
+            : "It was the fastest route when the connection was made, and is kept while it works."
         let hasLink = links(of: from.site).contains { link in
             [link.from, link.to].contains { map.station(NodeID(rawValue: $0))?.site == to.site }
         }

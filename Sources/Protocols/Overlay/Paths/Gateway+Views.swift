@@ -37,13 +37,13 @@ extension Gateway {
     private func reason(for path: [NodeID], to site: SiteID) -> String {
         let theirs = peers.filter { $0.site == site }
         guard let cost = map.cost(path), let end = theirs.first(where: { $0.node == path.last }) else {
-            return "A link of it has just failed."
+            return "One of its links has just failed."
         }
         if cost >= PathMap.lastResort { return "It passes a drained gateway, as nothing else leads there." }
         let others = theirs.filter { readyTunnel(to: $0) != nil }.compactMap { shortest?[$0.node] }
         if let better = others.first(where: { map.cost($0) ?? .max < cost - 1000 }) {
             let names = better.map(\.rawValue).joined(separator: " > ")
-            guard end.shunned.links.isEmpty else { return "\(names) is shorter, but has swallowed packets of late." }
+            guard end.shunned.links.isEmpty else { return "\(names) is shorter, but has dropped packets recently." }
             return "It is kept until \(names) (\(Self.text(map.measure(better).roundTrip))) is 10 % better for 3 s."
         }
         let drained = theirs.filter(\.advert.isDraining).map { " \($0.node) is drained." }.joined()
@@ -63,18 +63,19 @@ extension Gateway {
     private func obstacle(to other: SiteID) -> String {
         let theirs = peers.filter { $0.site == other && !$0.advert.keys.isEmpty }
         guard let first = theirs.first(where: { $0.link.hop != nil }) ?? theirs.first else {
-            return "No gateway there has told its key: see `godwit site show \(other)`, and `godwitd doctor` on them."
+            return
+                "No gateway there has published its key: see `godwit site show \(other)`, and `godwitd doctor` on them."
         }
         if let peer = theirs.first(where: { !$0.path.isEmpty }) { return swallowed(peer) }
         if let peer = theirs.first(where: { $0.link.state == .oneWay }) { return oneWay(peer) }
         let endpoint = first.link.hop?.endpoint ?? first.advert.endpoints.first
-        return "Nothing comes from its gateways. If they run, a firewall seems to close UDP port "
+        return "Nothing comes from its gateways. If they run, a firewall seems to block UDP port "
             + "\(endpoint?.port ?? first.advert.port) of \(endpoint?.address.description ?? first.node.rawValue): allow it "
             + "outgoing at site \(site) and incoming at site \(other), or port \(advert.port) the other way."
     }
 
     private func oneWay(_ peer: Peer) -> String {
-        "Gateway \(node) hears \(peer.node), but is not heard. A firewall seems to close UDP from port \(advert.port) to "
+        "Gateway \(node) hears \(peer.node), but is not heard. A firewall seems to block UDP from port \(advert.port) to "
             + "\(peer.link.hop?.endpoint.description ?? ""): allow it outgoing at site \(site) and incoming at site \(peer.site)."
     }
 
@@ -98,7 +99,7 @@ extension Gateway {
             {
                 lines.append(
                     "The link from \(peer.node) to \(node) is silent since \(date(link.since)), so packets take a detour. "
-                        + "Look at the line, and at the firewalls for UDP from and to \(endpoint)."
+                        + "Check the network, and the firewalls for UDP from and to \(endpoint)."
                 )
             }
             if link.state == .up, link.loss >= 0.03 {
@@ -109,7 +110,7 @@ extension Gateway {
             }
             if node < peer.node, let id = readyTunnel(to: peer), tunnels[id]?.unanswered.large ?? 0 >= 8 {
                 lines.append(
-                    "Large packets vanish between \(node) and \(peer.node). Let IP fragments pass on that line, or give "
+                    "Large packets are lost between \(node) and \(peer.node). Allow IP fragments on that link, or give "
                         + "the network a smaller `--mtu`."
                 )
             }

@@ -98,7 +98,9 @@ package actor GuestPart: NetworkPart {
         }
         let secret = try SecretStore.read(keyFile, missingHint: "start the agent again")
         guard let pair = try? SealingKey(secret: secret) else {
-            throw NetworkProblem("\(keyFile) is damaged. Delete it, then remove and add this gateway's guests.")
+            throw NetworkProblem(
+                "\(keyFile) is damaged. Delete it, then remove this gateway's VPN clients and add them again."
+            )
         }
         return (secret, pair.publicKey)
     }

@@ -41,7 +41,7 @@ private struct NetworkPolicyEndpoint: Sendable {
     let replica: Replica
     let now: @Sendable () -> Timestamp
 
-    private static let gone = RPCFailure(.conflict, "it was added, and is gone already; add it again")
+    private static let gone = RPCFailure(.conflict, "it was added, but has already been removed; add it again")
 
     func addRule(_ request: WireSiteRule, _ call: RPCCall) async throws -> WireSiteRule {
         func read<Value: LosslessStringConvertible>(_ text: String, _ forms: String) throws -> Value {
@@ -56,7 +56,7 @@ private struct NetworkPolicyEndpoint: Sendable {
                 return try read(text, "containers, guests, names, site:NAME, guest:NAME, job:USER/NAME or a network")
             }
             guard let job = state.liveJob(named: name) else {
-                throw RPCFailure(.notFound, "there is no job '\(name)' now; say whose it will be: job:USER/\(name)")
+                throw RPCFailure(.notFound, "there is no job '\(name)' yet; name its owner: job:USER/\(name)")
             }
             return .job(name, of: job.submitter)
         }
@@ -86,7 +86,7 @@ private struct NetworkPolicyEndpoint: Sendable {
 
     func addGuest(_ request: WireGuest, _ call: RPCCall) async throws -> WireGuestAddReply {
         guard (0..<7.2e9).contains(request.untilUnixSeconds) else {
-            throw RPCFailure(.invalid, "that date is too far away; say --until never")
+            throw RPCFailure(.invalid, "that date is too far away; use --until never")
         }
         var state = await replica.state
         let fit = state.networkMembers.filter { $0.isGateway && $0.isLive && !$0.isDraining }.compactMap {
@@ -150,7 +150,8 @@ private struct NetworkPolicyEndpoint: Sendable {
             if state.network.attachment(of: gateway) == nil
                 || state.perimeter.entrance(at: gateway)?.key != guest.entrance.key
             {
-                $0.problem = "its gateway has left, is none any more or has a new key: remove and add the guest"
+                $0.problem =
+                    "its gateway has left, changed its role or has a new key: remove the VPN client and add it again"
             } else if state.node(gateway)?.state.isLive == false {
                 $0.problem = "its gateway is lost"
             }

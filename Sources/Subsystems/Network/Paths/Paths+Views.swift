@@ -39,7 +39,7 @@ extension Paths {
             let route = core.route(to: site)
             guard route.path.isEmpty, ProbeLoop.now - (route.since ?? known) > Gateway.grace else { return nil }
             return
-                "Packets have no way from \(core.node) to site \(site) since \(date(route.since ?? known)). \(route.why)"
+                "Packets have no route from \(core.node) to site \(site) since \(date(route.since ?? known)). \(route.why)"
         }
         return lost + core.problems(now: ProbeLoop.now) { "\(date($0))" }
     }

@@ -69,7 +69,7 @@ final class GatewayWatch: Sendable {
             // One dead gateway is told by the others, and not by every worker.
             let isTold = !silent.isEmpty && (state.own.isGateway || silent.count == state.heard.count)
             let names = silent.map(\.rawValue).joined(separator: ", ")
-            let line = "It hears nothing of gateway \(names). Let UDP port \(NetworkNames.port) pass within the site."
+            let line = "It receives nothing from gateway \(names). Allow UDP port \(NetworkNames.port) within the site."
             return [state.failure, isTold ? line : nil].compactMap(\.self)
         }
     }
