@@ -104,7 +104,8 @@ extension ConfigurationField {
             range: "or nothing",
             effect:
                 "The address at which other agents reach this one. If empty, the listen address, or the "
-                + "machine's first address that is not loopback."
+                + "machine's first address that is not loopback. A gateway then switches to the address on its "
+                + "route to the workers of its site."
         ) {
             $0.cluster.advertise.map { yamlScalar($0.description, isQuoted: true) } ?? "\"\""
         } read: { node, path, configuration, reader in

@@ -227,7 +227,9 @@ struct LogReader {
     }
 }
 
-/// How far output has been read, so that a new connection repeats nothing. Lines have a time but no number.
+/// How far output has been read, so that a new connection repeats nothing.
+///
+/// Lines have a time but no number.
 struct LogPlace {
     /// The time of the last line that was read, and the latest time of any; they differ if the clock stepped back.
     private var (time, latest) = (-Double.infinity, -Double.infinity)
