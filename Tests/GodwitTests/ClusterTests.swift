@@ -87,7 +87,7 @@ struct ClusterTests {
         #expect(problems.count == 2, "\(problems)")
         #expect(
             problems[0].hasPrefix(
-                "The certificate of ruff expired 11:00:00 (1 h ago), so the other agents refuse it: renew it"
+                "The certificate of ruff expired 2026-11-21 11:00:00 (1 h ago), so the other agents refuse it: renew it"
             )
         )
         #expect(problems[1].hasPrefix("The certificate of stint expired, so the other agents refuse it: renew it"))
@@ -313,7 +313,7 @@ struct ClusterTests {
         #expect(await execute("ca", "revocations").output == "nothing is revoked\n")
         let reply = WireCertificateRevokeReply.with { $0.revocation = Scene.revocations.revocations[1] }
         let run = await execute("ca", "revoke", "spiffe://lab/user/bob", agent: ScriptedAgent().answer(reply))
-        #expect(run.output == "spiffe://lab/user/bob: certificates issued until 12:00:00 are revoked\n")
+        #expect(run.output == "spiffe://lab/user/bob: certificates issued until 2026-11-21 12:00:00 are revoked\n")
     }
 
     @Test func certificatesAreRenewedInTheirPlace() async throws {

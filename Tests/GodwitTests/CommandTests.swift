@@ -125,7 +125,9 @@ struct CommandTests {
             reply.admission.predictedEndUnixSeconds = noon + 1800
         }
         let text = reader.submissionText(reply)
-        #expect(text == "linpack starts on node1 and should be done 30 min before its deadline, 18:30:00 +05:30")
+        #expect(
+            text == "linpack starts on node1 and should be done 30 min before its deadline, 2026-11-21 18:30:00 +05:30"
+        )
     }
 
     @Test func aSubmissionSaysWhatTheNodeLacks() async {
@@ -250,7 +252,9 @@ struct CommandTests {
             input: "name: linpack"
         )
         #expect(completed.status == .success)
-        #expect(completed.output.hasSuffix("It completed at 12:00:49 (1 s ago), 41 s before its deadline.\n"))
+        #expect(
+            completed.output.hasSuffix("It completed at 2026-11-21 12:00:49 (1 s ago), 41 s before its deadline.\n")
+        )
         #expect(completed.diagnostics == "godwit: the agent closed the connection; reconnecting\n")
         let failed = await execute(
             "job",
@@ -277,7 +281,7 @@ struct CommandTests {
         // The submission and the watch succeed.
         let gone = agent.fail(nil, CommandFailure(.unreachable, "connection refused"))
         let run = await execute("job", "submit", "-", "--wait", agent: gone, input: "name: linpack")
-        #expect(run.status == .success && run.output.contains("It completed at 12:00:49"))
+        #expect(run.status == .success && run.output.contains("It completed at 2026-11-21 12:00:49"))
     }
 
     @Test func followedOutputGoesOnUntilTheJobHasEnded() async {
@@ -354,7 +358,7 @@ struct CommandTests {
         let plain = await execute("job", "logs", "x", "--tail", "5", agent: agent)
         #expect(plain.output == "one\ntwo\n" && plain.diagnostics == "oh\ndear\n")
         let timed = await execute("job", "logs", "x", "-t", "--stdout", agent: agent)
-        #expect(timed.output == "12:00:00 one\n12:00:00 two\n")
+        #expect(timed.output == "2026-11-21 12:00:00 one\n2026-11-21 12:00:00 two\n")
         let requests = agent.requests(WireJobLogsRequest.self)
         #expect(requests.map(\.tailLines) == [5, 0] && requests.map(\.noStderr) == [false, true])
     }

@@ -14,11 +14,20 @@ struct PresentationTests {
         #expect(style.distance(to: noon - 7500) == "2 h 5 min ago")
     }
 
-    @Test func aDayIsToldOnlyWhenItIsNotToday() {
+    @Test func pointsInTimeHaveOneForm() {
         let style = Presentation.reader(now: noon)
-        #expect(style.clock(noon + 5) == "12:00:05")
-        #expect(style.clock(noon - 86_400) == "20 Nov 12:00:00")
+        #expect(style.clock(noon + 5) == "2026-11-21 12:00:05")
+        #expect(style.clock(noon - 86_400) == "2026-11-20 12:00:00")
         #expect(style.clock(noon - 400 * 86_400) == "2025-10-17 12:00:00")
+    }
+
+    @Test func timesInMessagesOfAgentsTakeThatFormAndTheReadersZone() {
+        var style = Presentation.reader()
+        style.calendar = .fixed(minutes: 90)
+        let sent = "Its first runs: 2026-11-21T23:00:00Z, 2026-11-22T08:00:00.25Z."
+        #expect(style.message(sent) == "Its first runs: 2026-11-22 00:30:00, 2026-11-22 09:30:00.")
+        let others = "R/2026-11-21T23:00:00Z/P1D '2026-11-21T23:00:00Z' 2026-11-21T23:00:00Z.log 2026-13-01T00:00:00Z Z"
+        #expect(style.message(others) == others)
     }
 
     @Test func momentsThatNoCalendarHoldsDoNotTrap() {

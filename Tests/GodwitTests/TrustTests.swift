@@ -62,7 +62,7 @@ struct TrustTests {
         let made = await execute("ca", "delegate", "--site", "tundra", "--out", issuer, "--folder", root)
         #expect(made.status == .success, "\(made.diagnostics)")
         let shown = await execute("ca", "show", "\(issuer)/ca.crt").output
-        #expect(shown.contains("delegate") && shown.contains("site         tundra"), "\(shown)")
+        #expect(shown.contains("intermediate CA") && shown.contains("site         tundra"), "\(shown)")
         let node = await execute(
             "ca",
             "issue",

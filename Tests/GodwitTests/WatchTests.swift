@@ -47,7 +47,7 @@ struct WatchTests {
         view.receive(Scene.watch(52) { $0.state = "checkpointing" })
         #expect(
             view.newLines(.reader(now: noon + 52)) == [
-                "12:00:52 linpack checkpointing; on time; progress 62 %; 1.50 vCPUs, 1.48 used; "
+                "2026-11-21 12:00:52 linpack checkpointing; on time; progress 62 %; 1.50 vCPUs, 1.48 used; "
                     + "37 s consumed, 33 s desired: 3.9 s ahead; slack 9.0 s"
             ]
         )

@@ -62,7 +62,7 @@ package struct Figure {
         drawMarks(&canvas, steps: steps, marks: marks, laneTop: laneTop, lowerTop: lowerTop, lowerBottom: lowerBottom)
         let start = style.calendar.date(scale.origin)
         canvas.text(
-            "time since submission at \(start.isoDay) \(start.time) \(start.zone)",
+            "time since submission at \(start.text) \(start.zone)",
             x: (Self.left + Self.right) / 2,
             y: lowerBottom + 40,
             classes: "axis",

@@ -147,7 +147,7 @@ struct HistoryLegend {
         timeWidth = times.reduce(0) { max($0, Double($1.count)) } * 12 * 0.62 + 14
         let room = Int((960 - 52 - timeWidth - 28) / (12 * 0.58))
         rows = zip(steps, times).enumerated().map { index, step in
-            (index + 1, step.1, wrapped(oneLine(step.0.sentence), to: room), HistoryStep.tone(step.0.kind))
+            (index + 1, step.1, wrapped(style.message(step.0.sentence), to: room), HistoryStep.tone(step.0.kind))
         }
     }
 

@@ -1,3 +1,4 @@
+import ClusterModel
 import Glibc
 
 /// Turns seconds since 1970 into the date and time of the reader's clock.
@@ -13,14 +14,8 @@ package struct LocalCalendar: Sendable {
         /// East of Greenwich.
         var offsetMinutes: Int
 
-        /// For example `09:05:00`.
-        package var time: String { "\(two(hour)):\(two(minute)):\(two(second))" }
-        /// For example `2026-11-21`.
-        package var isoDay: String { "\(year)-\(two(month))-\(two(day))" }
-        /// For example `Nov`.
-        var monthName: String {
-            ["Jan", "Feb", "Mar", "Apr", "May", "Jun", "Jul", "Aug", "Sep", "Oct", "Nov", "Dec"][(month + 11) % 12]
-        }
+        /// The form of every point in time in output for people: `2026-11-21 09:05:00`.
+        package var text: String { "\(year)-\(two(month))-\(two(day)) \(two(hour)):\(two(minute)):\(two(second))" }
         /// For example `+01:00`, or `UTC`.
         package var zone: String {
             offsetMinutes == 0 ? "UTC" : LocalCalendar.offsetText(offsetMinutes)
@@ -54,6 +49,20 @@ package struct LocalCalendar: Sendable {
             second: Int(parts.tm_sec),
             offsetMinutes: offset / 60
         )
+    }
+
+    /// An agent's message with its times in the reader's time zone and form.
+    ///
+    /// Agents do not know the reader's zone, and write `2026-11-21T08:05:00Z`. Only whole words are replaced, so a
+    /// schedule or path that contains a time is left alone.
+    package func localized(_ message: String) -> String {
+        guard message.utf8.contains(UInt8(ascii: "Z")) else { return message }
+        return message.split(separator: " ", omittingEmptySubsequences: false).map { word in
+            guard let end = word.firstIndex(of: "Z"), case let rest = word[end...].dropFirst(),
+                rest.allSatisfy({ ".,;:)".contains($0) }), let time = Timestamp(text: String(word[...end]))
+            else { return String(word) }
+            return date(time.seconds).text + rest
+        }.joined(separator: " ")
     }
 
     /// Minutes east of Greenwich as RFC 3339 writes them: `+01:00`.

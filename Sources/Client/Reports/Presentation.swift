@@ -45,15 +45,13 @@ package struct Presentation: Sendable {
         return seconds > 0 ? "in \(text)" : "\(text) ago"
     }
 
-    /// The time of day, with the day when it is not today: `12:01:22`, `21 Nov 12:01:22`.
-    package func clock(_ moment: Double) -> String {
-        let (date, today) = (calendar.date(moment), calendar.date(now))
-        let isToday = date.year == today.year && date.month == today.month && date.day == today.day
-        if isToday { return date.time }
-        return date.year == today.year ? "\(date.day) \(date.monthName) \(date.time)" : "\(date.isoDay) \(date.time)"
-    }
+    /// A point in time in the reader's time zone: `2026-11-21 12:01:22`.
+    package func clock(_ moment: Double) -> String { calendar.date(moment).text }
 
-    /// Both: `12:01:22 (in 48 s)`.
+    /// An agent's message as one line, with its times written as ``clock(_:)`` writes them.
+    package func message(_ text: String) -> String { calendar.localized(oneLine(text)) }
+
+    /// A point in time and its distance: `2026-11-21 12:01:22 (in 48 s)`.
     package func moment(_ moment: Double) -> String {
         tellsDistances ? "\(clock(moment)) (\(distance(to: moment)))" : clock(moment)
     }

@@ -77,6 +77,6 @@ extension CommandFailure: AgentFailure {
     /// Says it on standard error.
     func tell(in context: CommandContext) {
         context.diagnostics.write(excerpt)
-        context.diagnostics.write("godwit: \(oneLine(message))\n")
+        context.diagnostics.write("godwit: \(context.calendar.localized(oneLine(message)))\n")
     }
 }

@@ -336,13 +336,14 @@ struct CertificateFacts {
         var list = FieldList()
         for fact in facts {
             guard fact.key == "notAfter" else {
-                list.add(fact.name, fact.value)
+                let isIntermediate = fact.key == "kind" && fact.value == "delegate"
+                list.add(fact.name, isIntermediate ? "intermediate CA" : style.calendar.localized(fact.value))
                 continue
             }
             let isPast = notAfter.seconds <= style.now
             list.add(
                 fact.name,
-                "\(fact.value) (\(isPast ? "expired " : "")\(style.distance(to: notAfter.seconds)))",
+                "\(style.clock(notAfter.seconds)) (\(isPast ? "expired " : "")\(style.distance(to: notAfter.seconds)))",
                 isPast ? .bad : .plain
             )
         }

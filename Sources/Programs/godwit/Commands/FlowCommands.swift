@@ -45,7 +45,7 @@ struct JobRestart: GodwitCommand {
             }
             return try await options.withConnection(in: context) { try await $0.call(.jobRestart, request) }
         }
-        try options.print(reply, in: context) { _ in [printable("\(reply.name) was restarted. \(reply.message)")] }
+        try options.print(reply, in: context) { [$0.message("\(reply.name) was restarted. \(reply.message)")] }
         guard wait else { return .success }
         let note = "godwit: job \(reply.name) keeps running; follow it again with 'godwit job watch \(reply.id)'\n"
         return try await JobFollower(options: options, interruptNote: note).follow(reply.id, in: context)
@@ -74,7 +74,7 @@ struct JobTrigger: GodwitCommand {
         let reply = try await options.withConnection(in: context) {
             try await $0.call(.jobTrigger, .with { $0.job = job.reference })
         }
-        try options.print(reply, in: context) { _ in [printable("\(reply.name) was submitted. \(reply.message)")] }
+        try options.print(reply, in: context) { [$0.message("\(reply.name) was submitted. \(reply.message)")] }
         guard wait else { return .success }
         let note = "godwit: job \(reply.name) keeps running; follow it again with 'godwit job watch \(reply.id)'\n"
         return try await JobFollower(options: options, interruptNote: note).follow(reply.id, in: context)

@@ -127,7 +127,8 @@ struct RunCommand: GodwitCommand {
     private func attach(to job: WireJobSubmitReply, in context: CommandContext) async throws -> WireJobShowReply {
         let follower = JobFollower(options: options)
         if job.node.isEmpty {
-            context.diagnostics.write("godwit: \(printable(job.name)) waits: \(oneLine(job.waitsFor))\n")
+            let reason = context.calendar.localized(oneLine(job.waitsFor))
+            context.diagnostics.write("godwit: \(printable(job.name)) waits: \(reason)\n")
             _ = try await follower.wait(for: job.id, in: context) { $0.state != JobState.queued.rawValue }
         }
         if isAttended {

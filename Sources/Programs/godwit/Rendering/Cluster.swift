@@ -42,11 +42,15 @@ extension Presentation {
             fields.add("at risk", "\(count(reply.jobsAtRisk, "job")) may miss the deadline", .bad)
         }
         for (index, problem) in verdict.problems.enumerated() {
-            fields.add(index == 0 ? "problems" : "", problem.line, problem.severity == .critical ? .bad : .warning)
+            fields.add(
+                index == 0 ? "problems" : "",
+                message(problem.line),
+                problem.severity == .critical ? .bad : .warning
+            )
         }
         if verdict.problems.isEmpty { fields.add("problems", "none", .good) }
         for (index, warning) in reply.warnings.enumerated() {
-            fields.add(index == 0 ? "warnings" : "", warning, .warning)
+            fields.add(index == 0 ? "warnings" : "", message(warning), .warning)
         }
         return fields.lines(self)
     }
@@ -163,7 +167,7 @@ extension Presentation {
         table.rows = departures.map { departure in
             [
                 .init(departure.name), .init(departure.to.isEmpty ? unknown : departure.to),
-                .init(oneLine(departure.message)),
+                .init(message(departure.message)),
             ]
         }
         return table.lines(self)

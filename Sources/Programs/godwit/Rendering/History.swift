@@ -21,7 +21,7 @@ extension Presentation {
                 let padding = String(repeating: " ", count: relativeWidth - relative[index].count)
                 let time = clocks[index] + String(repeating: " ", count: clockWidth - clocks[index].count)
                 let room = max(24, width - margin)
-                for (row, part) in wrapped(oneLine(step.sentence), to: room).enumerated() {
+                for (row, part) in wrapped(message(step.sentence), to: room).enumerated() {
                     let start =
                         row == 0
                         ? "  \(paint(time, .faint))  \(padding)\(paint(relative[index], .faint))  "
@@ -30,6 +30,6 @@ extension Presentation {
                 }
             }
         }
-        return lines + [""] + history.closing.flatMap { wrapped($0, to: width) }
+        return lines + [""] + history.closing.flatMap { wrapped(calendar.localized($0), to: width) }
     }
 }

@@ -48,7 +48,7 @@ extension Presentation {
                 .init(job.node),
                 .init(length(max(0, now - job.submittedUnixSeconds).rounded())),
                 .init(job.endedUnixSeconds > 0 ? distance(to: job.endedUnixSeconds) : ""),
-                .init(job.state == "running" && !job.hasCounts ? "" : job.note, .faint),
+                .init(job.state == "running" && !job.hasCounts ? "" : message(job.note), .faint),
             ]
         }
         return table
@@ -65,7 +65,7 @@ extension Presentation {
         // "running: Runs." says nothing twice.
         let says =
             job.message.isEmpty || job.hasPlainMessage
-            ? job.stateText : "\(job.stateText): \(job.explanation)"
+            ? job.stateText : "\(job.stateText): \(message(job.explanation))"
         fields.add("state", says, job.stateTone)
         fields.add("output", oneLine(job.outputWarning), .warning)
         fields.add("queue position", estimateText(job.estimate))
@@ -115,7 +115,7 @@ extension Presentation {
             progress.add("condition", job.conditionText, job.conditionTone)
         }
         if reply.hasAdmission {
-            progress.add("admission", admissionWord(reply.admission.verdict) + ": " + reply.admission.reason)
+            progress.add("admission", admissionWord(reply.admission.verdict) + ": " + message(reply.admission.reason))
         }
         lines += [""] + progress.lines(self)
         let resources = job.hasCounts ? [] : resourceFields(reply).lines(self)
@@ -181,7 +181,7 @@ extension Presentation {
         table.rows = checkpoints.map { checkpoint in
             [
                 .init(String(checkpoint.generation)),
-                .init(moment(checkpoint.takenUnixSeconds)),
+                .init(clock(checkpoint.takenUnixSeconds)),
                 .init(checkpoint.state, checkpoint.state == "damaged" ? .bad : .plain),
                 .init(length(checkpoint.cpuSeconds)),
                 .init(length(checkpoint.frozenSeconds)),
@@ -200,7 +200,7 @@ extension Presentation {
             let time = clock(decision.timeUnixSeconds)
             let job = showsJob ? "\(printable(decision.jobName)): " : ""
             let room = width.map { max(20, $0 - time.count - 4) }
-            return wrapped(job + printable(decision.sentence), to: room).enumerated().map { index, part in
+            return wrapped(job + message(decision.sentence), to: room).enumerated().map { index, part in
                 let start = index == 0 ? paint(time, .faint) : String(repeating: " ", count: time.count)
                 return "  \(start)  \(part)"
             }
@@ -211,7 +211,7 @@ extension Presentation {
     func submissionText(_ reply: WireJobSubmitReply) -> String {
         let name = paint(printable(reply.name), .strong)
         guard reply.waitsFor.isEmpty else {
-            let reason = withoutStop(oneLine(reply.waitsFor))
+            let reason = withoutStop(message(reply.waitsFor))
             let plan = reply.admission.verdict == .feasibleAfterScaling ? "waits for a machine: " : ""
             return "\(name) \(plan)\(reason.prefix(1).lowercased())\(reason.dropFirst())"
                 + (reply.estimate.startUnixSeconds > 0 ? "; \(estimateText(reply.estimate))" : "")
@@ -247,7 +247,7 @@ extension Presentation {
             case .bestEffort, .unspecified, .UNRECOGNIZED: .notice
             }
         var fields = FieldList()
-        fields.add("why", admission.reason)
+        fields.add("why", message(admission.reason))
         fields.add("node", node)
         if estimate.startUnixSeconds > 0 { fields.add("queue position", estimateText(estimate)) }
         if admission.deadlineUnixSeconds > 0 {

@@ -32,7 +32,7 @@ extension Presentation {
         machines.rows = reply.machines.map { machine in
             let since = machine.sinceUnixSeconds > 0 ? distance(to: machine.sinceUnixSeconds) : ""
             return [.init(machine.name, .strong), .init(machine.power, machine.power == "on" ? .good : .plain)]
-                + [since, "\(machine.jobCount)", machine.byHand, machine.reason].map { .init($0) }
+                + [since, "\(machine.jobCount)", machine.byHand, message(machine.reason)].map { .init($0) }
         }
         return classes.lines(self) + (reply.machines.isEmpty ? [] : [""] + machines.lines(self)) + problems(reply)
     }
@@ -70,7 +70,7 @@ extension Presentation {
             guard paid > 0, one.price > 0 else { continue }
             sentences.append("Class \(one.name) costs \(money(Double(paid) * one.price, one)) an hour now.")
         }
-        return sentences.flatMap { wrapped(oneLine($0), to: width) } + problems(reply)
+        return sentences.flatMap { wrapped(message($0), to: width) } + problems(reply)
     }
 
     /// Decisions, oldest first.
@@ -78,14 +78,14 @@ extension Presentation {
         guard !reply.events.isEmpty else { return ["no autoscaling decisions yet"] }
         return reply.events.flatMap { event in
             let time = clock(event.timeUnixSeconds)
-            return wrapped(oneLine(event.sentence), to: width.map { max(20, $0 - time.count - 2) }).enumerated().map {
+            return wrapped(message(event.sentence), to: width.map { max(20, $0 - time.count - 2) }).enumerated().map {
                 ($0 == 0 ? paint(time, .faint) : String(repeating: " ", count: time.count)) + "  " + $1
             }
         }
     }
 
     private func problems(_ reply: WireScaleReply) -> [String] {
-        let lines = reply.problems.flatMap { wrapped(oneLine($0), to: width) }.map { paint($0, .warning) }
+        let lines = reply.problems.flatMap { wrapped(message($0), to: width) }.map { paint($0, .warning) }
         return lines.isEmpty ? [] : [""] + lines
     }
 

@@ -114,7 +114,7 @@ extension Presentation {
             text + String(repeating: " ", count: max(0, width - columns(of: text)))
         }
         let (source, kind) = (printable(event.source), printable(event.kind))
-        var sentence = oneLine(event.sentence)
+        var sentence = message(event.sentence)
         if sentence.isEmpty { sentence = printable(event.node) }
         let by = printable(event.by)
         let isUser = event.source == "audit" && by != "leader" && !by.hasPrefix("node:") && !sentence.contains(by)

@@ -101,7 +101,7 @@ struct WatchView {
         if let slack = job.slack { fields.add("slack", style.length(slack), slack < 0 ? .bad : .good) }
         if job.checkpointCount > 0 { fields.add("checkpoints", String(job.checkpointCount)) }
         if job.retries > 0 { fields.add("retries", String(job.retries)) }
-        fields.add("state", job.hasPlainMessage ? "" : job.explanation)
+        fields.add("state", job.hasPlainMessage ? "" : style.message(job.explanation))
         return fields.lines(style)
     }
 
@@ -120,7 +120,7 @@ struct WatchView {
     /// What is new since the last call, for an output that is not a terminal: decisions, and jobs that changed.
     mutating func newLines(_ style: Presentation) -> [String] {
         let told = newDecisions.map {
-            "\(style.clock($0.timeUnixSeconds)) \(printable($0.jobName)): \(oneLine($0.sentence))"
+            "\(style.clock($0.timeUnixSeconds)) \(printable($0.jobName)): \(style.message($0.sentence))"
         }
         newDecisions = []
         var lines = told

@@ -289,7 +289,7 @@ package enum GossipSealError: Error, Sendable, Equatable, CustomStringConvertibl
         switch self {
         case .size(let count):
             "a datagram of \(count) bytes cannot be encrypted: \(GossipSeal.clearByteCount) to "
-                + "\(GossipSeal.encryptedByteLimit - GossipSeal.overheadByteCount) are possible"
+                + "\(GossipSeal.sealedByteLimit - GossipSeal.overheadByteCount) are possible"
         case .countersSpent: "all nonces of this process are used: restart the agent"
         case .library(let text): text
         }
