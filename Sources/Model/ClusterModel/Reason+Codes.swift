@@ -32,6 +32,9 @@ extension Reason.Code {
     /// A migration was given up, and the job runs on at the source.
     package static let migrationFailed = Self(rawValue: "migrationFailed")
 
+    /// A webhook or mail about the job's end failed.
+    package static let notificationFailed = Self(rawValue: "notificationFailed")
+
     // MARK: Running jobs
 
     /// The job runs, and its message says no more than that.

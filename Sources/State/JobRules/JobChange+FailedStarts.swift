@@ -9,17 +9,9 @@ extension JobChange {
         let waited = (0..<tries).reduce(Duration.zero) { $0 + RestoreObstacle(reason: "", tries: $1 + 1).pause }
         let limit = record.startTimeout
         if usesVersion10Rules, waited >= limit {
-            return finish(
-                .failed,
-                "\(reason) It failed to start \(tries + 1) times in \(waited.text), and is given up."
-            )
+            return finish(.startsGivenUp(tries + 1, in: waited, after: reason))
         }
-        let next =
-            record.specification.kind == .iterative
-            ? "Waits to start iteration \(record.completedIterations + 1) of \(record.totalIterations)."
-            : "Waits to start again."
-        let bound = usesVersion10Rules ? ", and fails after \(limit.text)" : ""
-        waitOut(.startFailed, reason, "\(next) \(reason) It is tried again by itself, at least once a minute\(bound).")
+        waitOut(reason, .startFailed(record, reason, timeout: usesVersion10Rules ? limit : nil))
     }
 }
 

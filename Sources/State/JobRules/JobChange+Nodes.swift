@@ -27,8 +27,7 @@ extension JobChange {
         try requireReleased()
         guard record.assignedNode != node else { return }
         record.assignment = JobAssignment(node: node, time: time, reason: reason)
-        enter(.queued, reason)
-        decide(.placed, reason, reason: Reason(.assigned, node: node))
+        enter(.queued, .assigned(to: node, reason))
     }
 
     mutating func unassign(because reason: String, _ cause: Reason? = nil) throws(Refusal) {
@@ -38,7 +37,7 @@ extension JobChange {
         record.assignment = nil
         enter(.queued, reason)
         report(wait: cause)
-        decide(.placed, reason, reason: cause)
+        decide(.reported(.placed, reason, reason: cause))
     }
 
     /// Lets only the assigned node begin the job; an agent that never registered is alone and begins what it likes.
@@ -74,7 +73,7 @@ extension JobChange {
         if record.assignedNode == node {
             record.assignment = nil
             enter(.queued, cause)
-            decide(.placed, "\(cause) The job waits for another node.")
+            decide(.assignedNodeGone(because: cause))
         }
         guard let entry = chosenEntry, entry.holders.contains(node), !nodes.holds(entry) else { return }
         if record.state == .queued, let resumption = record.resumption {
@@ -88,15 +87,8 @@ extension JobChange {
             }
             next(after: resumption, because: why)
         } else {
-            let other = restorable(before: nil)
-            let rest =
-                other.map {
-                    "; checkpoint \($0.generation) on \(Self.names(nodes.liveHolders(of: $0))) can be restored"
-                }
-                ?? ", so the job waits for that node"
-            let what = "\(cause) Checkpoint \(entry.generation) is there\(rest)."
-            decide(.warned, what)
-            enter(record.state, what)
+            let other = restorable(before: nil).map { (generation: $0.generation, holders: nodes.liveHolders(of: $0)) }
+            enter(record.state, .holderGone(of: entry.generation, other: other, because: cause))
         }
     }
 
@@ -144,15 +136,7 @@ extension JobChange {
         fallBack(to: entry)
         let origin = record.resumption?.generation == entry.generation ? record.resumption?.origin : nil
         record.resumption = Resumption(generation: entry.generation, origin: origin ?? .recovery)
-        let what =
-            "\(why) Checkpoint \(entry.generation) is on \(Self.names(entry.holders)) alone, so the job waits for that; "
-            + "`godwit job restore \(record.specification.name) --from-beginning` begins it anew.\(lost.text)"
-        decide(
-            .warned,
-            what,
-            [.init(name: "generation", value: Double(entry.generation.rawValue)), lost.number]
-        )
-        requeue(what, notBefore: notBefore)
+        requeue(.awaitsHolder(record, of: entry, because: why, lost), notBefore: notBefore)
     }
 
     /// Whether the job would lose work if this node's files were gone.
@@ -197,7 +181,7 @@ extension JobChange {
             throw refuse("it cannot leave its place with a checkpoint now", "Wait.")
         }
         record.request = .checkpoint(stops: true, requested: time, moves: true, yieldsTo: other)
-        decide(.preempted, reason)
+        decide(.reported(.preempted, reason))
     }
 
     /// Takes a job out of the way of a reservation; it goes on when there is room.
@@ -212,7 +196,7 @@ extension JobChange {
         } else {
             throw refuse("it cannot leave its place now", "Wait.")
         }
-        decide(.preempted, reason)
+        decide(.reported(.preempted, reason))
     }
 
     /// Lets a job stay that was to leave its node, unless its last checkpoint is being taken.
@@ -242,8 +226,6 @@ extension JobChange {
         let lost = lostWork(since: record.iterationBase)
         fallBack(to: record.iterationBase)
         record.resumption = nil
-        let what = "\(why) It begins anew elsewhere.\(lost.text)"
-        decide(.restarted, what, [lost.number])
-        requeue(what)
+        requeue(.restartsElsewhere(because: why, lost))
     }
 }

@@ -71,7 +71,7 @@ extension JobChange {
                 "it has no complete checkpoint",
                 record.state == .running
                     ? "Take one with `godwit job checkpoint \(record.specification.name)`."
-                    : "Begin it anew with `godwit job restore \(record.specification.name) --from-beginning`."
+                    : "Begin it anew with \(record.restoreCommand("--from-beginning"))."
             )
         }
         guard let generation, !record.goodCheckpoints.contains(where: { $0.generation == generation }) else {
@@ -94,7 +94,7 @@ extension JobChange {
         throw refuse(
             "checkpoint \(entry.generation) is on node \(entry.node), which is not there",
             "\(record.state == .queued ? "The job goes on by itself" : "Restore it") when that node is back; begin it anew with "
-                + "`godwit job restore \(record.specification.name) --from-beginning`."
+                + "\(record.restoreCommand("--from-beginning"))."
         )
     }
 
@@ -109,13 +109,13 @@ extension JobChange {
             guard let entry = unreachable else {
                 return enter(
                     .suspended,
-                    "No complete checkpoint is left to go on from; `godwit job restore \(record.specification.name) --from-beginning` begins it anew."
+                    "No complete checkpoint is left to go on from; \(record.restoreCommand("--from-beginning")) begins it anew."
                 )
             }
             return enter(
                 .suspended,
                 "Checkpoint \(entry.generation) is on node \(entry.node), which is not there. Restore the job when it is back, "
-                    + "or begin it anew with `godwit job restore \(record.specification.name) --from-beginning`."
+                    + "or begin it anew with \(record.restoreCommand("--from-beginning"))."
             )
         }
         fallBack(to: entry)
@@ -132,9 +132,7 @@ extension JobChange {
         record.resumption = nil
         record.failedRestores = []
         retireAll()
-        let what = "Begins anew, as was asked.\(lost.text)"
-        decide(.restarted, what, [lost.number])
-        requeue(what)
+        requeue(.restartsOnRequest(lost))
     }
 
     mutating func resize(_ resize: Resize) throws(Refusal) {
@@ -175,15 +173,8 @@ extension JobChange {
         guard !parts.isEmpty else {
             throw Refusal(.invalid, "Say what to change: the vCPUs, the CPU limit or the memory.")
         }
-        decide(
-            .resized,
-            "Resized by \(resize.by): \(parts.joined(separator: "; ")).",
-            [.init(name: "allocationVCPUs", value: record.allocation.rawValue)] + numbers,
-            reason: Reason(
-                Decision.Kind.resized.code,
-                names: ["user": resize.by.rawValue, "change": parts.joined(separator: "; ")]
-            )
-        )
+        numbers.insert(.init(name: "allocationVCPUs", value: record.allocation.rawValue), at: 0)
+        decide(.resized(by: resize.by, parts, numbers: numbers))
     }
 
     private func checkVCPUs(_ vcpus: VCPUCount, _ what: String) throws(Refusal) {
@@ -200,7 +191,7 @@ extension JobChange {
         case .completed, .failed, .cancelled: break
         case .queued where record.isParent: cancelParent(grace: grace, by: user)
         case .queued, .suspended:
-            finish(.cancelled, "Cancelled by \(user).")
+            finish(.cancelled(by: user))
         case .starting, .restoring, .running, .checkpointing, .migrating, .stopping:
             if case .cancel(let known, let requested, let by) = record.request {
                 // A second request can only shorten the grace.

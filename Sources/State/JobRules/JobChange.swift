@@ -26,16 +26,9 @@ struct JobChange {
     }
 
     /// Adds a decision of this transition.
-    mutating func decide(
-        _ kind: Decision.Kind,
-        _ sentence: String,
-        _ numbers: [Decision.Number] = [],
-        reason: Reason? = nil
-    ) {
-        let reason = reason ?? trigger ?? Reason(kind.code, node: record.state.mayHaveContainer ? record.node : nil)
-        decisions.append(
-            Decision(time: time, job: record.id, kind: kind, sentence: sentence, numbers: numbers, reason: reason)
-        )
+    mutating func decide(_ event: JobEvent) {
+        let cause = trigger ?? Reason(event.kind.code, node: record.state.mayHaveContainer ? record.node : nil)
+        decisions.append(event.decision(for: record.id, at: time, cause: cause))
     }
 
     /// Adds a decision that a policy made, and takes over what it says about the deadline.
@@ -88,21 +81,14 @@ struct JobChange {
 extension JobChange {
     mutating func submitted(_ submission: Submission) {
         if let admission = record.admission {
-            var numbers = [
-                Decision.Number(name: "requiredVCPUs", value: admission.required.rawValue),
-                Decision.Number(name: "availableVCPUs", value: admission.available.rawValue),
-            ]
-            if let end = admission.predictedEnd, let deadline = admission.deadline {
-                numbers.append(.init(name: "slackSeconds", value: (deadline - end).inSeconds))
-            }
             let isPlain = submission.flow == nil && submission.specification.objective == nil
             var reason = submission.waitReason ?? (isPlain ? Reason(.noDeadline) : nil)
             // An older leader may have written the submission, without a wait reason.
             if !usesVersion10Rules { reason = LegacyMessages.reason(ofDecision: "admitted", admission.reason) }
-            decide(.admitted, admission.reason, numbers, reason: reason)
+            decide(.admitted(admission, reason: reason))
             enter(.queued, admission.reason)
         } else {
-            decide(.admitted, "Accepted from \(record.submitter).")
+            decide(.accepted(from: record.submitter))
             enter(.queued, "Waits for its first start.")
         }
     }
@@ -112,7 +98,7 @@ extension JobChange {
         guard record.message != reason, !record.isGated else { return }
         enter(.queued, reason)
         report(wait: cause)
-        decide(.queued, reason, reason: cause)
+        decide(.reported(.queued, reason, reason: cause))
     }
 
     /// Puts the job back into the queue; its node keeps no claim on it.
@@ -122,6 +108,18 @@ extension JobChange {
         record.openCheckpoint = nil
         record.assignment = nil
         enter(.queued, message)
+    }
+
+    /// Records an event, and puts the job back into the queue with its message.
+    mutating func requeue(_ event: JobEvent, notBefore: Timestamp? = nil) {
+        decide(event)
+        requeue(event.sentence, notBefore: notBefore)
+    }
+
+    /// Enters a state, and records the event that leads to it.
+    mutating func enter(_ state: JobState, _ event: JobEvent) {
+        enter(state, event.sentence)
+        decide(event)
     }
 }
 
@@ -170,26 +168,12 @@ extension JobChange {
         record.restoreObstacle = nil
         record.failedCheckpoints = nil
         enter(.running, record.runningMessage)
-        let numbers = [
-            Decision.Number(name: "startSeconds", value: waited.inSeconds),
-            Decision.Number(name: "incarnation", value: Double(incarnation.rawValue)),
-        ]
+        let isFirst = record.firstStarted == time
         if let resumption = record.resumption {
             record.resumption = nil
-            let cpu = record.ledger.total.text
-
-            decide(
-                .restored,
-                "Restored from checkpoint \(resumption.generation) in \(waited.text); it goes on with \(cpu) of CPU time done.",
-                numbers + [.init(name: "generation", value: Double(resumption.generation.rawValue))]
-            )
-        } else if record.totalIterations > 1 {
-            if record.firstStarted == time {
-                decide(.started, "Started after \((time - record.submitted).text).", numbers)
-            }
-        } else {
-            let when = record.firstStarted == time ? "\((time - record.submitted).text) after its submission" : "again"
-            decide(.started, "Started \(when).", numbers)
+            decide(.restored(record, from: resumption.generation, in: waited))
+        } else if isFirst || record.totalIterations <= 1 {
+            decide(.started(record, in: waited, queued: isFirst ? time - record.submitted : nil))
         }
     }
 
@@ -203,7 +187,7 @@ extension JobChange {
         if let migration = record.migration, migration.phase == .prepared {
             abandonMigration(because: "the agent of node \(migration.source) was restarted")
         }
-        decide(.adopted, "The agent restarted and took over its running container.")
+        decide(.adopted)
     }
 
     mutating func exited(
@@ -247,7 +231,7 @@ extension JobChange {
         checkObjective()
         switch record.request {
         case .cancel(_, _, let user):
-            finish(.cancelled, "Cancelled by \(user).")
+            finish(.cancelled(by: user))
         case .restore(let generation, _):
             record.request = nil
             resume(from: generation, origin: generation == nil ? .newest : .named)
@@ -255,15 +239,15 @@ extension JobChange {
             record.request = nil
             moved(by: user, cause: cause)
         case .checkpoint, nil:
-            if let sentence = stoppedAtTimeLimit(exit) {
-                finish(.failed, sentence)
+            if let event = stoppedAtTimeLimit(exit) {
+                finish(event)
             } else if exit.isSuccess, let keptOutput {
                 // No retry: the work is done, and those that wait for it would not find its result.
-                finish(.failed, "Its program succeeded. \(keptOutput)")
+                finish(.outputNotStored(keptOutput))
             } else if exit.isSuccess {
                 succeeded(ran: ran ?? .zero, consumed: record.ledger.total - base, vcpus: vcpus)
-            } else if let sentence = timeOut(exit) {
-                finish(.failed, sentence)
+            } else if let event = timeOut(exit) {
+                finish(event)
             } else if ExitDiagnosis.isLoss(exit) {
                 recover(exit, ran: ran, cause: cause)
             } else {
@@ -278,7 +262,7 @@ extension JobChange {
         guard record.specification.kind == .iterative else {
             // From the first start: a job that was restored did not begin when its last container did.
             let whole = record.firstStarted.map { time - $0 } ?? ran
-            return finish(.completed, "Completed after \(whole.text) with \(record.ledger.total.text) of CPU time.")
+            return finish(.completed(record, after: whole))
         }
         record.completedIterations += 1
         let seconds = ran.inSeconds
@@ -293,17 +277,9 @@ extension JobChange {
         record.measuredIterations.removeFirst(
             max(0, record.measuredIterations.count - JobRecord.measuredIterationLimit)
         )
-        decide(
-            .iterationCompleted,
-            "Iteration \(record.completedIterations) of \(total) took \(ran.text) and \(consumed.text) of CPU time.",
-            [
-                .init(name: "iteration", value: Double(record.completedIterations)),
-                .init(name: "iterationSeconds", value: seconds),
-                .init(name: "cpuSeconds", value: consumed.inSeconds),
-            ]
-        )
+        decide(.iterationCompleted(record, in: ran, consumed: consumed))
         guard record.completedIterations < total else {
-            return finish(.completed, "Completed all \(total) iterations with \(record.ledger.total.text) of CPU time.")
+            return finish(.completed(record, after: ran))
         }
         // A checkpoint holds a process of an iteration that is over; no restore may bring it back.
         retireAll()
@@ -324,20 +300,17 @@ extension JobChange {
         }
         let retries = record.specification.retries
         if case .exited(let code) = exit, retries.finalExitCodes?.contains(Int(code)) == true {
-            return finish(.failed, "\(diagnosis.sentence) That is one of `retries.finalExitCodes`.")
+            return finish(.finalExit(diagnosis.sentence))
         }
         guard record.retriesUsed < retries.limit else {
-            let tries = retries.limit > 0 ? " All \(retries.limit) retries are used." : ""
-            return finish(.failed, diagnosis.sentence + tries)
+            return finish(.retriesUsed(retries.limit, after: diagnosis.sentence))
         }
         record.retriesUsed += 1
         let delay = Backoff.delay(attempt: record.retriesUsed, first: retries.backoff, maximum: retries.maximumBackoff)
         fallBack(to: record.iterationBase)
         record.resumption = nil
         retireAll()
-        let what = "\(diagnosis.sentence) Retry \(record.retriesUsed) of \(retries.limit) in \(delay.text)."
-        decide(.retried, what, [.init(name: "delaySeconds", value: delay.inSeconds)])
-        requeue(what, notBefore: time + delay)
+        requeue(.retried(record, after: diagnosis.sentence, in: delay), notBefore: time + delay)
     }
 
     private mutating func recover(_ exit: ContainerExit, ran: Duration?, cause: String?) {
@@ -354,14 +327,10 @@ extension JobChange {
             record.quickLosses = min(record.quickLosses, JobRecord.quickLossLimit)
         }
         guard rule != .fail else {
-            return finish(.failed, "\(diagnosis) The job says `checkpoint.recovery: fail`.")
+            return finish(.notRecovered(after: diagnosis))
         }
         guard record.quickLosses <= JobRecord.quickLossLimit else {
-            return finish(
-                .failed,
-                "\(diagnosis) That happened \(record.quickLosses) times in a row, each time within "
-                    + "\(JobRecord.quickLoss.text) of a start, so it is not started again."
-            )
+            return finish(.lostTooOften(record.quickLosses, after: diagnosis))
         }
         // The first loss costs no time; a container that is lost again and again waits longer and longer.
         let delay =
@@ -374,17 +343,10 @@ extension JobChange {
         } else if let absent {
             waitForNode(with: absent, because: diagnosis, notBefore: notBefore, ranSince: began)
         } else {
-            let why =
-                rule != .restore
-                ? "As the job says, it starts"
-                : unreachable.map { "Checkpoint \($0.generation) is on \(Self.names($0.holders)), so it starts" }
-                    ?? "There is no good checkpoint, so it starts"
             let lost = lostWork(since: record.iterationBase, from: began, isTold: true)
             fallBack(to: record.iterationBase)
             record.resumption = nil
-            let what = "\(diagnosis) \(why) from the beginning.\(lost.text)"
-            decide(.restarted, what, [lost.number])
-            requeue(what, notBefore: notBefore)
+            requeue(.restarts(record, unreachable: unreachable, because: diagnosis, lost), notBefore: notBefore)
         }
     }
 
@@ -400,40 +362,29 @@ extension JobChange {
         let lost = lostWork(since: entry.consumed, from: ranSince.map { max($0, entry.taken) })
         fallBack(to: entry)
         record.resumption = Resumption(generation: entry.generation, origin: .recovery)
-        let place = nodes.all.isEmpty ? "" : ", which is on \(Self.names(nodes.liveHolders(of: entry)))"
-        let what = "\(why) It goes on from checkpoint \(entry.generation)\(place).\(lost.text)"
-        decide(
-            .restarted,
-            what,
-            [.init(name: "generation", value: Double(entry.generation.rawValue)), lost.number]
-        )
-        requeue(what, notBefore: notBefore)
+        let holders = nodes.all.isEmpty ? nil : nodes.liveHolders(of: entry)
+        requeue(.resumes(from: entry, on: holders, because: why, lost), notBefore: notBefore)
     }
 
-    /// What is lost of the ledger when the job falls back, in words and as a number.
+    /// What the job loses when it falls back to `consumed`.
     ///
-    /// `isTold`: on one machine alone, too, where the words are left out when the job goes on from a checkpoint. `from`
-    /// is since when its lost container did what no checkpoint has: a job that uses little CPU does something as well.
-    func lostWork(
-        since consumed: Duration,
-        from: Timestamp? = nil,
-        isTold: Bool = false
-    ) -> (text: String, number: Decision.Number) {
-        let lost = max(.zero, record.ledger.total - consumed)
-        let number = Decision.Number(name: "lostSeconds", value: lost.inSeconds)
-        guard !nodes.all.isEmpty || isTold else { return ("", number) }
-        // What a second is worth needs no words.
-        if lost >= .seconds(1) { return (" \(lost.text) of CPU time is lost.", number) }
-        guard let from, time - from >= .seconds(1) else { return ("", number) }
-        return (" Up to \((time - from).text) of what it did is done again.", number)
+    /// `from` is when its lost container began the work that no checkpoint has. An agent that never registered reports
+    /// the loss only with `isTold`.
+    func lostWork(since consumed: Duration, from: Timestamp? = nil, isTold: Bool = false) -> LostWork {
+        LostWork(
+            cpuTime: max(.zero, record.ledger.total - consumed),
+            runTime: from.map { time - $0 },
+            isReported: isTold || !nodes.all.isEmpty
+        )
     }
 }
 
 // MARK: The end
 
 extension JobChange {
-    mutating func finish(_ state: JobState, _ message: String) {
-        let message = message + (record.outputWarning.map { message.hasSuffix($0) ? "" : " Warning: \($0)" } ?? "")
+    /// Ends the job in the state that the event's kind names.
+    mutating func finish(_ event: JobEvent) {
+        let state: JobState = event.kind == .completed ? .completed : event.kind == .cancelled ? .cancelled : .failed
         record.ended = time
         record.allocation = .zero
         record.pinnedAllocation = nil
@@ -445,19 +396,8 @@ extension JobChange {
         record.incarnationStarted = nil
         record.address = nil
         retireAll()
-        enter(state, message)
-        let numbers = [
-            Decision.Number(name: "cpuSeconds", value: record.ledger.total.inSeconds),
-            Decision.Number(name: "elapsedSeconds", value: (time - record.submitted).inSeconds),
-        ]
-        let kind: Decision.Kind =
-            switch state {
-            case .completed: .completed
-            case .cancelled: .cancelled
-            default: .failed
-            }
-        decide(kind, message, numbers)
-        if state == .completed { settleDeadline("The job was done") }
+        enter(state, event.ending(record, at: time))
+        if state == .completed { settleDeadline(cpuTime: nil) }
     }
 
     /// Notices that the CPU time of the objective is granted; a job may run on after it.
@@ -465,20 +405,14 @@ extension JobChange {
         guard case .cpuTime(let amount, _) = record.specification.objective, record.metDeadline == nil,
             record.ledger.total >= amount
         else { return }
-        settleDeadline("It got all its \(amount.text) of CPU time")
+        settleDeadline(cpuTime: amount)
     }
 
-    private mutating func settleDeadline(_ what: String) {
+    private mutating func settleDeadline(cpuTime: Duration?) {
         guard let deadline = record.deadline, record.metDeadline == nil else { return }
         let slack = deadline - time
-        let isMet = slack >= .zero
-        record.metDeadline = isMet
-        decide(
-            isMet ? .deadlineMet : .deadlineMissed,
-            isMet
-                ? "\(what) \(slack.text) before the deadline." : "\(what) \((.zero - slack).text) after the deadline.",
-            [.init(name: "slackSeconds", value: slack.inSeconds)]
-        )
+        record.metDeadline = slack >= .zero
+        decide(.deadlineSettled(slack: slack, cpuTime: cpuTime))
     }
 
     /// Lets the ledger fall back: work after `consumed` is lost.

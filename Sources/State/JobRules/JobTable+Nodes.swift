@@ -156,7 +156,7 @@ extension JobTable {
                 deadline: job.deadline ?? job.deadlineOfTasks
             )
             // Every array is judged, a single job only when it is in danger.
-            if record.id == id { change.decide(end != nil ? .admitted : job.isParent ? .queued : .warned, sentence) }
+            if record.id == id { change.decide(.reported(end != nil ? .admitted : job.isParent ? .queued : .warned, sentence)) }
             take(change, into: &acceptance)
         }
         return acceptance
@@ -182,7 +182,7 @@ extension JobTable {
             change.record.admission?.verdict = .infeasible
             change.record.admission?.predictedEnd = end
             change.record.admission?.reason = sentence
-            if member == id { change.decide(record.awaitsMachine ? .deadlineAtRisk : .warned, sentence) }
+            if member == id { change.decide(.reported(record.awaitsMachine ? .deadlineAtRisk : .warned, sentence)) }
             if record.awaitsMachine { change.record.message = sentence }
             take(change, into: &acceptance)
         }

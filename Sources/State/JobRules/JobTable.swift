@@ -219,12 +219,7 @@ extension JobTable {
             }
         }
         if let holder = liveJob(named: name)?.id {
-            throw Refusal(
-                .conflict,
-                "The name '\(name)' belongs to job \(holder), which has not ended. Choose another name, or end that "
-                    + "job with `godwit job cancel \(name)`.",
-                reason: Reason(.nameTaken, job: holder)
-            )
+            throw .nameTaken(name, by: holder)
         }
         guard records[submission.id] == nil else {
             throw Refusal(.conflict, "The job ID \(submission.id) is taken. Submit the job again to get another.")
@@ -304,5 +299,17 @@ extension JobTable {
         }
         acceptance.changed = Set(acceptance.changed).sorted()
         return acceptance
+    }
+}
+
+extension Refusal {
+    /// The CLI of 0.4.0 recognises this refusal by its first words.
+    fileprivate static func nameTaken(_ name: String, by holder: JobID) -> Refusal {
+        Refusal(
+            .conflict,
+            "The name '\(name)' belongs to job \(holder), which has not ended. Choose another name, or end that job with "
+                + "`godwit job cancel \(name)`.",
+            reason: Reason(.nameTaken, job: holder)
+        )
     }
 }

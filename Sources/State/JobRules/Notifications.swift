@@ -31,6 +31,7 @@ extension JobChange {
         }
         record.settledNotifications =
             (record.settledNotifications ?? []).filter { $0.end == notification.end } + [notification]
-        decide(isSent ? .notified : .warned, sentence)
+        let reason = isSent ? nil : Reason(.notificationFailed)
+        decide(.reported(isSent ? .notified : .warned, sentence, reason: reason))
     }
 }

@@ -110,12 +110,12 @@ extension FileService {
                     let digest = try await ask(.pack, of: giver).sha256
                     guard JobFiles.isDigest(digest) else { throw FileProblem("it names no digest") }
                     return try await Progress.telling({
-                        await self.tell(job.id, "Its image comes from node \(giver): \($0).")
+                        await self.tell(job.id, .fetchingImage(from: giver, progress: $0))
                     }) {
                         try await self.fetch(digest, of: job, $0, tries: self.persistence) { giver }.content
                     }
                 }
-                await tell(job.id, "Node \(node) has its image from node \(giver).")
+                await tell(job.id, .imageFetched(on: node, from: giver))
                 return image
             } catch {
                 try Task.checkCancellation()

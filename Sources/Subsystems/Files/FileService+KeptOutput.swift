@@ -170,7 +170,7 @@ extension FileService {
             do {
                 let deed = try await failing { try await body(&kept) }
                 logger.info("output.kept.removed", metadata: ["output": "\(kept.id)", "by": "\(user)"])
-                await tell(JobID(rawValue: kept.job), "\(user) \(deed).")
+                await tell(JobID(rawValue: kept.job), .keptOutputHandled(by: UserID(rawValue: user), deed))
             } catch let failure as RPCFailure {
                 let before = index > 0 ? " (\(index) before it are done)" : ""
                 throw RPCFailure(

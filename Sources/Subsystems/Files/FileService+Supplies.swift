@@ -105,7 +105,7 @@ extension FileService: JobSupplier {
         let all = try await tryOnThread { try FileSystem.tree(at: folder) }
         let files = all.filter { $0.status.kind == .file }
         let total = files.reduce(0) { min($0 + min($1.status.size.rawValue, 1 << 60), 1 << 60) }
-        try await Progress.telling({ await self.tell(id, "Its output goes to \(place): \($0).") }) { progress in
+        try await Progress.telling({ await self.tell(id, .storingOutput(in: "\(place)", progress: $0)) }) { progress in
             var done: Int64 = 0
             for file in files {
                 try await storage.put(
@@ -199,7 +199,7 @@ extension FileService: JobSupplier {
     ) async throws -> Value {
         do {
             return try await Progress.telling(
-                { await self.tell(job.id, "Node \(self.node) fetches \(what): \($0).") },
+                { await self.tell(job.id, .fetching(what, on: self.node, progress: $0)) },
                 body
             )
         } catch let error where !(error is RPCFailure || error is CancellationError) {

@@ -99,11 +99,9 @@ package final class FileService: Service {
         return record
     }
 
-    /// Adds a line to a job's story, if a leader takes it.
-    func tell(_ job: JobID, _ sentence: String) async {
-        _ = try? await replica.propose(
-            .job(.note([Decision(time: now(), job: job, kind: .transferred, sentence: sentence)]))
-        )
+    /// Adds an event to a job's history, if a leader takes it.
+    func tell(_ job: JobID, _ event: JobEvent) async {
+        _ = try? await replica.propose(.job(.note([event.decision(for: job, at: now())])))
     }
 }
 

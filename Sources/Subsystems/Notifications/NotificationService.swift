@@ -99,21 +99,19 @@ package actor NotificationService: Service {
             isStale ? .refused("it has waited for \(Self.ageLimit.text)") : await deliver(notification, of: job)
         senders[notification] = nil
         guard outcome == .sent || !Task.isCancelled else { return }
-        let what = notification.way == .url ? "The call about its end" : "The mail about its end"
-        let sentence: String
+        let event: JobEvent
         switch outcome {
         case .failed(let why) where tries < pauses.count:
             stages[notification] = .resting(tries: tries + 1, until: .now + pauses[tries])
             guard tries == 0 else { return }
-            let text = "\(what) has failed and is tried \(pauses.count) more times: \(why)."
-            let warning = Decision(time: now(), job: job.id, kind: .warned, sentence: text)
+            let warning = JobEvent.notificationFailed(notification, why, retries: pauses.count).decision(for: job.id, at: now())
             _ = try? await replica.propose(.job(.note([warning])))
             return
-        case .sent: sentence = "\(what) was sent."
-        case .failed(let why), .refused(let why): sentence = "\(what) was given up: \(why)."
+        case .sent: event = .notified(notification)
+        case .failed(let why), .refused(let why): event = .notificationFailed(notification, why, retries: 0)
         }
         let command = Command.flow(
-            .settleNotification(notification, isSent: outcome == .sent, sentence: sentence, time: now())
+            .settleNotification(notification, isSent: outcome == .sent, sentence: event.sentence, time: now())
         )
         _ = try? await replica.propose(command)
         stages[notification] = .over(command)

@@ -41,18 +41,7 @@ extension JobChange {
         retireSurplus()
         record.lastCheckpointAttempt = time
         record.failedCheckpoints = nil
-        decide(
-            .checkpointed,
-            "Checkpoint \(entry.generation): frozen for \(entry.frozen.text), \(entry.raw) stored as \(entry.stored) in "
-                + "\(entry.total.text), with \(entry.consumed.text) of CPU time done.",
-            [
-                .init(name: "generation", value: Double(entry.generation.rawValue)),
-                .init(name: "frozenSeconds", value: entry.frozen.inSeconds),
-                .init(name: "totalSeconds", value: entry.total.inSeconds),
-                .init(name: "rawBytes", value: Double(entry.raw.rawValue)),
-                .init(name: "storedBytes", value: Double(entry.stored.rawValue)),
-            ]
-        )
+        decide(.checkpointed(entry))
         guard let open, record.state == .checkpointing else { return }
         record.openCheckpoint = nil
         var moves = false
@@ -75,10 +64,7 @@ extension JobChange {
                 ?? record.node.map { ", because node \($0) is being drained" } ?? ""
             return goOn(from: entry, because: "It was stopped with checkpoint \(entry.generation)\(place).")
         }
-        let what =
-            "Stopped with checkpoint \(entry.generation); `godwit job restore \(record.specification.name)` continues it."
-        enter(.suspended, what)
-        decide(.suspended, what)
+        enter(.suspended, .stopped(record, with: entry.generation))
     }
 
     mutating func checkpointFailed(
@@ -93,11 +79,7 @@ extension JobChange {
         record.lastCheckpointAttempt = time
         if !isInterrupted { record.failedCheckpoints = (record.failedCheckpoints ?? 0) + 1 }
         if open.isRequested, !isInterrupted { record.request = nil }
-        decide(
-            .warned,
-            "Checkpoint \(generation) failed: \(reason)",
-            [.init(name: "generation", value: Double(generation.rawValue))]
-        )
+        decide(.checkpointFailed(generation, reason))
         if let exit = open.exit {
             // The dump ended the container without leaving usable images: its work since the last good one is lost.
             if case .signalled(9, false) = exit { ended(.lost) } else { ended(exit) }
@@ -113,7 +95,7 @@ extension JobChange {
         guard record.catalog[index].state == .complete else { return }
         record.catalog[index].state = .damaged
         record.catalog[index].damage = reason
-        decide(.warned, "Checkpoint \(generation) is damaged: \(Self.clause(reason)).")
+        decide(.checkpointDamaged(generation, reason))
         if record.state == .queued, let resumption = record.resumption, resumption.generation == generation {
             next(after: resumption, because: "Checkpoint \(generation) is damaged.")
         }
@@ -143,37 +125,25 @@ extension JobChange {
         }
         // What is wrong with it is told already.
         let isKnown = record.checkpoint(failure.generation)?.damage != nil && !failure.isDamaged
-        let why =
-            "Checkpoint \(failure.generation) "
-            + (isKnown ? "is damaged." : "could not be restored: \(Self.clause(failure.reason)).")
+        let event = JobEvent.restoreFailed(failure.generation, isKnown ? nil : failure.reason)
         if record.request?.isCancel == true {
-            decide(.warned, why)
+            decide(event)
             return ended(.notStarted(reason: failure.reason))
         }
         // Broken off for a drain, which says nothing against the checkpoint; earlier versions gave it up.
         if keepsWaitingRestores, case .move = record.request { return ended(.notStarted(reason: failure.reason)) }
-        guard failure.isOutside == true else { return next(after: resumption, because: why) }
+        guard failure.isOutside == true else { return next(after: resumption, because: event.sentence) }
         // On the node where its files are.
         let assignment = nodes.isDraining(record.node) ? nil : record.assignment
-        waitOut(resumption, failure.code ?? .restoreBlocked, failure.reason)
+        waitOut(failure.reason, .restorePostponed(record, resumption, failure.code ?? .restoreBlocked, failure.reason))
         record.assignment = assignment
     }
 
-    /// Lets the job wait for what is in the way of its restore; the checkpoint stays as it is.
-    private mutating func waitOut(_ resumption: Resumption, _ code: Reason.Code, _ reason: String) {
-        // Without a number the newest would be taken.
-        let option = resumption.origin == .named ? " --generation \(resumption.generation)" : ""
-        let what =
-            "Waits to go on from checkpoint \(resumption.generation). \(reason) It is tried again by itself, at least once a minute; "
-            + "`godwit job restore \(record.specification.name)\(option)` tries at once, and with "
-            + "--from-beginning begins the job anew."
-        waitOut(code, reason, what, [.init(name: "generation", value: Double(resumption.generation.rawValue))])
-    }
-
-    /// Puts the job back into the queue until a cause outside of it is gone: `what` is told once for each reason, the
-    /// pauses grow.
-    mutating func waitOut(_ code: Reason.Code, _ reason: String, _ what: String, _ numbers: [Decision.Number] = []) {
-        let known = record.restoreObstacle
+    /// Requeues the job, with growing pauses, until an outside cause is gone.
+    ///
+    /// The event is recorded once for each kind of obstacle; the job's message always has the latest.
+    mutating func waitOut(_ reason: String, _ event: JobEvent) {
+        let (known, code) = (record.restoreObstacle, event.reason?.code)
         // Below version 10, replicas of 0.4.0 must count the same decisions.
         let isNews =
             known.map { known in
@@ -185,8 +155,8 @@ extension JobChange {
             code: usesVersion10Rules ? code : nil
         )
         record.restoreObstacle = obstacle
-        requeue(what, notBefore: time + obstacle.pause)
-        if isNews { decide(.warned, what, numbers, reason: Reason(code)) }
+        requeue(event.sentence, notBefore: time + obstacle.pause)
+        if isNews { decide(event) }
     }
 
     /// Gives up a checkpoint that no node can take.
@@ -208,10 +178,10 @@ extension JobChange {
         if failed.origin != .named, let entry = restorable(before: failed.generation) {
             fallBack(to: entry)
             record.resumption = Resumption(generation: entry.generation, origin: failed.origin)
-            let what = "\(why) Checkpoint \(entry.generation) is tried next."
+            let event = JobEvent.olderCheckpointNext(entry.generation, because: why)
             // Told in the first round only.
-            if record.restoreObstacle == nil { decide(.warned, what) }
-            return requeue(what)
+            if record.restoreObstacle == nil { decide(event) }
+            return requeue(event.sentence)
         }
         record.resumption = nil
         if goesRound, let absent { return waitForNode(with: absent, because: why) }
@@ -222,27 +192,16 @@ extension JobChange {
                 fallBack(to: entry)
                 let resumption = Resumption(generation: entry.generation, origin: .recovery)
                 record.resumption = resumption
-                return waitOut(resumption, .restoreFailed, why)
+                return waitOut(why, .restorePostponed(record, resumption, .restoreFailed, why))
             }
             record.restoreObstacle = nil
         }
         if failed.origin == .recovery {
             let lost = lostWork(since: record.iterationBase, isTold: true)
             fallBack(to: record.iterationBase)
-            let what = "\(why) No older checkpoint is left, so it starts from the beginning.\(lost.text)"
-            decide(.restarted, what, [lost.number])
-            requeue(what)
+            requeue(.restartsWithoutOlderCheckpoint(because: why, lost))
         } else {
-            let command = "`godwit job restore \(record.specification.name)"
-            let others = record.goodCheckpoints.map(\.generation).filter { !record.failedRestores.contains($0) }
-            let remedy =
-                !others.isEmpty
-                ? "Restore another one (\(others.map { "\($0)" }.joined(separator: ", "))) with \(command) --generation`."
-                : record.goodCheckpoints.isEmpty
-                    ? "No complete checkpoint is left; \(command) --from-beginning` begins it anew."
-                    : "\(command)` tries it again, and with --from-beginning begins the job anew."
-            decide(.warned, "\(why) \(remedy)")
-            enter(.suspended, "\(why) \(remedy)")
+            enter(.suspended, .restoreAbandoned(record, because: why))
         }
     }
 
@@ -298,7 +257,7 @@ extension JobChange {
             throw refuse("checkpoint \(generation) is needed", "Let another one go.")
         }
         retire(index)
-        decide(.warned, "Checkpoint \(generation) was let go, newer ones are kept: \(why)")
+        decide(.checkpointEvicted(generation, from: node, because: why))
     }
 
     /// Lets a generation go: its holders delete it, and nobody fetches it any more.

@@ -75,11 +75,7 @@ extension JobChange {
         record.ledger.rollBack(to: entry.consumed)
         record.incarnation = entry.incarnation
         append(entry)
-        let what =
-            "Imported by \(user) with \(entry.consumed.text) of CPU time done; `godwit job restore \(record.specification.name)` "
-            + "continues it."
-        decide(.suspended, what, [.init(name: "generation", value: Double(entry.generation.rawValue))])
-        enter(.suspended, what)
+        enter(.suspended, .imported(record, with: entry, by: user))
     }
 
     /// An imported checkpoint becomes the newest generation of the job.
@@ -101,12 +97,7 @@ extension JobChange {
             )
         }
         append(entry)
-        decide(
-            .checkpointed,
-            "Checkpoint \(entry.generation) was imported by \(user): \(entry.raw) stored as \(entry.stored), with "
-                + "\(entry.consumed.text) of CPU time done.",
-            [.init(name: "generation", value: Double(entry.generation.rawValue))]
-        )
+        decide(.checkpointImported(entry, by: user))
         retireSurplus()
     }
 
@@ -147,9 +138,9 @@ extension JobChange {
             )
         }
         retire(index)
-        let what = "Checkpoint \(generation) was removed by \(user)."
-        decide(.warned, what, [.init(name: "generation", value: Double(generation.rawValue))])
-        if isAwaited, let resumption = record.resumption { next(after: resumption, because: what) }
+        let event = JobEvent.checkpointRemoved(generation, by: user)
+        decide(event)
+        if isAwaited, let resumption = record.resumption { next(after: resumption, because: event.sentence) }
     }
 }
 

@@ -50,7 +50,7 @@ extension JobChange {
             copies.noteDecline(of: node, at: time)
         }
         // It is asked again and again: the job's story need not tell each time.
-        if !hasSaidSo { decide(.warned, "Node \(node) cannot keep a copy of checkpoint \(generation): \(reason)") }
+        if !hasSaidSo { decide(.copyDeclined(generation, by: node, reason)) }
     }
 
     /// The files on a node are not what was written; the others' are.
@@ -63,11 +63,7 @@ extension JobChange {
         guard entry.holders.count > 1 else { return try checkpointDamaged(generation, reason: reason) }
         forgetCopy(of: index, on: node)
         guard entry.state == .complete else { return }
-        let others = Self.names(record.catalog[index].holders)
-        decide(
-            .warned,
-            "The copy of checkpoint \(generation) on node \(node) is damaged: \(reason) It is still on \(others)."
-        )
+        decide(.copyDamaged(record.catalog[index], on: node, reason))
         goOnWithout(record.catalog[index], because: "The copy of checkpoint \(generation) on node \(node) is damaged.")
     }
 

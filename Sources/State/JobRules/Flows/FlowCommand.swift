@@ -103,7 +103,7 @@ extension JobTable {
                 guard change.record.state.mayHaveContainer else {
                     throw Refusal(.stale, "Job \(job) has no container.")
                 }
-                if change.record.outputWarning != sentence { change.decide(.warned, sentence) }
+                if change.record.outputWarning != sentence { change.decide(.reported(.warned, sentence)) }
                 if case .keepOutput = command {
                     change.record.keptOutput = sentence
                 } else {

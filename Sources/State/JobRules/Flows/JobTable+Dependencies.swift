@@ -141,27 +141,13 @@ extension JobChange {
 
     mutating func judgeDependencies() {
         guard let awaited = record.flow?.awaited else { return }
-        var what = "All that it waited for has happened."
-        if let broken = awaited.first(where: \.isBroken), let end = broken.end {
-            let how =
-                broken.isSkipped == true ? "was skipped" : end == .cancelled ? "was cancelled" : "has \(end.rawValue)"
-            what = "It needs the \(broken.on.rawValue) of '\(broken.reference)', which \(how)"
-            guard record.specification.ifNever == .wait else {
-                record.flow?.tasks?.cancel { $0.end == nil }
-                record.flow?.turns?.due = nil
-                if usesVersion10Rules, !awaited.contains(where: record.inheritsFailure) {
-                    record.flow?.isSkipped = true
-                }
-                return finish(.cancelled, "\(what), so it does not run.")
-            }
-            let failed = end == .completed ? "" : " --failed"
-            what += "; it waits for `godwit job restart '\(broken.reference)'\(failed)`."
-        } else if let open = awaited.first(where: { !$0.isMet }) {
-            let others = awaited.count { !$0.isMet } - 1
-            what = "Waits for the \(open.on.rawValue) of '\(open.reference)'\(others > 0 ? " and \(others) more" : "")."
+        if let broken = awaited.first(where: \.isBroken), record.specification.ifNever != .wait {
+            record.flow?.tasks?.cancel { $0.end == nil }
+            record.flow?.turns?.due = nil
+            if usesVersion10Rules, !awaited.contains(where: record.inheritsFailure) { record.flow?.isSkipped = true }
+            return finish(.dependencyFailed(broken))
         }
-        guard what != record.message else { return }
-        enter(.queued, what)
-        decide(awaited.contains(where: \.isBroken) ? .warned : .queued, what)
+        let event = JobEvent.dependencies(awaited)
+        if event.sentence != record.message { enter(.queued, event) }
     }
 }

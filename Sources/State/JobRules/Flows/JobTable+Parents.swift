@@ -132,10 +132,7 @@ extension JobTable {
                 )
             }
             for position in unborn { change.record.flow?.tasks?[position].kind = .cancelled }
-            change.decide(
-                .warned,
-                "\(user) cancelled \(unborn.count + children.count) of [\(indices.description.prefix(200))]."
-            )
+            change.decide(.tasksCancelled(unborn.count + children.count, of: indices, by: user))
         }
         for child in children {
             let one = try? cancel(child.id, grace: grace, by: user, at: time, in: cluster)
@@ -185,7 +182,7 @@ extension JobChange {
         guard let counts = record.counts else { return }
         let what = "\(record.tasks != nil ? "Tasks" : record.flow?.turns != nil ? "Runs" : "Jobs"): \(counts)."
         if case .cancel(_, _, let user) = record.request {
-            guard counts.left > 0 else { return finish(.cancelled, "Cancelled by \(user). \(what)") }
+            guard counts.left > 0 else { return finish(.cancelled(by: user, children: what)) }
             return enter(.queued, "Is being stopped: \(user) cancelled it. \(what)")
         }
         let due = record.flow?.turns?.due
@@ -193,8 +190,6 @@ extension JobChange {
             if record.mayBeget { enter(.queued, what + (due.map { " The next is at \($0.secondsText)." } ?? "")) }
             return
         }
-        guard counts.failed > 0 else { return finish(.completed, what) }
-        let remedy = " `godwit job restart '\(record.specification.name)' --failed` runs the failed ones again."
-        finish(.failed, record.flow?.turns == nil ? what + remedy : what)
+        finish(.childrenEnded(of: record, what, hasFailures: counts.failed > 0))
     }
 }

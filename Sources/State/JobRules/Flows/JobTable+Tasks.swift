@@ -135,6 +135,6 @@ extension JobChange {
         if let indices { positions = try record.positions(ofTasks: indices) }
         let count = try tasks.restart(onlyFailed: onlyFailed, positions: positions, as: record.id)
         record.flow?.tasks = tasks
-        decide(.restarted, "\(user) restarted \(count) of its \(tasks.count) tasks.")
+        decide(.tasksRestarted(count, of: tasks.count, by: user))
     }
 }

@@ -73,29 +73,26 @@ extension JobTable {
             hasBacklog
             ? due <= turns.caughtUp ?? .epoch || isMissed && schedule.overlap == .skip
             : schedule.missed == .all && (isMissed || jobs(in: .children(of: id)).contains { $0.submitted >= due })
-        let which = "The run of \(due.secondsText)"
-        func skip(_ why: String) {
+        func skip(_ cause: JobEvent.SkipCause) {
             change.record.flow?.turns?.counts.skipped += 1
-            change.decide(.warned, which + why)
+            change.decide(.runSkipped(due: due, cause))
         }
         change.record.flow?.turns?.due = next
         if isMissed, schedule.missed == .skip {
-            skip(" is \((time - due).text) late: it is skipped with all missed since.")
+            skip(.late(time - due))
         } else if schedule.overlap == .skip, !isBehind, let other = turns.live.last {
-            skip(" is skipped: \(job.specification.name)[\(other)] has not ended.")
+            skip(.overlap(with: "\(job.specification.name)[\(other)]"))
         } else if isBehind, turns.backlog?.count == Turns.backlogLimit {
-            skip(" is skipped with all missed since: \(Turns.backlogLimit) missed runs are waiting already.")
+            skip(.backlogFull)
         } else {
             if hasBacklog, due > turns.caughtUp ?? .epoch { change.record.flow?.turns?.caughtUp = time }
             if hasBacklog, isBehind {
                 change.record.flow?.turns?.backlog = (turns.backlog ?? []) + [due]
                 change.record.flow?.turns?.counts.left += 1
             } else {
-                let late = ", \((time - due).text) late\(schedule.missed == .once ? " and for all since" : "")"
-                let replaces = schedule.overlap == .replace && !isBehind
-                addRun(to: &change, due: due, replaces: replaces, in: cluster, into: &acceptance) {
-                    "\(which) is \($0)\(isMissed ? late : "")"
-                }
+                let cause = JobEvent.RunCause.due(due, late: isMissed ? time - due : nil, coversAll: schedule.missed == .once)
+let replaces = schedule.overlap == .replace && !isBehind
+                addRun(to: &change, due: due, because: cause, replaces: replaces, in: cluster, into: &acceptance)
             }
         }
         take(change, into: &acceptance)
@@ -125,9 +122,7 @@ extension JobTable {
             let why = overlap == .skip ? "has not ended, and the schedule says `overlap: skip`" : "has not begun yet"
             throw Refusal(.conflict, "No run was started: '\(name)[\(other)]' \(why). Wait for it, or cancel it.")
         }
-        addRun(to: &change, due: time, replaces: overlap == .replace, in: cluster, into: &acceptance) {
-            "\(user) started \($0) by hand"
-        }
+        addRun(to: &change, due: time, because: .request(by: user), replaces: overlap == .replace, in: cluster, into: &acceptance)
         acceptance.submitted = change.record.flow?.turns.map { id.child($0.last) }
         take(change, into: &acceptance)
         return acceptance
@@ -141,23 +136,21 @@ extension JobTable {
         change.record.flow?.turns?.backlog = backlog.count > 1 ? Array(backlog.dropFirst()) : nil
         change.record.flow?.turns?.counts.left -= 1
         let (due, late) = (backlog[0], change.time - backlog[0])
-        addRun(to: &change, due: due, replaces: false, in: cluster, into: &acceptance) {
-            "The run of \(due.secondsText) is \($0), \(late.text) late"
-        }
+        addRun(to: &change, due: due, because: .due(due, late: late), replaces: false, in: cluster, into: &acceptance)
     }
 
-    /// Gives a schedule its next run; `sentence` gets the name of that.
+    /// Gives a schedule its next run.
     private mutating func addRun(
         to change: inout JobChange,
         due: Timestamp,
+        because cause: JobEvent.RunCause,
         replaces: Bool,
         in cluster: JobContext,
-        into acceptance: inout Acceptance,
-        sentence: (String) -> String
+        into acceptance: inout Acceptance
     ) {
         let (job, time) = (change.record, change.time)
         guard var turns = job.flow?.turns else { return }
-        let ending = replaces && !turns.live.isEmpty ? "; it replaces the one before." : "."
+        let isReplacing = replaces && !turns.live.isEmpty
         if replaces {
             turns.dropBacklog()
             cancelChildren(of: job.id, grace: nil, by: job.submitter, at: time, in: cluster, into: &acceptance)
@@ -174,14 +167,15 @@ extension JobTable {
         if !steps.isEmpty {
             run.record.flow?.steps = steps.map { WorkflowStep(job: $0.id, name: $0.specification.name) }
         }
-        let what = sentence(run.record.specification.name) + ending
-        run.decide(.admitted, what)
-        change.decide(.queued, what)
+        let name = run.record.specification.name
+        let admitted = JobEvent.runStarted(.admitted, name, cause, replaces: isReplacing)
+        run.decide(admitted)
+        change.decide(.runStarted(.queued, name, cause, replaces: isReplacing))
         change.record.flow?.turns = turns
         take(run, into: &acceptance)
         for record in steps {
             var step = JobChange(record, at: time, in: cluster)
-            step.decide(.admitted, what)
+            step.decide(admitted)
             step.judgeDependencies()
             take(step, into: &acceptance)
         }

@@ -41,7 +41,7 @@ extension JobChange {
         }
         guard limit != array.atOnce ?? 0 else { return }
         record.specification.array?.atOnce = limit > 0 ? limit : nil
-        decide(.admitted, "Updated by \(user): \(limit > 0 ? "at most \(limit)" : "any number of") tasks at once.")
+        decide(.updated(by: user, ["\(limit > 0 ? "at most \(limit)" : "any number of") tasks at once"]))
     }
 
     func requireReleased() throws(Refusal) {
@@ -51,7 +51,7 @@ extension JobChange {
     private mutating func halt(_ kind: WritableKeyPath<JobRecord, JobHalt?>, _ steering: JobControl) {
         if let known = record[keyPath: kind], known.isAdministrator || !steering.isAdministrator { return }
         record[keyPath: kind] = JobHalt(by: steering.by, isAdministrator: steering.isAdministrator)
-        tell(.suspended, "\(steering.verb.past) by \(steering.by).")
+        tell(.halted(steering))
     }
 
     private mutating func lift(_ kind: WritableKeyPath<JobRecord, JobHalt?>, _ steering: JobControl) throws(Refusal) {
@@ -60,12 +60,12 @@ extension JobChange {
             throw refuse("the administrator \(known.by) has halted it", "Ask an administrator to \(steering.verb) it.")
         }
         record[keyPath: kind] = nil
-        tell(.admitted, "\(steering.verb.past) by \(steering.by).")
+        tell(.released(steering))
     }
 
     /// Tells of an act; a node that was chosen before it may not be right any more.
-    private mutating func tell(_ kind: Decision.Kind, _ sentence: String) {
-        decide(kind, sentence)
+    private mutating func tell(_ event: JobEvent) {
+        decide(event)
         guard record.state == .queued, record.assignment != nil else { return }
         record.assignment = nil
         record.message = "Waits for its turn."
@@ -98,7 +98,7 @@ extension JobChange {
         if terms.longestRun == nil { terms.warning = nil }
         record.specification.terms = terms
         let changes = zip(Self.words(before), Self.words(terms)).filter { $0 != $1 }.map(\.1)
-        tell(.admitted, "Updated by \(steering.by): \(changes.joined(separator: ", ")).")
+        tell(.updated(by: steering.by, changes))
     }
 
     private func requireHarmless(_ terms: SchedulingOptions, isAdministrator: Bool) throws(Refusal) {

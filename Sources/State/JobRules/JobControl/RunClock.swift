@@ -83,7 +83,7 @@ extension JobChange {
     }
 
     /// The sentence for a job that was told to stop at its time limit; its exit code does not count then.
-    func stoppedAtTimeLimit(_ exit: ContainerExit) -> String? {
+    func stoppedAtTimeLimit(_ exit: ContainerExit) -> JobEvent? {
         let job = record.specification
         // A lost container may have ended long before anybody noticed.
         guard job.overtime != nil, !exit.isInterruption, let limit = job.terms.longestRun,
@@ -91,21 +91,16 @@ extension JobChange {
         else {
             return nil
         }
-        let output = job.logFile(ofTask: record.index).map { " Its output is in \($0)." } ?? ""
-        return "It ran out of time, and was stopped at its time limit of \(limit.text). Submit it with a longer one."
-            + output
+        return .stoppedAtTimeLimit(limit, logFile: job.logFile(ofTask: record.index))
     }
 
-    /// The sentence for a container that ended because the job's time is over, or nearly; nil when it did not.
-    func timeOut(_ exit: ContainerExit) -> String? {
+    /// The event for a container that ended because the job's time is over, or nearly; nil when it did not.
+    func timeOut(_ exit: ContainerExit) -> JobEvent? {
         let terms = record.specification.terms
         guard let limit = terms.longestRun, !exit.isInterruption else { return nil }
-        let (left, remedy) = (limit - record.runTime(at: time), "Raise `longestRun` to give it more.")
-        if left <= .zero {
-            return "It ran out of time, and was killed after its longest run of \(limit.text). \(remedy)"
-        }
+        let left = limit - record.runTime(at: time)
+        if left <= .zero { return .timeLimit(limit, warning: nil) }
         guard let warning = terms.warning, left <= warning.grace, !ExitDiagnosis.isLoss(exit) else { return nil }
-        return "It ran out of time, and ended after SIG\(warning.signalName), \(left.text) before its longest run of "
-            + "\(limit.text). \(remedy)"
+        return .timeLimit(limit, warning: (warning.signalName, left))
     }
 }

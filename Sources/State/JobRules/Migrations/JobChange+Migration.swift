@@ -37,11 +37,7 @@ extension JobChange {
         let number = (record.lastMigration ?? 0) + 1
         record.lastMigration = number
         record.migration = Migration(order, number: number, source: source, incarnation: record.incarnation)
-        decide(
-            .placed,
-            "Will move from node \(source) to node \(order.to). \(order.reason)",
-            reason: Reason(.migrationPlanned, node: order.to, names: ["source": source.rawValue])
-        )
+        decide(.migrationPlanned(order, from: source))
     }
 
     /// The present move, if it is the one that is meant.
@@ -73,11 +69,7 @@ extension JobChange {
         guard let migration = record.migration else { return }
         record.migration = nil
         noteFailedMigration(reason, declinedBy: node)
-        decide(
-            .warned,
-            "The move to node \(migration.destination) was given up: \(Self.clause(reason)). The job stays on node \(migration.source).",
-            reason: migration.cause(.migrationFailed)
-        )
+        decide(.migrationAborted(migration, reason))
     }
 
     private mutating func noteFailedMigration(_ reason: String, declinedBy node: NodeID?) {
@@ -127,15 +119,7 @@ extension JobChange {
             isLazy: handover.isLazy
         )
         enter(.running, record.runningMessage)
-        decide(
-            .migrated,
-            "Moved from node \(migration.source) to node \(migration.destination); it stood still for \(downtime.text).",
-            [
-                .init(name: "downtimeSeconds", value: downtime.inSeconds),
-                .init(name: "incarnation", value: Double(record.incarnation.rawValue)),
-            ],
-            reason: migration.cause(.migrationResumed)
-        )
+        decide(.migrationResumed(migration, downtime: downtime, as: record.incarnation))
     }
 
     /// The destination has everything: the source's container may go.
@@ -146,17 +130,7 @@ extension JobChange {
         }
         record.migration = nil
         let total = max(.zero, time - migration.began)
-        decide(
-            .migrated,
-            "The whole move to node \(migration.destination) took \(total.text): \(handover.bytes) of memory and files went across as "
-                + "\(sent). Node \(migration.source) holds nothing of it any more.",
-            [
-                .init(name: "totalSeconds", value: total.inSeconds),
-                .init(name: "rawBytes", value: Double(handover.bytes.rawValue)),
-                .init(name: "sentBytes", value: Double(sent.rawValue)),
-            ],
-            reason: Reason(.migrationCompleted, node: migration.destination)
-        )
+        decide(.migrationCompleted(migration, in: total, raw: handover.bytes, sent: sent))
     }
 
     /// The destination could not, and nothing of the job is left there.
@@ -186,13 +160,7 @@ extension JobChange {
         noteFailedMigration(reason, declinedBy: destination)
         let stood = migration.handover.map { max($0.stoodStill, time - $0.frozen) } ?? .zero
         enter(.running, record.runningMessage)
-        decide(
-            .warned,
-            "The move to node \(destination) failed: \(reason). The job runs on, on node \(migration.source), where it stood still for "
-                + "\(stood.text); nothing is lost.",
-            [.init(name: "downtimeSeconds", value: stood.inSeconds)],
-            reason: migration.cause(.migrationFailed)
-        )
+        decide(.migrationFailed(migration, reason, downtime: stood))
     }
 
     /// Goes on after a node is gone that has part in the job's move; false when that is nothing particular.
@@ -206,10 +174,7 @@ extension JobChange {
         case (.handedOver, migration.source), (.running, migration.source):
             guard !migration.isSourceLost else { return true }
             record.migration?.isSourceLost = true
-            decide(
-                .warned,
-                "\(cause) The job has left it; node \(migration.destination) goes on with it if it has everything."
-            )
+            decide(.migrationSourceGone(migration, because: cause))
         default: return false
         }
         return true
@@ -250,11 +215,5 @@ extension JobRecord {
         var moved = self
         moved.migration = Migration(order, number: (lastMigration ?? 0) + 1, source: node, incarnation: incarnation)
         return moved
-    }
-}
-
-extension Migration {
-    fileprivate func cause(_ code: Reason.Code) -> Reason {
-        Reason(code, node: destination, names: ["source": source.rawValue])
     }
 }

@@ -11,12 +11,8 @@ struct LateEndHook: JobHook {
             // Not granted in time, it was told so at the deadline; that it needed more comes on top.
             record.metDeadline == true || record.ledger.total.inSeconds > amount.inSeconds * 1.1
         else { return }
-        let used = record.ledger.total.inSeconds.text(decimals: 0)
-        let sentence =
-            "The job ended \((ended - deadline).text) after its deadline: it used \(used) s of CPU time, and "
-            + "\(amount.inSeconds.text(decimals: 0)) s were declared." + runner.controller.qos.outsideText(key.job)
-        await runner.report([
-            .job(.note([Decision(time: runner.now(), job: key.job, kind: .warned, sentence: sentence)]))
-        ])
+        let outside = runner.controller.qos.outsideText(key.job)
+        let event = JobEvent.endedLate(by: ended - deadline, used: record.ledger.total, declared: amount, outside: outside)
+        await runner.note(event)
     }
 }

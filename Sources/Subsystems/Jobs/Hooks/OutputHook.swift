@@ -30,9 +30,7 @@ struct OutputHook: JobHook {
             operation: { await storing.value },
             onCancel: { storing.cancel() }
         )
-        func note(_ kind: Decision.Kind, _ sentence: String) -> Command {
-            .job(.note([Decision(time: now(), job: key.job, kind: kind, sentence: sentence)]))
-        }
+        func note(_ event: JobEvent) -> Command { .note(event, of: key.job, at: now()) }
         var (commands, warnings) = ([Command](), [String]())
         if let reason = report.failure {
             let fate =
@@ -43,9 +41,7 @@ struct OutputHook: JobHook {
                 "Its output was not stored in \(place): \(reason)\(reason.hasSuffix(".") ? "" : ".") \(fate)"
             )
         } else {
-            let gap = " What it printed before it came to this node, or long before its end, is not in it."
-            let sentence = "Its output is stored in \(place).\(report.hasWholeLog ? "" : gap)"
-            commands.append(note(report.hasWholeLog ? .transferred : .warned, sentence))
+            commands.append(note(.outputStored(in: place, hasWholeLog: report.hasWholeLog)))
         }
         let required = report.missing.filter { output.requiredPaths?.contains($0) == true }
         let optional = report.missing.filter { !required.contains($0) }
@@ -58,7 +54,7 @@ struct OutputHook: JobHook {
         if state.objection(to: warning) == nil {
             commands.append(warning)
         } else if !fails {
-            commands.append(note(.warned, sentence))
+            commands.append(note(JobEvent(.warned, sentence)))
         }
         if fails {
             commands.append(.flow(.keepOutput(job: job, incarnation: incarnation, sentence: sentence, time: now())))

@@ -79,8 +79,7 @@ extension JobRunner {
 
     /// The disk became full while a container was made: that is the node's fault, and another may take the job.
     private func startWithoutRoom(_ key: ContainerKey, _ reason: String) async {
-        let sentence = "It could not be started on node \(node): \(reason)"
-        await report([.job(.note([Decision(time: now(), job: key.job, kind: .warned, sentence: sentence)]))])
+        await note(.diskFull(on: node, reason))
         await startFailed(key, .lost)
     }
 

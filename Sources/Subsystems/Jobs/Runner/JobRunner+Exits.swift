@@ -59,7 +59,7 @@ extension JobRunner {
             node: sample.isMachineOutOfMemory ? node : nil,
             memoryLimit: record.memoryLimit
         )
-        return Decision(time: now(), job: record.id, kind: .warned, sentence: shortage.sentence)
+        return JobEvent.processesKilled(shortage).decision(for: record.id, at: now())
     }
 
     /// Reports OOM kills while the container runs on, since its other processes may wait for the dead ones for ever.

@@ -37,10 +37,8 @@ extension JobRunner {
         }
         container?.leaseExpired = nil
         logger.notice("container.thawed", metadata: ["container": "\(key)"])
-        let time = status.leaseExpired.map { " for \((now() - $0).text)" } ?? ""
-        let sentence =
-            "It was frozen\(time) because node \(node) had no lease from a leader. The lease is renewed, and no work is lost."
-        let decision = Decision(time: now(), job: key.job, kind: .warned, sentence: sentence)
-        Task(name: "job.note") { _ = try? await controller.replica.propose(.job(.note([decision]))) }
+        let event = JobEvent.thawed(on: node, after: status.leaseExpired.map { now() - $0 })
+        let command = Command.note(event, of: key.job, at: now())
+        Task(name: "job.note") { _ = try? await controller.replica.propose(command) }
     }
 }

@@ -29,8 +29,7 @@ extension JobRunner {
         container?.limitsProblem = problem
         guard let problem, problem != status.limitsProblem else { return nil }
         logger.warning("container.limits.failed", metadata: ["container": "\(status.key)", "error": "\(problem)"])
-        let sentence = "A new limit could not be written to its cgroup: \(problem)"
-        var news = LimitNews(warning: Decision(time: now(), job: record.id, kind: .warned, sentence: sentence))
+        var news = LimitNews(warning: JobEvent.limitNotApplied(problem).decision(for: record.id, at: now()))
         if let refused {
             let before = status.memoryLimit ?? record.specification.resources.memory
             // Zero: none, as the job says.
@@ -39,13 +38,8 @@ extension JobRunner {
             let isLarger = before.map { $0 > refused } ?? true
             guard status.memoryLimit != nil || isLarger else { return news }
             news.refused = (refused, undo)
-            let kept = before.map { "It keeps its memory limit of \($0)" } ?? "It still has no memory limit"
-            news.warning.sentence = "\(kept): \(problem)."
-            // By these a reader's program knows that the limit was asked for and taken back.
-            news.warning.numbers = [
-                .init(name: "refusedMemoryBytes", value: Double(refused.rawValue)),
-                .init(name: "memoryBytes", value: Double(before?.rawValue ?? 0)),
-            ]
+            let event = JobEvent.memoryLimitRefused(refused, keeping: before, problem)
+            news.warning = event.decision(for: record.id, at: now())
         }
         return news
     }

@@ -32,21 +32,13 @@ extension JobRunner {
             postCopy = nil
             // CRIU says the same of one that ended meanwhile: nothing is missing to it.
             guard container?.key != key || container?.exit == nil else { break }
-            await note(
-                .restored,
-                "All of its memory (\(awaited)) has arrived, \(duration.text) after the restore began.",
-                of: key
-            )
+            await note(.memoryArrived(awaited, after: duration))
         case .failed(let problem):
             logger.warning(
                 "restore.memory.lost",
                 metadata: ["container": "\(key)", "reason": "\(problem.reason)"]
             )
-            await note(
-                .warned,
-                "It was ended, because memory that was still to come from checkpoint \(checkpoint.generation) could not be had: \(problem.reason)",
-                of: key
-            )
+            await note(.memoryLost(from: "checkpoint \(checkpoint.generation)", problem.reason))
             if case .damaged(let reason) = problem {
                 try? await images.markDamaged(job: key.job, generation: checkpoint.generation, reason: reason)
                 await noteDamage(checkpoint.generation, reason)
@@ -97,11 +89,7 @@ extension JobRunner {
                 "migration.memory.lost",
                 metadata: ["container": "\(key)", "from": "\(source)", "reason": "\(problem.reason)"]
             )
-            await note(
-                .warned,
-                "It was ended, because memory that was still to come from node \(source) could not be had: \(problem.reason)",
-                of: key
-            )
+            await note(.memoryLost(from: "node \(source)", problem.reason))
         // Its end, which is about to be reported, says all; until then nobody may think that nothing is missing.
         case .containerEnded, nil: break
         }
@@ -122,18 +110,9 @@ extension JobRunner {
                 "awaited": "\(awaited ?? .zero)", "obstacle": "\(obstacle ?? "")",
             ]
         )
-        let sentence =
-            if let awaited {
-                "It ran again after \(duration.text); \(awaited) of its memory are still on their way."
-            } else if let obstacle {
-                "It ran again after \(duration.text), with all of its memory in place, since \(obstacle)."
-            } else {
-                "It ran again after \(duration.text), with all of its memory in place."
-            }
-        await note(.restored, sentence, of: key)
+        await note(.resumed(after: duration, awaited: awaited, obstacle: obstacle))
     }
 
-    private func note(_ kind: Decision.Kind, _ sentence: String, of key: ContainerKey) async {
-        await report([.job(.note([Decision(time: now(), job: key.job, kind: kind, sentence: sentence)]))])
-    }
+    /// Adds an event to the job's history.
+    func note(_ event: JobEvent) async { await report([.note(event, of: job, at: now())]) }
 }

@@ -59,7 +59,7 @@ extension JobRunner {
                         return await restoreFailed(key, generation, Self.sentence(reason), outside: code)
                     }
                     // Some node does not know jobs that wait so, while the cluster is being upgraded.
-                    if !isTold { await tellPostponement(key, generation, reason) }
+                    if !isTold { await tellPostponement(key, generation, code, reason) }
                     isTold = true
                     await rest(pause)
                     pause = min(pause * 2, settings.restoreRetry.maximum)
@@ -146,11 +146,9 @@ extension JobRunner {
         return record.state == .restoring && record.incarnation == key.incarnation
     }
 
-    private func tellPostponement(_ key: ContainerKey, _ generation: CheckpointGeneration, _ reason: String) async {
-        let sentence =
-            "Checkpoint \(generation) cannot be restored yet: \(reason). It is tried again until that works or the job is cancelled."
+    private func tellPostponement(_ key: ContainerKey, _ generation: CheckpointGeneration, _ code: Reason.Code, _ reason: String) async {
         logger.warning("restore.postponed", metadata: ["container": "\(key)", "reason": "\(reason)"])
-        await report([.job(.note([Decision(time: now(), job: key.job, kind: .warned, sentence: sentence)]))])
+        await note(.restoreDelayed(generation, code, reason))
     }
 
     /// Waits, unless the job is to be stopped.

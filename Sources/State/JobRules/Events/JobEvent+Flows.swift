@@ -1,0 +1,98 @@
+import JobModel
+
+// Dependencies, arrays and schedules.
+extension JobEvent {
+    /// How a job's dependencies stand.
+    ///
+    /// The state machine compares this sentence with the job's message, so every release must word it alike.
+    static func dependencies(_ awaited: [Awaited]) -> Self {
+        if let broken = awaited.first(where: \.isBroken) {
+            let failed = broken.end == .completed ? "" : " --failed"
+            return Self(
+                .warned,
+                reason: Reason(.dependencyFailed, job: broken.job),
+                "\(broken.need); it waits for `godwit job restart '\(broken.reference)'\(failed)`."
+            )
+        }
+        guard let open = awaited.first(where: { !$0.isMet }) else {
+            return Self(.queued, "All that it waited for has happened.")
+        }
+        let others = awaited.count { !$0.isMet } - 1
+        return Self(
+            .queued,
+            reason: Reason(.dependency, job: open.job),
+            "Waits for the \(open.on.rawValue) of '\(open.reference)'\(others > 0 ? " and \(others) more" : "")."
+        )
+    }
+
+    static func dependencyFailed(_ broken: Awaited) -> Self {
+        Self(.cancelled, reason: Reason(.dependencyFailed, job: broken.job), "\(broken.need), so it does not run.")
+    }
+
+    /// All children of a parent have ended; `summary` counts them.
+    static func childrenEnded(of job: JobRecord, _ summary: String, hasFailures: Bool) -> Self {
+        guard hasFailures else { return Self(.completed, summary) }
+        let remedy = " `godwit job restart '\(job.specification.name)' --failed` runs the failed ones again."
+        return Self(.failed, job.flow?.turns == nil ? summary + remedy : summary)
+    }
+
+    static func tasksCancelled(_ count: Int, of indices: TaskIndices, by user: UserID) -> Self {
+        Self(
+            .warned,
+            code: "tasksCancelled",
+            user: user,
+            "\(user) cancelled \(count) of [\(indices.description.prefix(200))]."
+        )
+    }
+
+    static func tasksRestarted(_ count: Int, of total: Int, by user: UserID) -> Self {
+        Self(.restarted, code: "tasksRestarted", user: user, "\(user) restarted \(count) of its \(total) tasks.")
+    }
+
+    static func scheduleEnded(_ name: String) -> Self { Self(.cancelled, "Its schedule '\(name)' has ended.") }
+
+    /// Why a schedule starts a run.
+    enum RunCause {
+        case request(by: UserID)
+        /// `late` is set for a missed run, and `coversAll` if that stands for all missed since.
+        case due(Timestamp, late: Duration?, coversAll: Bool = false)
+    }
+
+    /// A schedule starts a run: `admitted` for the run and its jobs, `queued` for the schedule.
+    static func runStarted(_ kind: Decision.Kind, _ name: String, _ cause: RunCause, replaces: Bool) -> Self {
+        let what =
+            switch cause {
+            case .request(let user): "\(user) started \(name) by hand"
+            case .due(let due, nil, _): "The run of \(due.secondsText) is \(name)"
+            case .due(let due, let late?, let coversAll):
+                "The run of \(due.secondsText) is \(name), \(late.text) late\(coversAll ? " and for all since" : "")"
+            }
+        return Self(kind, what + (replaces ? "; it replaces the one before." : "."))
+    }
+
+    /// Why a schedule skips a run.
+    enum SkipCause {
+        case late(Duration)
+        case overlap(with: String)
+        case backlogFull
+    }
+
+    static func runSkipped(due: Timestamp, _ cause: SkipCause) -> Self {
+        let what =
+            switch cause {
+            case .late(let late): "is \(late.text) late: it is skipped with all missed since."
+            case .overlap(let other): "is skipped: \(other) has not ended."
+            case .backlogFull:
+                "is skipped with all missed since: \(Turns.backlogLimit) missed runs are waiting already."
+            }
+        return Self(.warned, code: "runSkipped", "The run of \(due.secondsText) \(what)")
+    }
+}
+
+extension Awaited {
+    /// What a job needed of this broken dependency, and what happened instead.
+    fileprivate var need: String {
+        let how = isSkipped == true ? "was skipped" : end == .completed ? "has completed" : end == .failed ? "has failed" : "was cancelled"
+        return "It needs the \(on.rawValue) of '\(reference)', which \(how)"
+    }
+}

@@ -1,0 +1,171 @@
+import JobModel
+
+// A job's submission, starts, retries and end.
+extension JobEvent {
+    /// An event whose sentence came in a command, from the leader or the job's node.
+    static func reported(_ kind: Decision.Kind, _ sentence: String, reason: Reason? = nil) -> Self {
+        Self(kind, reason: reason, sentence)
+    }
+
+    static func accepted(from user: UserID) -> Self { Self(.admitted, "Accepted from \(user).") }
+
+    static func admitted(_ admission: AdmissionSummary, reason: Reason?) -> Self {
+        let slack = admission.predictedEnd.flatMap { end in admission.deadline.map { $0 - end } }
+        return Self(
+            .admitted,
+            reason: reason,
+            admission.reason,
+            [
+                "requiredVCPUs": admission.required.rawValue, "availableVCPUs": admission.available.rawValue,
+                "slackSeconds": slack?.inSeconds,
+            ]
+        )
+    }
+
+    /// `queued` is the time since the submission; nil for a later start.
+    static func started(_ job: JobRecord, in duration: Duration, queued: Duration?) -> Self {
+        let when = queued.map { job.totalIterations > 1 ? "after \($0.text)" : "\($0.text) after its submission" }
+        return Self(
+            .started,
+            "Started \(when ?? "again").",
+            ["startSeconds": duration.inSeconds, "incarnation": Double(job.incarnation.rawValue)]
+        )
+    }
+
+    static let adopted = Self(.adopted, "The agent restarted and took over its running container.")
+
+    static func iterationCompleted(_ job: JobRecord, in duration: Duration, consumed: Duration) -> Self {
+        Self(
+            .iterationCompleted,
+            "Iteration \(job.completedIterations) of \(job.totalIterations) took \(duration.text) and \(consumed.text) of CPU time.",
+            [
+                "iteration": Double(job.completedIterations), "iterationSeconds": duration.inSeconds,
+                "cpuSeconds": consumed.inSeconds,
+            ]
+        )
+    }
+
+    static func retried(_ job: JobRecord, after diagnosis: String, in delay: Duration) -> Self {
+        Self(
+            .retried,
+            "\(diagnosis) Retry \(job.retriesUsed) of \(job.specification.retries.limit) in \(delay.text).",
+            ["delaySeconds": delay.inSeconds]
+        )
+    }
+
+    /// `timeout` is nil where the job is tried for ever.
+    static func startFailed(_ job: JobRecord, _ diagnosis: String, timeout: Duration?) -> Self {
+        let next =
+            job.specification.kind == .iterative
+            ? "Waits to start iteration \(job.completedIterations + 1) of \(job.totalIterations)."
+            : "Waits to start again."
+        let bound = timeout.map { ", and fails after \($0.text)" } ?? ""
+        return Self(
+            .warned,
+            reason: Reason(.startFailed),
+            "\(next) \(diagnosis) It is tried again by itself, at least once a minute\(bound)."
+        )
+    }
+
+    /// `cpuTime` is the amount that was due by the deadline; nil where the job's end was.
+    static func deadlineSettled(slack: Duration, cpuTime: Duration?) -> Self {
+        let what = cpuTime.map { "It got all its \($0.text) of CPU time" } ?? "The job was done"
+        let when = slack >= .zero ? "\(slack.text) before" : "\((.zero - slack).text) after"
+        return Self(
+            slack >= .zero ? .deadlineMet : .deadlineMissed,
+            "\(what) \(when) the deadline.",
+            ["slackSeconds": slack.inSeconds]
+        )
+    }
+
+    // MARK: The end
+
+    static func completed(_ job: JobRecord, after duration: Duration) -> Self {
+        let what =
+            job.specification.kind == .iterative ? "all \(job.totalIterations) iterations" : "after \(duration.text)"
+        return Self(.completed, "Completed \(what) with \(job.ledger.total.text) of CPU time.")
+    }
+
+    /// `children` sums up the children of a parent.
+    static func cancelled(by user: UserID, children: String? = nil) -> Self {
+        Self(.cancelled, "Cancelled by \(user).\(children.map { " \($0)" } ?? "")")
+    }
+
+    static func outputNotStored(_ problem: String) -> Self {
+        Self(.failed, code: "outputNotStored", "Its program succeeded. \(problem)")
+    }
+
+    static func finalExit(_ diagnosis: String) -> Self {
+        Self(.failed, "\(diagnosis) That is one of `retries.finalExitCodes`.")
+    }
+
+    static func retriesUsed(_ limit: Int, after diagnosis: String) -> Self {
+        Self(.failed, diagnosis + (limit > 0 ? " All \(limit) retries are used." : ""))
+    }
+
+    static func notRecovered(after diagnosis: String) -> Self {
+        Self(.failed, "\(diagnosis) The job says `checkpoint.recovery: fail`.")
+    }
+
+    static func lostTooOften(_ count: Int, after diagnosis: String) -> Self {
+        Self(
+            .failed,
+            "\(diagnosis) That happened \(count) times in a row, each time within \(JobRecord.quickLoss.text) of a start, "
+                + "so it is not started again."
+        )
+    }
+
+    static func startsGivenUp(_ count: Int, in duration: Duration, after diagnosis: String) -> Self {
+        Self(.failed, "\(diagnosis) It failed to start \(count) times in \(duration.text), and is given up.")
+    }
+
+    static func stoppedAtTimeLimit(_ limit: Duration, logFile: String?) -> Self {
+        let output = logFile.map { " Its output is in \($0)." } ?? ""
+        return Self(
+            .failed,
+            code: "timeLimit",
+            "It ran out of time, and was stopped at its time limit of \(limit.text). Submit it with a longer one.\(output)"
+        )
+    }
+
+    /// `warning` is the signal after which it ended, with the time that was left; nil if it was killed.
+    static func timeLimit(_ limit: Duration, warning: (signal: String, left: Duration)?) -> Self {
+        let how = warning.map { "ended after SIG\($0.signal), \($0.left.text) before" } ?? "was killed at"
+        return Self(
+            .failed,
+            code: "timeLimit",
+            "It ran out of time, and \(how) its time limit of \(limit.text). Raise `timeLimit` to give it more."
+        )
+    }
+
+    /// This final event, with the job's totals and the warning about its output.
+    func ending(_ job: JobRecord, at time: Timestamp) -> Self {
+        let warning = job.outputWarning.map { sentence.hasSuffix($0) ? "" : " Warning: \($0)" } ?? ""
+        return Self(
+            kind,
+            reason: reason,
+            sentence + warning,
+            ["cpuSeconds": job.ledger.total.inSeconds, "elapsedSeconds": (time - job.submitted).inSeconds]
+        )
+    }
+
+    // MARK: Requests of users
+
+    static func resized(by user: UserID, _ changes: [String], numbers: [Decision.Number]) -> Self {
+        let change = changes.joined(separator: "; ")
+        let reason = Reason(Decision.Kind.resized.code, names: ["user": user.rawValue, "change": change])
+        return Self(.resized, reason: reason, "Resized by \(user): \(change).", numbers: numbers)
+    }
+
+    static func halted(_ control: JobControl) -> Self {
+        Self(.suspended, code: "held", user: control.by, "\(control.verb.past) by \(control.by).")
+    }
+
+    static func released(_ control: JobControl) -> Self {
+        Self(.admitted, code: "released", user: control.by, "\(control.verb.past) by \(control.by).")
+    }
+
+    static func updated(by user: UserID, _ changes: [String]) -> Self {
+        Self(.admitted, code: "updated", user: user, "Updated by \(user): \(changes.joined(separator: ", ")).")
+    }
+}

@@ -1,0 +1,70 @@
+import JobModel
+
+// Which node has a job, and its migrations.
+extension JobEvent {
+    static func assigned(to node: NodeID, _ sentence: String) -> Self {
+        Self(.placed, reason: Reason(.assigned, node: node), sentence)
+    }
+
+    static func assignedNodeGone(because why: String) -> Self {
+        Self(.placed, "\(why) The job waits for another node.")
+    }
+
+    static func migrationPlanned(_ order: MigrationOrder, from source: NodeID) -> Self {
+        Self(
+            .placed,
+            reason: Reason(.migrationPlanned, node: order.to, names: ["source": source.rawValue]),
+            "Will move from node \(source) to node \(order.to). \(order.reason)"
+        )
+    }
+
+    static func migrationResumed(_ migration: Migration, downtime: Duration, as incarnation: Incarnation) -> Self {
+        Self(
+            .migrated,
+            reason: migration.cause(.migrationResumed),
+            "Moved from node \(migration.source) to node \(migration.destination); it stood still for \(downtime.text).",
+            ["downtimeSeconds": downtime.inSeconds, "incarnation": Double(incarnation.rawValue)]
+        )
+    }
+
+    static func migrationCompleted(_ migration: Migration, in total: Duration, raw: ByteCount, sent: ByteCount) -> Self {
+        Self(
+            .migrated,
+            reason: Reason(.migrationCompleted, node: migration.destination),
+            "The whole move to node \(migration.destination) took \(total.text): \(raw) of memory and files went across as "
+                + "\(sent). Node \(migration.source) holds nothing of it any more.",
+            ["totalSeconds": total.inSeconds, "rawBytes": Double(raw.rawValue), "sentBytes": Double(sent.rawValue)]
+        )
+    }
+
+    /// A migration ended before the job was handed over.
+    static func migrationAborted(_ migration: Migration, _ problem: String) -> Self {
+        Self(
+            .warned,
+            reason: migration.cause(.migrationFailed),
+            "The move to node \(migration.destination) was given up: \(JobChange.clause(problem)). The job stays on node "
+                + "\(migration.source)."
+        )
+    }
+
+    /// A migration failed after the job was handed over, and the source took it back.
+    static func migrationFailed(_ migration: Migration, _ problem: String, downtime: Duration) -> Self {
+        Self(
+            .warned,
+            reason: migration.cause(.migrationFailed),
+            "The move to node \(migration.destination) failed: \(problem). The job runs on, on node \(migration.source), "
+                + "where it stood still for \(downtime.text); nothing is lost.",
+            ["downtimeSeconds": downtime.inSeconds]
+        )
+    }
+
+    static func migrationSourceGone(_ migration: Migration, because why: String) -> Self {
+        Self(.warned, "\(why) The job has left it; node \(migration.destination) goes on with it if it has everything.")
+    }
+}
+
+extension Migration {
+    fileprivate func cause(_ code: Reason.Code) -> Reason {
+        Reason(code, node: destination, names: ["source": source.rawValue])
+    }
+}

@@ -1,0 +1,97 @@
+import ClusterState
+import JobModel
+
+// What a job's node adds to its history.
+extension JobEvent {
+    /// `outside` is a sentence on load that is no job's, with a leading space, or empty.
+    static func endedLate(by late: Duration, used: Duration, declared: Duration, outside: String) -> Self {
+        Self(
+            .warned,
+            code: "endedLate",
+            "The job ended \(late.text) after its deadline: it used \(used.inSeconds.text(decimals: 0)) s of CPU time, and "
+                + "\(declared.inSeconds.text(decimals: 0)) s were declared.\(outside)"
+        )
+    }
+
+    static func outputStored(in place: String, hasWholeLog: Bool) -> Self {
+        let gap = " What it printed before it came to this node, or long before its end, is not in it."
+        return Self(
+            hasWholeLog ? .transferred : .warned,
+            code: "outputStored",
+            "Its output is stored in \(place).\(hasWholeLog ? "" : gap)"
+        )
+    }
+
+    static func diskFull(on node: NodeID, _ problem: String) -> Self {
+        Self(.warned, reason: Reason(.diskFull, node: node), "It could not be started on node \(node): \(problem)")
+    }
+
+    static func processesKilled(_ shortage: MemoryShortage) -> Self {
+        Self(.warned, code: "processesKilled", node: shortage.node, shortage.sentence)
+    }
+
+    static func thawed(on node: NodeID, after duration: Duration?) -> Self {
+        Self(
+            .warned,
+            code: "leaseRenewed",
+            node: node,
+            "It was frozen\(duration.map { " for \($0.text)" } ?? "") because node \(node) had no lease from a leader. "
+                + "The lease is renewed, and no work is lost."
+        )
+    }
+
+    static func limitNotApplied(_ problem: String) -> Self {
+        Self(.warned, code: "limitNotApplied", "A new limit could not be written to its cgroup: \(problem)")
+    }
+
+    static func memoryLimitRefused(_ refused: ByteCount, keeping limit: ByteCount?, _ problem: String) -> Self {
+        let kept = limit.map { "It keeps its memory limit of \($0)" } ?? "It still has no memory limit"
+        return Self(
+            .warned,
+            code: "limitNotApplied",
+            "\(kept): \(problem).",
+            ["refusedMemoryBytes": Double(refused.rawValue), "memoryBytes": Double(limit?.rawValue ?? 0)]
+        )
+    }
+
+    /// `awaited` is the memory that post-copy still has to load; `obstacle` says why post-copy was not possible.
+    static func resumed(after duration: Duration, awaited: ByteCount?, obstacle: String?) -> Self {
+        let memory =
+            awaited.map { "; \($0) of its memory are still on their way" }
+            ?? ", with all of its memory in place\(obstacle.map { ", since \($0)" } ?? "")"
+        return Self(.restored, code: "resumed", "It ran again after \(duration.text)\(memory).")
+    }
+
+    static func memoryArrived(_ amount: ByteCount, after duration: Duration) -> Self {
+        Self(
+            .restored,
+            code: "memoryArrived",
+            "All of its memory (\(amount)) has arrived, \(duration.text) after the restore began."
+        )
+    }
+
+    /// `source` names a checkpoint or a node.
+    static func memoryLost(from source: String, _ problem: String) -> Self {
+        Self(
+            .warned,
+            code: "memoryLost",
+            "It was ended, because memory that was still to come from \(source) could not be had: \(problem)"
+        )
+    }
+
+    static func restoreDelayed(_ generation: CheckpointGeneration, _ code: Reason.Code, _ problem: String) -> Self {
+        Self(
+            .warned,
+            reason: Reason(code),
+            "Checkpoint \(generation) cannot be restored yet: \(problem). It is tried again until that works or the job "
+                + "is cancelled."
+        )
+    }
+}
+
+extension Command {
+    /// Adds an event to a job's history.
+    static func note(_ event: JobEvent, of job: JobID, at time: Timestamp) -> Command {
+        .job(.note([event.decision(for: job, at: time)]))
+    }
+}

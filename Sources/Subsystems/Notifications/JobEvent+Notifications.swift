@@ -1,0 +1,18 @@
+import ClusterState
+import JobModel
+
+// What became of the notification about a job's end.
+extension JobEvent {
+    static func notified(_ notification: JobNotification) -> Self {
+        Self(.notified, "\(notification.subject) was sent.")
+    }
+
+    static func notificationFailed(_ notification: JobNotification, _ problem: String, retries: Int) -> Self {
+        let what = retries > 0 ? "has failed and is tried \(retries) more times" : "was given up"
+        return Self(.warned, reason: Reason(.notificationFailed), "\(notification.subject) \(what): \(problem).")
+    }
+}
+
+extension JobNotification {
+    fileprivate var subject: String { way == .url ? "The call about its end" : "The mail about its end" }
+}
