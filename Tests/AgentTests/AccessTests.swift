@@ -28,7 +28,7 @@ struct AccessTests {
             #expect(status.warnings.isEmpty && status.voters == ["north"])
             let piece = WireCheckpointImportRequest.with { $0.upload = "one" }
             let refusal = await failure { _ = try await agents[0].ask(.checkpointImport, piece, as: Self.bob) }
-            #expect(refusal?.code == .forbidden && refusal?.message.contains("any account") == true)
+            #expect(refusal?.code == .forbidden && refusal?.message.contains("any Unix user") == true)
         }
     }
 

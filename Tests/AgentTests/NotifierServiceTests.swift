@@ -49,7 +49,7 @@ struct NotifierServiceTests {
         )
         #expect(status.awaited(from: seeds)?.contains("node1:7420 or 10.0.0.2:7420") == true)
         status.membership = Membership(voters: [status.member])
-        #expect(status.awaited(from: seeds)?.contains("majority") == true)
+        #expect(status.awaited(from: seeds)?.contains("quorum") == true)
         status.leader = status.member
         #expect(status.awaited(from: seeds) == nil)
     }

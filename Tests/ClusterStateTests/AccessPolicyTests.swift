@@ -49,7 +49,7 @@ struct AccessPolicyTests {
             .ociArchive(path: path, reference: nil),
         ]
         for job in images.map({ job($0) }) + [job(mounting: path)] {
-            #expect(denial(job)?.contains(job.runsOnNodeFiles ? "may not run among" : "may not use") == true)
+            #expect(denial(job)?.contains(job.runsOnNodeFiles ? "may not use the node's own" : "may not use") == true)
         }
     }
 
@@ -70,7 +70,7 @@ struct AccessPolicyTests {
 
     @Test(arguments: ["oci:/data/a", "dir:///data", "docker-daemon:a:1", "containers-storage:a"])
     mutating func `Transports that read the node are refused until the gate is open`(reference: String) {
-        #expect(denial(job(.registry(reference: reference)))?.contains("right admin") == true)
+        #expect(denial(job(.registry(reference: reference)))?.contains("admin role") == true)
         change(.setGates([.paths], closed: false, by: ada, time: .epoch))
         #expect(denial(job(.registry(reference: reference))) == nil)
     }

@@ -126,8 +126,8 @@ struct CheckpointTests {
         #expect(bench.job.ledger.total == .seconds(3))
         #expect(
             bench.job.message
-                == "Waits to go on from checkpoint 1. Checkpoint 1 could not be restored: criu failed. It is tried again by itself, at least "
-                + "once a minute; `godwit job restore job` tries at once, and with --from-beginning begins the job anew."
+                == "Waits to resume from checkpoint 1. Checkpoint 1 could not be restored: criu failed. It is retried automatically, at least "
+                + "once a minute; `godwit job restore job` retries now, and with --from-beginning restarts the job."
         )
     }
 
@@ -377,8 +377,8 @@ struct CheckpointTests {
         #expect(generations(bench, .complete) == [1, 2])
         #expect(
             bench.job.message
-                == "Waits to go on from checkpoint 2. Port 7 is taken. It is tried again by itself, at least once a minute; "
-                + "`godwit job restore job` tries at once, and with --from-beginning begins the job anew."
+                == "Waits to resume from checkpoint 2. Port 7 is taken. It is retried automatically, at least once a minute; "
+                + "`godwit job restore job` retries now, and with --from-beginning restarts the job."
         )
         #expect(bench.kinds().count { $0 == .warned } == 1, "the same cause is told once")
         bench.begin(at: moment)
@@ -421,7 +421,7 @@ struct CheckpointTests {
         )
         bench.begin(at: 102)
         obstructed(&bench, at: 102)
-        #expect(bench.job.message.contains("`godwit job restore job --generation 1` tries at once"))
+        #expect(bench.job.message.contains("`godwit job restore job --generation 1` retries now"))
     }
 
     @Test func aSuspendedJobWhoseRestoreIsObstructedWaitsToo() {
@@ -459,7 +459,7 @@ struct CheckpointTests {
         #expect(
             bench.job.message
                 == "Checkpoint 1 could not be restored: CRIU failed. `godwit job restore job` tries it again, and with "
-                + "--from-beginning begins the job anew."
+                + "--from-beginning restarts the job."
         )
         bench.apply(
             .checkpoint(.requestRestore(job: Bench.id(1), generation: nil, by: Bench.user, time: Bench.at(104)))

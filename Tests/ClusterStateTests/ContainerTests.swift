@@ -190,7 +190,7 @@ struct ContainerTests {
         #expect(bench.job.state == .queued && bench.job.notBefore == Bench.at(13))
         #expect(
             bench.job.message
-                == "Waits to start again. It could not be started: /data is not mounted. It is tried again by itself, at least once a minute."
+                == "Waits to start again. It could not be started: /data is not mounted. It is retried automatically, at least once a minute."
         )
         bench.begin(at: 13)
         bench.started(at: 13)

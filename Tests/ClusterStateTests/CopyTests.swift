@@ -58,7 +58,7 @@ struct CopyTests {
         bench.lose(1, at: 100)
         let story = try #require(bench.decisions.last { $0.kind == .restarted })
         let since = try Bench.at(100) - #require(bench.job.checkpoint(generation)).taken
-        #expect(story.sentence.hasSuffix("Up to \(since.text) of what it did is done again."))
+        #expect(story.sentence.hasSuffix("Up to \(since.text) of its work is repeated."))
     }
 
     @Test("a job whose node is lost goes on from a copy, on any node that is there")
@@ -77,7 +77,7 @@ struct CopyTests {
         let story = try #require(bench.decisions.last { $0.kind == .restarted })
         #expect(
             story.sentence
-                == "Node n1 is lost: no answer for 40 s. It goes on from checkpoint 1, which is on node n2. 8.0 s of CPU time is lost."
+                == "Node n1 is lost: no answer for 40 s. It resumes from checkpoint 1, which is on node n2. 8.0 s of CPU time is lost."
         )
         // Node 3 has no copy, and can fetch one.
         bench.assign(to: 3, at: 101)
@@ -299,7 +299,7 @@ struct CopyTests {
         #expect(bench.job.ledger.total == .seconds(30) && bench.job.lost == .zero)
         #expect(
             bench.decisions.last?.sentence
-                == "It was stopped with checkpoint 1, because node n1 is being drained. It goes on from checkpoint 1, which is on node n1."
+                == "It was stopped with checkpoint 1, because node n1 is being drained. It resumes from checkpoint 1, which is on node n1."
         )
         bench.assign(to: 2, at: 22)
         bench.begin(on: 2, at: 23)
@@ -326,7 +326,7 @@ struct CopyTests {
         #expect(bench.job.ledger.total == .seconds(30) && bench.job.lost == .zero)
         #expect(
             bench.decisions.last?.sentence
-                == "It was stopped with checkpoint 1, to make room for job \(Bench.id(9)). It goes on from checkpoint 1, which is on node n1."
+                == "It was stopped with checkpoint 1, preempted by job \(Bench.id(9)). It resumes from checkpoint 1, which is on node n1."
         )
         bench.assign(to: 1, at: 22)
         bench.begin(on: 1, at: 23)

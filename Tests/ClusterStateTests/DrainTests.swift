@@ -36,7 +36,7 @@ struct DrainTests {
         #expect(bench.job.retriesUsed == 0)
         #expect(
             bench.job.message
-                == "ada had it stopped on node n1. It begins anew elsewhere. 9.0 s of CPU time is lost."
+                == "ada stopped it on node n1. It restarts on another node. 9.0 s of CPU time is lost."
         )
     }
 

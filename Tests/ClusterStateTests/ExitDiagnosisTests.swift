@@ -16,14 +16,14 @@ struct ExitDiagnosisTests {
         #expect(sentence(.exited(code: 139)).contains("ended by SIGSEGV"))
         #expect(
             sentence(.signalled(number: 9, isOutOfMemory: true), memory: .mebibytes(512))
-                == "The kernel ended it with SIGKILL because it needed more than its memory limit of 512 MiB. "
+                == "The kernel killed it with SIGKILL (OOM) because it needed more than its memory limit of 512 MiB. "
                 + "Raise `resources.memory`, or make the program use less."
         )
         #expect(sentence(.signalled(number: 9, isOutOfMemory: true)).contains("the memory of the node"))
         #expect(sentence(.signalled(number: 11, isOutOfMemory: false)).contains("SIGSEGV"))
         #expect(sentence(.signalled(number: 37, isOutOfMemory: false)).contains("SIGRTMIN+3"))
         #expect(sentence(.notStarted(reason: "no image.")) == "It could not be started: no image.")
-        #expect(sentence(.fenced).contains("out of touch with the cluster"))
+        #expect(sentence(.fenced).contains("lost contact with the cluster"))
         #expect(sentence(.lost).contains("container was lost"))
     }
 
@@ -37,10 +37,10 @@ struct ExitDiagnosisTests {
     @Test func processesThatWereKilledForMemoryAreCounted() {
         let own = MemoryShortage(killed: 3, node: nil, memoryLimit: .mebibytes(32)).sentence
         #expect(
-            own.hasPrefix("3 of its processes were ended because the job needed more than its memory limit of 32 MiB")
+            own.hasPrefix("3 of its processes were killed because the job needed more than its memory limit of 32 MiB")
         )
         let node = MemoryShortage(killed: 1, node: Bench.node, memoryLimit: .mebibytes(32)).sentence
-        #expect(node.hasPrefix("Node n1 ran out of memory, so the kernel ended one of the job's processes."))
+        #expect(node.hasPrefix("Node n1 ran out of memory, so the kernel killed one of the job's processes."))
     }
 
     @Test func onlyAKillFromOutsideIsALoss() {

@@ -111,7 +111,7 @@ struct ImportTests {
         bench.lose(1, at: 20)
         #expect(bench.job.state == .queued && bench.job.resumption?.generation == second)
         let refusal = bench.refusal(Self.removal(second.rawValue))
-        #expect(refusal?.message.contains("waits to go on from checkpoint") == true, "\(refusal as Any)")
+        #expect(refusal?.message.contains("waits to resume from checkpoint") == true, "\(refusal as Any)")
         bench.apply(Self.removal(second.rawValue, isForced: true))
         #expect(bench.job.state == .queued && bench.job.resumption == nil, "\(bench.job.message)")
         #expect(bench.job.checkpoint(second)?.state == .retiring)

@@ -85,8 +85,8 @@ struct MigrationTests {
         #expect(bench.job.ledger.total == .seconds(7))
         #expect(bench.job.verdict(on: Self.one, at: Bench.nodeID(1), move: bench.number) == .released)
         let told = bench.decisions.filter { $0.kind == .migrated }.map(\.sentence)
-        #expect(told.first == "Moved from node n1 to node n2; it stood still for 0.50 s.")
-        #expect(told.last?.contains("64 MiB of memory and files went across as 20 MiB") == true)
+        #expect(told.first == "Migrated from node n1 to node n2; the downtime was 0.50 s.")
+        #expect(told.last?.contains("64 MiB of memory and files were sent as 20 MiB") == true)
     }
 
     @Test func beforeTheHandOverAnybodyMayGiveItUp() {
@@ -188,7 +188,7 @@ struct MigrationTests {
         bench.apply(.node(.cordon(node: Bench.nodeID(2), by: Bench.user, time: Bench.at(3))))
         #expect(bench.refusal(bench.order(to: 2))?.message.contains("cordoned") == true)
         bench.apply(bench.order(to: 3))
-        #expect(bench.refusal(bench.order(to: 3))?.message.contains("on its way from n1 to n3") == true)
+        #expect(bench.refusal(bench.order(to: 3))?.message.contains("migrating from n1 to n3") == true)
     }
 
     @Test func undrainingEndsMovesThatTheDrainBegan() {

@@ -17,7 +17,7 @@ struct NodeLossTests {
         #expect(bench.job.retriesUsed == 0)
         #expect(
             bench.job.message
-                == "Node n1 is lost: no answer for 40 s. It goes on from checkpoint 1, which is on node n2. 7.0 s of CPU time is lost."
+                == "Node n1 is lost: no answer for 40 s. It resumes from checkpoint 1, which is on node n2. 7.0 s of CPU time is lost."
         )
         // It can only be restored where the checkpoint is.
         let elsewhere = Command.job(.assign(job: Bench.id(1), node: Bench.nodeID(3), reason: "r.", time: Bench.at(71)))
@@ -38,8 +38,8 @@ struct NodeLossTests {
         #expect(bench.job.lost == .seconds(3))
         #expect(
             bench.job.message
-                == "Node n1 is lost: no answer for 40 s. Checkpoint 1 is on node n1 alone, so the job waits for that; "
-                + "`godwit job restore job --from-beginning` begins it anew. 3.0 s of CPU time is lost."
+                == "Node n1 is lost: no answer for 40 s. Checkpoint 1 is on node n1 only, so the job waits; "
+                + "`godwit job restore job --from-beginning` restarts it. 3.0 s of CPU time is lost."
         )
         #expect(bench.state.absentHolders(for: bench.job) == [Bench.nodeID(1)])
         let elsewhere = Command.job(.assign(job: Bench.id(1), node: Bench.nodeID(2), reason: "r.", time: Bench.at(71)))
@@ -152,7 +152,7 @@ struct NodeLossTests {
         let restore = Command.checkpoint(
             .requestRestore(job: Bench.id(1), generation: nil, by: Bench.user, time: Bench.at(61))
         )
-        #expect(bench.refusal(restore)?.message.contains("on node n1, which is not there") == true)
+        #expect(bench.refusal(restore)?.message.contains("on node n1, which is unavailable") == true)
         bench.apply(.node(.registerNode(Bench.registration(1, at: 100))))
         bench.apply(restore)
         #expect(bench.job.state == .queued)

@@ -317,7 +317,7 @@ private func violations(_ state: ClusterState, after before: ClusterState) -> [S
             // Of a job that ran before the first node registered nobody knows the node.
             hold(job.assignedNode == nil || job.assignedNode == node, "\(id): runs where it is not assigned")
             if job.assignedNode != nil {
-                hold(state.node(node)?.state.isLive == true, "\(id): is on node \(node), which is not there")
+                hold(state.node(node)?.state.isLive == true, "\(id): is on node \(node), which is unavailable")
             }
         }
         if job.state == .queued, let node = job.assignedNode, let resumption = job.resumption {

@@ -98,7 +98,7 @@ extension ControlServiceTests {
             #expect(failure?.code == .conflict)
             #expect(
                 failure?.message.hasPrefix(
-                    "'solver' was not restored yet. Waits to go on from checkpoint 1. No room in memory. It is tried again by itself"
+                    "'solver' was not restored yet. Waits to resume from checkpoint 1. No room in memory. It is tried again by itself"
                 ) == true
             )
             let back = try await control.ask { try await $0.call(.jobRestore, .with { $0.job = .named("solver") }) }
@@ -112,7 +112,7 @@ extension ControlServiceTests {
                     }
                 )
             }
-            #expect(anew.generation == 0 && anew.message.hasPrefix("Begins anew, as was asked."))
+            #expect(anew.generation == 0 && anew.message.hasPrefix("Restarts from the beginning, as requested."))
             #expect(control.bench.host.container(control.bench.key(id, 4))?.images == nil)
         }
     }

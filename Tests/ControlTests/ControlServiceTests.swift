@@ -205,7 +205,7 @@ struct ControlServiceTests {
             request.refuseMissing = true
             let failure = await control.failure { [request] in _ = try await $0.call(.jobSubmit, request) }
             #expect(failure?.code == .conflict)
-            let remedy = "Submit it with --allow-infeasible to have it tried all the same"
+            let remedy = "Submit it with --allow-infeasible to try it anyway"
             #expect(failure?.message == "'due' was not submitted. \(admission.reason) \(remedy)")
             request.allowInfeasible = true
             let reply = try await control.ask { [request] in try await $0.call(.jobSubmit, request) }

@@ -105,7 +105,7 @@ struct MigrationEndpointTests {
             #expect(await ask(endpoint, by: Self.stranger) == .notFound)
             let pages = PagesRequest(job: Self.key.job, number: Self.key.number, process: 1, runs: [])
             let failure = await #expect(throws: RPCFailure.self) { try await endpoint.pages(pages, to: Self.stranger) }
-            #expect(failure?.message.contains("does not move") == true)
+            #expect(failure?.message.contains("does not migrate") == true)
             endpoint.learn(nil, of: Self.key.job)
             #expect(await ask(endpoint) == .notFound)
         }

@@ -37,7 +37,7 @@ extension NodeControllerCheckpointTests {
         #expect(bench.host.journal.contains("restore \(id)-2 with layer"))
         #expect(
             try await bench.sentences(id, .restored).first?.contains(
-                "goes on with \(Duration.seconds(5).text) of CPU time"
+                "resumes with \(Duration.seconds(5).text) of CPU time"
             ) == true
         )
         await bench.quiet()
@@ -97,7 +97,7 @@ extension NodeControllerCheckpointTests {
         #expect(
             try await bench.sentences(id, .restarted) == [
                 ExitDiagnosis(.lost, of: record).sentence
-                    + " It goes on from checkpoint 1, which is on node knot. 5.0 s of CPU time is lost."
+                    + " It resumes from checkpoint 1, which is on node knot. 5.0 s of CPU time is lost."
             ]
         )
         #expect(bench.registry.render().contains("godwit_restores_total 1.0\n"))
@@ -116,7 +116,7 @@ extension NodeControllerCheckpointTests {
             await bench.gone(id)
             let record = try await bench.job(id)
             #expect(record.state == .failed)
-            #expect(record.message.hasSuffix("The job says `checkpoint.recovery: fail`."))
+            #expect(record.message.hasSuffix("The job has `checkpoint.recovery: fail`."))
             return await bench.stop()
         }
         try await bench.until(id, "it runs anew") { $0.state == .running && $0.incarnation.rawValue == 2 }
@@ -124,7 +124,7 @@ extension NodeControllerCheckpointTests {
         let sentence = try #require(try await bench.sentences(id, .restarted).first)
         #expect(
             sentence.contains(
-                rule == .restart ? "As the job says, it starts from the beginning." : "There is no good checkpoint"
+                rule == .restart ? "The job has `checkpoint.recovery: restart`, so it starts from the beginning." : "There is no good checkpoint"
             )
         )
         await bench.stop()
@@ -181,7 +181,7 @@ extension NodeControllerCheckpointTests {
         #expect(record.message.contains("Checkpoint 1"))
         #expect(
             record.message.hasSuffix(
-                "No complete checkpoint is left; `godwit job restore job --from-beginning` begins it anew."
+                "No complete checkpoint is left; `godwit job restore job --from-beginning` restarts it."
             )
         )
         await bench.gone(id)
@@ -274,8 +274,8 @@ extension NodeControllerCheckpointTests {
         #expect(record.restoreObstacle == nil)
         #expect(
             try await bench.sentences(id, .warned) == [
-                "Waits to go on from checkpoint 2. No room in memory. It is tried again by itself, at least once a minute; "
-                    + "`godwit job restore job` tries at once, and with --from-beginning begins the job anew."
+                "Waits to resume from checkpoint 2. No room in memory. It is retried automatically, at least once a minute; "
+                    + "`godwit job restore job` retries now, and with --from-beginning restarts the job."
             ]
         )
         await bench.stop()

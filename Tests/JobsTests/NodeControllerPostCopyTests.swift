@@ -28,7 +28,7 @@ struct NodeControllerPostCopyTests {
         let bench = try await Bench.started()
         let id = try await restored(bench)
         await bench.quiet()
-        #expect(try await bench.sentences(id, .restored).contains { $0.hasSuffix("still on their way.") })
+        #expect(try await bench.sentences(id, .restored).contains { $0.hasSuffix("still being loaded.") })
         bench.host.forgetJournal()
         try await bench.propose(
             .checkpoint(.requestCheckpoint(job: id, stops: false, by: Bench.user, time: bench.time.now))

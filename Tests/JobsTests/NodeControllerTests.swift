@@ -71,7 +71,7 @@ struct NodeControllerTests {
         let record = try await bench.until(id, "it failed") { $0.state == .failed }
         #expect(
             record.message
-                == "The kernel ended it with SIGKILL because it needed more than its memory limit of 1 GiB. Raise `resources.memory`, "
+                == "The kernel killed it with SIGKILL (OOM) because it needed more than its memory limit of 1 GiB. Raise `resources.memory`, "
                 + "or make the program use less."
         )
         await bench.stop()
@@ -85,7 +85,7 @@ struct NodeControllerTests {
         try await bench.until(id, "it completed") { $0.state == .completed }
         #expect(
             try await bench.sentences(id, .warned) == [
-                "One of its processes was ended because the job needed more than its memory limit of 32 MiB, so its result may be "
+                "One of its processes was killed because the job needed more than its memory limit of 32 MiB, so its result may be "
                     + "incomplete. Raise `resources.memory`, or make the program use less."
             ]
         )
@@ -145,7 +145,7 @@ struct NodeControllerTests {
         #expect(record.retriesUsed == 0)
         #expect(
             try await bench.sentences(id, .warned) == [
-                "Node knot ran out of memory, so the kernel ended 2 of the job's processes. Run fewer jobs there, or give them "
+                "Node knot ran out of memory, so the kernel killed 2 of the job's processes. Run fewer jobs there, or give them "
                     + "limits with `resources.memory`."
             ]
         )

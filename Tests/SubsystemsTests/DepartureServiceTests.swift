@@ -91,7 +91,7 @@ struct DepartureServiceTests {
         let nobody = await failure {
             _ = try await Self.service(alone, network, directory).leave(by: Self.ada, abandonsCheckpoints: false)
         }
-        #expect(nobody?.code == .conflict && nobody?.message.contains("nobody to leave") == true)
+        #expect(nobody?.code == .conflict && nobody?.message.contains("the cluster's only node") == true)
 
         let busy = try await Self.replica([("knot", nil), ("ruff", 9)])
         let job = JobID(rawValue: "job1aaaaaaaaa")

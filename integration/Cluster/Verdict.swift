@@ -48,7 +48,7 @@ enum Verdict: Int32, Sendable {
 
     /// Whether these words refuse a move because its destination is slow to answer.
     static func isMoveToSilentNode(_ text: String) -> Bool {
-        text.contains("was not moved") && text.contains("is suspect (it does not answer)")
+        text.contains("was not migrated") && text.contains("is suspect (it does not answer)")
     }
 
     /// Whether a script stopped because `godwit` found no agent (status 5) or timed out (7), or a wait expired.

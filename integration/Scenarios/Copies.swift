@@ -82,7 +82,7 @@ private struct CopyStory {
         let story = try await next.ask { try await $0.decisions(job) }
         let restart = story.last { $0.kind == "restarted" }
         try expect(
-            restart?.sentence.contains("goes on from checkpoint \(taken.generation)") == true
+            restart?.sentence.contains("resumes from checkpoint \(taken.generation)") == true
                 && restart?.numbers["lostSeconds"] != nil,
             "nothing says from where it went on and what was lost: \(story.map(\.sentence))"
         )

@@ -27,7 +27,7 @@ struct MachineShutdown: Scenario {
         try await cluster.done("node cordon n2", asking: n1)
         try await shutDown(n2)
         _ = try await n1.counting(job)
-        try await expectHistory(of: "count", at: n1, has: "its node shut down. It goes on from checkpoint 1")
+        try await expectHistory(of: "count", at: n1, has: "its node shut down. It resumes from checkpoint 1")
         let counted = try await count(of: n1, beyond: 5)
         try expect(!counted.dropFirst().contains(0), "the job began anew on n1: \(counted)")
     }
@@ -56,7 +56,7 @@ struct MachineShutdown: Scenario {
         try await agent.start()
         let counted = try await count(of: agent, beyond: before + 20)
         try expect(zip(counted, counted.dropFirst()).allSatisfy { $0 + 1 == $1 }, "work was repeated: \(counted)")
-        try await expectHistory(of: "polite", at: agent, has: "its node shut down. As the job says, it starts from the")
+        try await expectHistory(of: "polite", at: agent, has: "its node shut down. The job has `checkpoint.recovery: restart`, so it starts from the")
         _ = try await run.eventually("the second start of polite") { try agent.processes(of: unsaved).first }
         for job in [saved, unsaved] { try await agent.ask { try await $0.cancel(job) } }
         try await agent.end(SIGTERM)

@@ -118,7 +118,7 @@ private struct MigrationStory {
         let worst = downtimes.max() ?? 0
         try expectInTime(worst < 10, "it stood still for \(seconds(worst))")
         let text = try await cluster.done("job explain travelling", asking: cluster.agents[1])
-        try expect(text.contains("it stood still for"), "the story does not tell of the moves: \(text)")
+        try expect(text.contains("the downtime was"), "the story does not tell of the moves: \(text)")
         chapter("four moves of 64 MiB, downtime \(downtimes.sorted().map(seconds).joined(separator: ", "))")
     }
 

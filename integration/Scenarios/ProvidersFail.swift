@@ -167,7 +167,7 @@ private struct Story {
         for _ in 0..<2 { try expect(try await ask(own).identity == node, "the certificate is of somebody else") }
         try await expectRefusal(PendingCertificate(of: newcomer, for: node), "for another key")
         try await remove("silent")
-        try await expectRefusal(own, "does not wait for this machine")
+        try await expectRefusal(own, "does not expect this machine")
         run.note("a newcomer got its certificate twice for one key, none for another, and nothing else")
     }
 }

@@ -87,7 +87,7 @@ struct RulesNamesGuests: NetworkScenario {
         }
         let line = "site vpn add bob --gateway north2 --until 5s"
         let brief = try await sites.cluster.godwitInTime(line, asking: sites["north1"])
-        try expectInTime(!brief.text.contains("That date is over"), "`godwit \(line)`: \(brief.text)")
+        try expectInTime(!brief.text.contains("That date is in the past"), "`godwit \(line)`: \(brief.text)")
         try expect(brief.status == 0, "`godwit \(line)`: \(brief.text)")
         try await say("site vpn remove ada", sites)
         try await awaitClosed(laptop, "10.208.0.1", port: nil)

@@ -70,7 +70,7 @@ package struct AccessPolicy: Sendable, Codable, Equatable {
         case .setGates(let gates, let closed, let user, let time):
             for gate in gates where isClosed(gate) != closed {
                 audit.add(
-                    "Gate \(gate.name) is \(closed ? "closed" : "open").",
+                    "Security setting \(gate.name) is \(closed ? "enforced" : "relaxed").",
                     by: user?.rawValue ?? "leader",
                     at: time
                 )
@@ -131,22 +131,22 @@ package struct AccessPolicy: Sendable, Codable, Equatable {
     private mutating func set(_ account: Account?, of user: UserID) throws(Refusal) -> String {
         guard let account else {
             guard accounts.removeValue(forKey: user.rawValue) != nil else {
-                throw Refusal(.notFound, "User \(user) has no account; `godwit access show` has the list.")
+                throw Refusal(.notFound, "User \(user) has no Unix user; `godwit access show` has the list.")
             }
-            return "User \(user) stands for no account any more."
+            return "User \(user) is no longer mapped to a Unix user."
         }
         guard account.isValid else {
             throw Refusal(
                 .invalid,
-                "An account has numbers up to \(Int32.max), and at most \(Account.groupLimit) further groups."
+                "A Unix user has IDs up to \(Int32.max), and at most \(Account.groupLimit) supplementary groups."
             )
         }
         guard accounts.count < Self.entryLimit || self.account(of: user) != nil else {
-            throw Refusal(.exhausted, "\(Self.entryLimit) users have accounts already; remove one first.")
+            throw Refusal(.exhausted, "\(Self.entryLimit) users have Unix users already; remove one first.")
         }
         accounts[user.rawValue] = account
         let groups = account.groups.map { ", group \($0)" }.joined()
-        return "User \(user) stands for the account \(account)\(groups)."
+        return "User \(user) is mapped to the Unix user \(account)\(groups)."
     }
 
     private mutating func set(_ address: OpenAddress, isOpen: Bool) throws(Refusal) -> String {

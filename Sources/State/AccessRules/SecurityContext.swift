@@ -21,17 +21,17 @@ package struct SecurityContext: Sendable, Hashable {
         guard !isOutdated else {
             let groups = account.groups.map { " --group \($0)" }.joined() + (account.isRoot ? " --allow-root" : "")
             throw AccessDenial(
-                "The job was accepted for the account \(account), which \(user) does not stand for any more.",
-                remedy: "Submit it anew, or ask an administrator for "
+                "The job was accepted for the Unix user \(account), to which \(user) is no longer mapped.",
+                remedy: "Submit it again, or ask an administrator for "
                     + "`godwit access unix-users set \(user) \(account)\(groups)`."
             )
         }
         if job.runsOnNodeFiles, !mayRunOnNodeFiles || account.isRoot {
             throw AccessDenial(
-                "Jobs of \(user) may not run among the node's own programs.",
+                "Jobs of \(user) may not use the node's own programs.",
                 remedy:
-                    "Name an image. An administrator allows it with `godwit access scripts --on-nodes`, while the gate "
-                    + "paths is closed, and to accounts without the number 0."
+                    "Name an image. An administrator allows it with `godwit access scripts --on-nodes`, while the security setting "
+                    + "`paths` is enforced, for Unix users without UID or GID 0."
             )
         }
         if let folder = job.outputFolder { try check(folder, isWritten: true) }
@@ -40,13 +40,13 @@ package struct SecurityContext: Sendable, Hashable {
         if job.seesNode, let wanted = job.container.furtherCapabilities.first {
             throw AccessDenial(
                 "A job of \(user) with a mount or root file system of the node has no capabilities, so not \(wanted).",
-                remedy: "Leave `capabilities.add` out, or ask an administrator for the right admin."
+                remedy: "Leave `capabilities.add` out, or ask an administrator for the admin role."
             )
         }
         if job.seesNode, let wanted = job.user, !["\(account.uid)", "\(account)"].contains(wanted) {
             throw AccessDenial(
                 "A job of \(user) with a mount or root file system of the node runs as \(account), not as '\(wanted)'.",
-                remedy: "Leave `user` out, or ask an administrator for another account or the right admin."
+                remedy: "Leave `user` out, or ask an administrator for another Unix user or the admin role."
             )
         }
     }
@@ -115,7 +115,7 @@ extension AccessPolicy {
         // With every other transport skopeo reads files or stores of the node, as root.
         if case .registry(let reference) = job.image, !reference.hasPrefix("docker://") {
             throw AccessDenial(
-                "The image \(reference) would be read with the node's rights, which takes the right admin.",
+                "The image \(reference) would be read as root, which needs the admin role.",
                 remedy:
                     "Name a registry (`docker://`), `image.ociLayout` or `image.ociArchive`, or ask an administrator."
             )
@@ -124,7 +124,7 @@ extension AccessPolicy {
         else { return nil }
         guard let account = account(of: user) else {
             throw AccessDenial(
-                "The job uses \(path), and \(user) has no account on the nodes.",
+                "The job uses \(path), and \(user) has no Unix user on the nodes.",
                 remedy: "An administrator gives one with `godwit access unix-users set \(user) UID:GID`."
             )
         }
@@ -136,7 +136,7 @@ extension AccessPolicy {
     package func admitImport(by user: UserID) throws(AccessDenial) {
         guard isClosed(.paths) else { return }
         throw AccessDenial(
-            "A checkpoint can name any account and any path, so its import takes the right admin, which \(user) lacks.",
+            "A checkpoint can name any Unix user and any path, so its import needs the admin role, which \(user) lacks.",
             remedy: "Ask an administrator who trusts the file to import it."
         )
     }

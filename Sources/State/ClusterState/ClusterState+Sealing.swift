@@ -92,7 +92,7 @@ extension ClusterState {
         switch command {
         case .publishSealingKey(let node, let member, let publicKey):
             guard nodeTable.all.isEmpty || self.node(withMember: member)?.node == node else {
-                throw Refusal(.conflict, "Member \(member) is not node \(node); a node tells only its own key.")
+                throw Refusal(.conflict, "Member \(member) is not node \(node); a node may report only its own key.")
             }
             // Those of nodes that are forgotten go on this occasion.
             sealing.recipients.removeAll { [nodeTable] in $0.node == node || nodeTable[$0.node] == nil }
@@ -105,7 +105,7 @@ extension ClusterState {
             sealing.erase(at: before.recipients.subtracting(shares.map(\.recipient)))
         case .sealEnvironment(let job, let environment):
             guard checkpointKey(environment.key)?.isPerJob == true else {
-                throw Refusal(.stale, "Checkpoint key \(environment.key) seals no environment.")
+                throw Refusal(.stale, "Checkpoint key \(environment.key) cannot encrypt environments.")
             }
             if try jobTable.seal(environment, of: job) { sealing.eraseEverywhere() }
         }

@@ -36,7 +36,7 @@ extension ClusterState {
         if case .setSite(let change) = command, change.partitionTimeout != nil, isSettling {
             throw Refusal(
                 .conflict,
-                "This cluster was recovered, and containers of before may still run. Wait until their nodes are lost."
+                "This cluster was recovered, and older containers may still run. Wait until their nodes are lost."
             )
         }
         return try sites.apply(command, known: knownSites, audit: &auditLog)

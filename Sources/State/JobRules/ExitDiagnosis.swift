@@ -42,7 +42,7 @@ package struct ExitDiagnosis: Sendable, Equatable {
                 ? "Run fewer jobs beside it, or give them limits with `resources.memory`."
                 : "Raise `resources.memory`, or make the program use less."
             sentence =
-                "The kernel ended it with \(Self.name(ofSignal: number)) because it needed more than \(limit). \(remedy)"
+                "The kernel killed it with \(Self.name(ofSignal: number)) (OOM) because it needed more than \(limit). \(remedy)"
         case .signalled(let number, false):
             sentence = "It was ended by \(Self.name(ofSignal: number))\(Self.meaning(ofSignal: number, logs))."
         case .notStarted(let reason):
@@ -50,14 +50,14 @@ package struct ExitDiagnosis: Sendable, Equatable {
             sentence = "It could not be started: \(text)" + (text.hasSuffix(".") ? "" : ".")
         case .fenced:
             sentence =
-                "Its node was out of touch with the cluster for longer than `cluster.partitionTimeout` and ended it, so that it "
+                "Its node had lost contact with the cluster for longer than `cluster.partitionTimeout` and ended it, so that it "
                 + "cannot run twice."
         case .shutdown:
             sentence = "It was stopped because its node shut down."
         case .lost:
             sentence =
-                "Its container was lost: the machine, its disk or the container's supervisor failed, or memory that was still to come "
-                + "could not be had."
+                "Its container was lost: the machine, its disk or the container's supervisor failed, or the rest of its memory "
+                + "could not be loaded."
         }
     }
 
@@ -89,9 +89,9 @@ package struct ExitDiagnosis: Sendable, Equatable {
     private static func meaning(ofSignal number: Int32, _ logs: String) -> String {
         switch number {
         case 4: ": it ran an instruction that this CPU does not have; build it for this CPU"
-        case 6: ": it gave up by itself (abort); its own messages say why, \(logs)"
-        case 7, 11: ": it used memory it does not own, a fault of the program; \(logs)"
-        case 8: ": it divided by zero or overflowed, a fault of the program"
+        case 6: ": the program aborted; its own messages say why, \(logs)"
+        case 7, 11: ": invalid memory access, a bug in the program; \(logs)"
+        case 8: ": it divided by zero or overflowed, a bug in the program"
         case 9: ": not by Godwit, but by the job itself, by somebody on the node, or because that ran out of memory"
         case 15: ": the job itself, or somebody outside it, asked it to end"
         case 24: ": it used up an rlimit for CPU time"
@@ -131,12 +131,12 @@ package struct MemoryShortage: Sendable, Equatable {
         if let node {
             let whom = killed == 1 ? "one of the job's processes" : "\(killed) of the job's processes"
             return
-                "Node \(node) ran out of memory, so the kernel ended \(whom). Run fewer jobs there, or give them limits with "
+                "Node \(node) ran out of memory, so the kernel killed \(whom). Run fewer jobs there, or give them limits with "
                 + "`resources.memory`."
         }
         let who = killed == 1 ? "One of its processes was" : "\(killed) of its processes were"
         let limit = memoryLimit.map { "its memory limit of \($0)" } ?? "the memory that it may use"
-        return "\(who) ended because the job needed more than \(limit), so its result may be incomplete. Raise "
+        return "\(who) killed because the job needed more than \(limit), so its result may be incomplete. Raise "
             + "`resources.memory`, or make the program use less."
     }
 }

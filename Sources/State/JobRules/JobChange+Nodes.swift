@@ -20,7 +20,7 @@ extension JobChange {
             !nodes.canRestore(entry, on: node)
         {
             throw refuse(
-                "it goes on from checkpoint \(entry.generation), which is on \(Self.names(entry.holders)) alone",
+                "it resumes from checkpoint \(entry.generation), which is on \(Self.names(entry.holders)) alone",
                 "Assign it there."
             )
         }
@@ -159,7 +159,7 @@ extension JobChange {
         record.request = .move(grace: min(record.specification.stopGrace, graceLimit), requested: time, by: user)
         let open = record.openCheckpoint
         record.openCheckpoint = nil
-        enter(.stopping, "Is being stopped, to begin anew on another node: \(user) drains this one.")
+        enter(.stopping, "Is being stopped, to restart on another node: \(user) drains this one.")
         if let exit = open?.exit { ended(exit) }
         return true
     }
@@ -178,7 +178,7 @@ extension JobChange {
     /// Asks for a last checkpoint of a job whose place another one needs; it goes on from it when there is room.
     mutating func preempt(for other: JobID, because reason: String) throws(Refusal) {
         guard other != record.id, record.mayMoveAway(at: time), record.migration == nil else {
-            throw refuse("it cannot leave its place with a checkpoint now", "Wait.")
+            throw refuse("it cannot be preempted with a checkpoint now", "Wait.")
         }
         record.request = .checkpoint(stops: true, requested: time, moves: true, yieldsTo: other)
         decide(.reported(.preempted, reason))
@@ -194,7 +194,7 @@ extension JobChange {
         {
             enter(.stopping, reason)
         } else {
-            throw refuse("it cannot leave its place now", "Wait.")
+            throw refuse("it cannot be preempted now", "Wait.")
         }
         decide(.reported(.preempted, reason))
     }
@@ -211,12 +211,12 @@ extension JobChange {
     mutating func moved(by user: UserID, cause: String?) {
         record.quickLosses = 0
         let place = record.node.map { " on node \($0)" } ?? ""
-        let why = cause ?? "\(user) had it stopped\(place)."
+        let why = cause ?? "\(user) stopped it\(place)."
         // It never ran on from what a user asked for, so that still holds.
         if keepsWaitingRestores, let resumption = record.resumption, resumption.origin != .recovery,
             record.checkpoint(resumption.generation)?.state == .complete
         {
-            return requeue("\(why) It waits to go on from checkpoint \(resumption.generation) elsewhere.")
+            return requeue("\(why) It waits to resume from checkpoint \(resumption.generation) elsewhere.")
         }
         // Only what another node can have: this one is to become empty.
         if record.specification.checkpoint.recovery == .restore, let entry = restorable(before: nil), entry.seal != nil

@@ -31,7 +31,7 @@ extension JobChange {
         let name = record.specification.name
         guard record.state == .suspended else { return "Wait until it runs; `godwit job show \(name)` tells." }
         return record.goodCheckpoints.isEmpty
-            ? "Begin it anew with `godwit job restore \(name) --from-beginning`."
+            ? "Restart it with `godwit job restore \(name) --from-beginning`."
             : "Continue it with `godwit job restore \(name)`."
     }
 
@@ -53,7 +53,7 @@ extension JobChange {
             }
             record.request = .restore(generation: generation, requested: time)
             let which = generation.map { "checkpoint \($0)" } ?? "its newest checkpoint"
-            let what = generation == .beginning ? "begin anew" : "go on from \(which)"
+            let what = generation == .beginning ? "restart" : "resume from \(which)"
             enter(.stopping, "Is being stopped, to \(what) as \(user) asked.")
         case .restoring
         where keepsWaitingRestores && (generation == nil || generation == record.resumption?.generation):
@@ -71,7 +71,7 @@ extension JobChange {
                 "it has no complete checkpoint",
                 record.state == .running
                     ? "Take one with `godwit job checkpoint \(record.specification.name)`."
-                    : "Begin it anew with \(record.restoreCommand("--from-beginning"))."
+                    : "Restart it with \(record.restoreCommand("--from-beginning"))."
             )
         }
         guard let generation, !record.goodCheckpoints.contains(where: { $0.generation == generation }) else {
@@ -92,8 +92,8 @@ extension JobChange {
         let wanted = record.goodCheckpoints.filter { generation == nil || $0.generation == generation }
         guard !wanted.contains(where: nodes.holds), let entry = wanted.last else { return }
         throw refuse(
-            "checkpoint \(entry.generation) is on node \(entry.node), which is not there",
-            "\(record.state == .queued ? "The job goes on by itself" : "Restore it") when that node is back; begin it anew with "
+            "checkpoint \(entry.generation) is on node \(entry.node), which is unavailable",
+            "\(record.state == .queued ? "The job resumes by itself" : "Restore it") when that node is back; restart it with "
                 + "\(record.restoreCommand("--from-beginning"))."
         )
     }
@@ -109,19 +109,19 @@ extension JobChange {
             guard let entry = unreachable else {
                 return enter(
                     .suspended,
-                    "No complete checkpoint is left to go on from; \(record.restoreCommand("--from-beginning")) begins it anew."
+                    "No complete checkpoint is left to resume from; \(record.restoreCommand("--from-beginning")) restarts it."
                 )
             }
             return enter(
                 .suspended,
-                "Checkpoint \(entry.generation) is on node \(entry.node), which is not there. Restore the job when it is back, "
-                    + "or begin it anew with \(record.restoreCommand("--from-beginning"))."
+                "Checkpoint \(entry.generation) is on node \(entry.node), which is unavailable. Restore the job when it is back, "
+                    + "or restart it with \(record.restoreCommand("--from-beginning"))."
             )
         }
         fallBack(to: entry)
         record.failedRestores = []
         record.resumption = Resumption(generation: entry.generation, origin: origin)
-        requeue("Waits to go on from checkpoint \(entry.generation).")
+        requeue("Waits to resume from checkpoint \(entry.generation).")
     }
 
     /// Puts the job into the queue to start from its beginning, because a user wants it to: nothing of before is needed

@@ -151,7 +151,7 @@ extension JobChange {
         } else if record.totalIterations > 1 {
             enter(.starting, "Iteration \(record.completedIterations + 1) of \(record.totalIterations) is starting.")
         } else {
-            enter(.starting, "Its container is being made.")
+            enter(.starting, "Its container is being created.")
         }
     }
 

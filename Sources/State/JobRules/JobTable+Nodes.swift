@@ -144,7 +144,7 @@ extension JobTable {
         in cluster: JobContext
     ) throws(Refusal) -> Acceptance {
         guard let job = records[id], job.awaitsAdmission else {
-            throw Refusal(.stale, "Job \(id) is not to be judged.")
+            throw Refusal(.stale, "Job \(id) does not await admission.")
         }
         var acceptance = Acceptance()
         for case let record? in ([id] + children(of: id)).map({ records[$0] }) {

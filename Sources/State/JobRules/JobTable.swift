@@ -157,7 +157,7 @@ extension JobTable {
         _ body: (inout JobChange) throws(Refusal) -> Void
     ) throws(Refusal) -> Acceptance {
         guard let record = records[id] ?? unborn(id) else {
-            throw Refusal(.notFound, "There is no job \(id); it may have been forgotten.")
+            throw Refusal(.notFound, "There is no job \(id); its record may have been deleted.")
         }
         var change = JobChange(record, at: time, in: cluster)
         try body(&change)

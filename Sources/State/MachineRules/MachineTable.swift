@@ -134,7 +134,7 @@ package struct MachineTable: Sendable, Codable, Equatable {
             if let agent = new.via.first(where: { other.number(of: $0) != nil })
                 ?? other.via.first(where: { new.number(of: $0) != nil })
             {
-                throw Refusal(.conflict, "Node \(agent) cannot both call a provider and come and go. Change --via.")
+                throw Refusal(.conflict, "Node \(agent) cannot both call a provider and be an autoscaled machine. Change --via.")
             }
         }
         guard new.nodes.isEmpty, let taken = nodes.first(where: { new.number(of: $0) != nil && self[$0] == nil }) else {
@@ -195,7 +195,7 @@ package struct MachineTable: Sendable, Codable, Equatable {
             return "Asked to stop \(node)."
         case (.resume, let owning?):
             setHand(nil, on: node, of: owning, at: time)
-            return "Left \(node) to the leader."
+            return "Returned \(node) to autoscaling."
         case (.pause, nil), (.resume, nil):
             for index in classes.indices where chosen.contains(classes[index]) {
                 classes[index].isPaused = verb == .pause
@@ -223,7 +223,7 @@ package struct MachineTable: Sendable, Codable, Equatable {
         guard (1...max(1, room)).contains(count), room > 0 else {
             throw Refusal(
                 .exhausted,
-                "Class \(settings.name) has room for \(max(0, room)) more of at most \(settings.maximum) machines. Ask "
+                "Class \(settings.name) can start \(max(0, room)) more of at most \(settings.maximum) machines. Ask "
                     + "for 1 up to that, or raise its maximum with `godwit scale set \(settings.name) --maximum`."
             )
         }
@@ -281,7 +281,7 @@ package struct MachineTable: Sendable, Codable, Equatable {
     /// Binds a machine that boots to the key with which it asks; says whether that is news.
     package mutating func enrol(_ name: NodeID, token: String, key: String) throws(Refusal) -> Bool {
         guard var record = self[name], record.power == .booting, record.token == token else {
-            throw Refusal(.conflict, "The cluster does not wait for this machine \(name). Stop it.")
+            throw Refusal(.conflict, "The cluster does not expect this machine \(name). Stop it.")
         }
         guard record.key ?? key == key, key.utf8.count <= 4096 else {
             throw Refusal(.conflict, "Machine \(name) has its certificate, for another key. Tell an administrator.")
@@ -299,7 +299,7 @@ package struct MachineTable: Sendable, Codable, Equatable {
             return false
         }
         (record.power, record.drained, record.reclaimed) = (.draining, record.drained ?? time, time)
-        record.reason = "Drain \(name): its provider takes it back."
+        record.reason = "Drain \(name): its provider reclaims it."
         put(record)
         revision += 1
         return true

@@ -116,25 +116,25 @@ package struct NetworkPolicy: Sendable, Codable, Equatable {
             guard gateways.contains(gateway), let entrance = entrance(at: gateway) else {
                 let known = entrances.map(\.node).filter(gateways.contains).map(\.rawValue).joined(separator: ", ")
                 throw known.isEmpty
-                    ? Refusal(.conflict, "No gateway takes guests yet. `godwit status` says what is wrong.")
-                    : Refusal(.notFound, "'\(gateway)' is no gateway that takes guests. Name one of \(known).")
+                    ? Refusal(.conflict, "No gateway accepts VPN clients yet. `godwit status` says what is wrong.")
+                    : Refusal(.notFound, "'\(gateway)' is not a gateway that accepts VPN clients. Name one of \(known).")
             }
             try add(Guest(name: name, key: key, address: place.address, entrance: entrance, until: until), at: time)
             lastGuest = place.offset
             let end = until.map { ", until \($0)" } ?? ""
-            audit.add("Guest \(name) has \(place.address) at gateway \(gateway)\(end).", by: user.rawValue, at: time)
+            audit.add("VPN client \(name) has \(place.address) at gateway \(gateway)\(end).", by: user.rawValue, at: time)
         case .removeGuest(let name, let user, let time):
             try requireGuest(name)
             remove(name)
-            audit.add("Removed guest \(name).", by: user.rawValue, at: time)
+            audit.add("Removed VPN client \(name).", by: user.rawValue, at: time)
         case .expireGuests(let time):
             for guest in guests where guest.hasEnded(at: time) {
                 remove(guest.name)
-                audit.add("The time of guest \(guest.name) is over.", by: "leader", at: time)
+                audit.add("VPN client \(guest.name) has expired.", by: "leader", at: time)
             }
         case .reportEntrance(let entrance):
             guard gateways.contains(entrance.node), entrance.key.count == 32 else {
-                throw Refusal(.stale, "Node \(entrance.node) is no gateway with a key of 32 bytes.")
+                throw Refusal(.stale, "Node \(entrance.node) is not a gateway with a key of 32 bytes.")
             }
             entrances.removeAll { $0.node == entrance.node || !gateways.contains($0.node) }
             entrances.insert(entrance, at: entrances.firstSortedIndex { $0.node >= entrance.node })
@@ -155,13 +155,13 @@ package struct NetworkPolicy: Sendable, Codable, Equatable {
 
     private mutating func add(_ guest: Guest, at time: Timestamp) throws(Refusal) {
         guard isLabel(guest.name) else {
-            throw Refusal(.invalid, "A guest's name is 1 to 63 of a-z, 0-9 and '-', such as ada-laptop.")
+            throw Refusal(.invalid, "A VPN client's name is 1 to 63 of a-z, 0-9 and '-', such as ada-laptop.")
         }
         guard guest.key.count == 32 else { throw Refusal(.invalid, "A public key of WireGuard has 32 bytes.") }
-        guard !guest.hasEnded(at: time) else { throw Refusal(.invalid, "That date is over. Name a later one.") }
+        guard !guest.hasEnded(at: time) else { throw Refusal(.invalid, "That date is in the past. Name a later one.") }
         if let other = guests.first(where: { $0.name == guest.name || $0.key == guest.key })?.name {
             let what = other == guest.name ? "exists already" : "has that key"
-            throw Refusal(.conflict, "Guest \(other) \(what). Run `godwit site vpn remove \(other)` first.")
+            throw Refusal(.conflict, "VPN client \(other) \(what). Run `godwit site vpn remove \(other)` first.")
         }
         guests.insert(guest, at: guests.firstSortedIndex { $0.name >= guest.name })
     }
@@ -175,13 +175,13 @@ package struct NetworkPolicy: Sendable, Codable, Equatable {
         }
         throw Refusal(
             .exhausted,
-            "There is room for \(guests.count) guests. Remove one with `godwit site vpn remove`."
+            "At most \(guests.count) VPN clients fit. Remove one with `godwit site vpn remove`."
         )
     }
 
     private func requireGuest(_ name: String) throws(Refusal) {
         guard guests.contains(where: { $0.name == name }) else {
-            throw Refusal(.notFound, "There is no guest \(name). `godwit site vpn list` shows every guest.")
+            throw Refusal(.notFound, "There is no VPN client \(name). `godwit site vpn list` shows every VPN client.")
         }
     }
 
@@ -191,7 +191,7 @@ package struct NetworkPolicy: Sendable, Codable, Equatable {
             throw Refusal(.invalid, "A rule has at most \(Self.limits.ports) ports. Write a range, such as 8000-8099.")
         }
         guard rule.from != .names, rule.to != .names || rule.ports.isEmpty else {
-            throw Refusal(.invalid, "'names' stands after --to, and without --port.")
+            throw Refusal(.invalid, "'names' is only valid after --to, and without --port.")
         }
         if case .network(let one) = rule.from, case .network(let other) = rule.to,
             one.address.isIPv6 != other.address.isIPv6

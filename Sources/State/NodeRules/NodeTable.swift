@@ -106,7 +106,7 @@ extension NodeTable {
             registration.vcpus.rawValue.isFinite && (0...65_536).contains(registration.vcpus.rawValue),
             "it has \(registration.vcpus) vCPUs"
         )
-        try require(registration.memory >= .zero, "it has less than no memory")
+        try require(registration.memory >= .zero, "its memory is negative")
         try require((0...4096).contains(registration.deviceCount), "it has \(registration.deviceCount) devices")
         if let gpus = registration.gpus {
             let areShort = gpus.allSatisfy { $0.model?.utf8.count ?? 0 <= 256 }
@@ -124,7 +124,7 @@ extension NodeTable {
                 (1...32).contains(platform.architecture.utf8.count),
                 "its architecture has no name of 1 to 32 bytes"
             )
-            try require(platform.stateSize >= 0, "its processors have less than no state")
+            try require(platform.stateSize >= 0, "the size of its processor state is negative")
         }
         let keys = Set(registration.labels.map(\.key))
         let isCountRight = keys.count == registration.labels.count && keys.count <= 64

@@ -43,7 +43,7 @@ extension ShareTable {
             let least = work / specification.resources.cpus.rawValue
             try require(
                 least <= run,
-                "Its CPU time takes at least \(least.text), and its longest run is \(run.text). Give it more time or vCPUs."
+                "Its CPU time takes at least \(least.text), and its time limit is \(run.text). Give it more time or vCPUs."
             )
         }
         var admitted = specification
@@ -58,10 +58,10 @@ extension ShareTable {
         // A member has no account of their own to evade the quotas with.
         if usable.contains(wanted) || (wanted == own && usable.isEmpty) { return wanted }
         guard account(wanted) != nil else { throw .unknown("account", wanted, among: accounts.map(\.name)) }
-        try require(wanted != ShareAccount.standard, "No job is counted to 'default'. Leave `account` out.")
+        try require(wanted != ShareAccount.standard, "No job can be charged to 'default'. Leave `account` out.")
         try require(
             isAdministrator,
-            "\(user) is no member of account '\(wanted)'. Have an administrator run `godwit account set \(wanted) "
+            "\(user) is not a member of account '\(wanted)'. Have an administrator run `godwit account set \(wanted) "
                 + "--add-member \(user)`."
         )
         return wanted
@@ -93,7 +93,7 @@ extension ShareTable {
         }
         guard let (most, whose) = bounds.min(by: { $0.0 < $1.0 }) else { return }
         let wanted = terms.longestRun ?? most
-        try require(wanted <= most, "The longest run of \(whose) is \(most.documentText). Ask for that or less.")
+        try require(wanted <= most, "The time limit of \(whose) is \(most.documentText). Ask for that or less.")
         terms.longestRun = wanted
     }
 

@@ -87,7 +87,7 @@ package struct ShareTable: Sendable, Codable, Equatable {
         case .setHalfLife(let halfLife, _, let time):
             try require(SchedulingOptions.runs.contains(halfLife), "The half-life is 1 s to 10 years.")
             usage.setHalfLife(halfLife, at: time)
-            sentence = "Usage counts half after \(halfLife.text)."
+            sentence = "The half-life of usage is \(halfLife.text)."
         case .labelNode(let node, let given, _, _):
             try check(given)
             let isOwn = given.contains { $0.key.hasPrefix("godwit-") }
@@ -110,7 +110,7 @@ package struct ShareTable: Sendable, Codable, Equatable {
         try check(names: account.members)
         try require(
             account.name != ShareAccount.standard || account.members.isEmpty,
-            "The account 'default' stands for each user who is in no other, and has no members. Choose another name."
+            "The account 'default' applies to each user without another account, and has no members. Choose another name."
         )
         try accounts.put(account, at: \.name, "account", limit: 4096)
         return sentence(
@@ -146,7 +146,7 @@ package struct ShareTable: Sendable, Codable, Equatable {
         try check(names: new.nodes)
         try check(names: new.accounts)
         if let each = new.each {
-            try require(each != .zero && Amounts.zero.fits(into: each), "Reserve more than nothing.")
+            try require(each != .zero && Amounts.zero.fits(into: each), "Reserve at least some vCPUs, memory or GPUs.")
         }
         var kept = reservations.filter { $0.end > time }
         try kept.put(new, at: \.name, "reservation", limit: 256)
@@ -162,7 +162,7 @@ package struct ShareTable: Sendable, Codable, Equatable {
 
     func check(priority: Int, longestRun: Duration?) throws(Refusal) {
         try require(SchedulingOptions.priorities.contains(priority), "A priority is -1000 to 1000.")
-        try require(longestRun.map(SchedulingOptions.runs.contains) ?? true, "A longest run is 1 s to 10 years.")
+        try require(longestRun.map(SchedulingOptions.runs.contains) ?? true, "A time limit is 1 s to 10 years.")
     }
 
     private func check(names: [some Identifier]) throws(Refusal) {

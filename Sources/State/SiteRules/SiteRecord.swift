@@ -29,7 +29,7 @@ package struct AgreedTime: Sendable, Codable, Equatable {
     mutating func want(_ time: Duration, revision: UInt64) { (wanted, self.revision) = (time, revision) }
 
     mutating func settle(_ revision: UInt64) throws(Refusal) {
-        guard revision == self.revision else { throw Refusal(.stale, "The time was set again meanwhile.") }
+        guard revision == self.revision else { throw Refusal(.stale, "The partition timeout was changed meanwhile.") }
         settled = wanted
     }
 }

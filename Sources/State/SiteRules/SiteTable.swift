@@ -71,11 +71,11 @@ package struct SiteTable: Sendable, Codable, Equatable {
             }
             revision += 1
             electionTimeout.want(timeout, revision: revision)
-            let wait = timeout == .zero ? "the usual time" : timeout.text
-            audit.add("Voters wait \(wait) for a leader: a round trip takes \(roundTrip.text).", by: "leader", at: time)
+            let wait = timeout == .zero ? "the default" : timeout.text
+            audit.add("The election timeout is \(wait): a round trip takes \(roundTrip.text).", by: "leader", at: time)
         case .setCutOff(let site, let since, let time):
             guard known.contains(site), (since == nil) != (self[site].cutOffSince == nil) else {
-                throw Refusal(.stale, "That is no news of site \(site).")
+                throw Refusal(.stale, "The state of site \(site) is unchanged.")
             }
             self[site].cutOffSince = since
             audit.add("Site \(site) is \(since.map { "cut off since \($0)" } ?? "back").", by: "leader", at: time)
@@ -100,7 +100,7 @@ package struct SiteTable: Sendable, Codable, Equatable {
             throw Refusal(.notFound, "There is no site \(site).\(hint) `godwit site list` shows every site.")
         }
         if let timeout = change.partitionTimeout, !(.zero...partitionTimeoutLimit).contains(timeout) {
-            throw Refusal(.invalid, "The jobs of a site go on for at most \(partitionTimeoutLimit.text).")
+            throw Refusal(.invalid, "A site's partition timeout is at most \(partitionTimeoutLimit.text).")
         }
         guard let link = change.link else { return }
         guard link.first < link.second else { throw Refusal(.invalid, "A link is between two different sites.") }
@@ -115,7 +115,7 @@ package struct SiteTable: Sendable, Codable, Equatable {
             revision += 1
             self[change.site].partitionTimeout.want(timeout, revision: revision)
             let time = timeout == .zero ? "`cluster.partitionTimeout`" : timeout.text
-            tell("The jobs of site \(change.site) are to go on for \(time) when it is cut off.")
+            tell("The partition timeout of site \(change.site) is set to \(time).")
         }
         guard let link = change.link else { return }
         let ends = (link.first, link.second)

@@ -26,7 +26,7 @@ package struct SpentStamps: Sendable, Codable, Equatable {
         else { return }
         throw Refusal(
             .conflict,
-            "\(Self.limit) acts that \(act.user) signed later than this one were done before it. Ask again, and set "
+            "\(Self.limit) requests that \(act.user) signed after this one were carried out before it. Try again, and set "
                 + "the clock of this machine if it is behind."
         )
     }

@@ -42,7 +42,7 @@ extension CheckpointKeys {
     /// Replaces the shares of a key, or its plain secret; returns the key as it was.
     package mutating func share(_ number: UInt64, as shares: [KeyShare]) throws(Refusal) -> CheckpointKey {
         guard areSealed, let index = all.firstIndex(where: { $0.number == number }) else {
-            throw Refusal(.stale, "Checkpoint key \(number) is not there, or no sealed one follows it.")
+            throw Refusal(.stale, "Checkpoint key \(number) is not there, or no encrypted one follows it.")
         }
         try Self.require(shares)
         defer { (all[index].secret, all[index].shares) = (SecretBytes([]), shares) }
@@ -50,6 +50,6 @@ extension CheckpointKeys {
     }
 
     private static func require(_ shares: [KeyShare]) throws(Refusal) {
-        guard !shares.isEmpty else { throw Refusal(.invalid, "A key that is sealed for nobody would be lost.") }
+        guard !shares.isEmpty else { throw Refusal(.invalid, "A key that is encrypted for no voter would be lost.") }
     }
 }

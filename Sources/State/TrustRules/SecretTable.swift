@@ -77,7 +77,7 @@ package struct SecretTable: Sendable, Codable, Equatable {
     ) throws(Refusal) -> Acceptance {
         func requireKey(of secret: StoredSecret) throws(Refusal) {
             guard keys.all.contains(where: { $0.number == secret.key && $0.isPerJob == true }) else {
-                throw Refusal(.stale, "Checkpoint key \(secret.key) seals no secret; try again.")
+                throw Refusal(.stale, "Checkpoint key \(secret.key) cannot encrypt secrets; try again.")
             }
         }
         switch command {

@@ -92,7 +92,7 @@ extension TrustRecords {
         audit: inout AuditLog
     ) throws(Refusal) -> Acceptance {
         for text in [sentence, author] where !(1...512).contains(text.utf8.count) {
-            throw Refusal(.invalid, "An entry of the audit has 1 to 512 characters, and so has who made it.")
+            throw Refusal(.invalid, "An audit entry and its author each have 1 to 512 characters.")
         }
         audit.add(sentence, reason: reason, by: author, at: time)
         return Acceptance()
@@ -132,7 +132,7 @@ extension TrustRecords {
         guard known != nil || revocations.all.count < Self.revocationLimit else {
             throw Refusal(
                 .exhausted,
-                "\(Self.revocationLimit) certificates are revoked, and no more can be. Replace the authority instead."
+                "\(Self.revocationLimit) certificates are revoked, and no more can be. Replace the CA instead."
             )
         }
         try checkText(revocation.subject.description, "what is revoked")
@@ -176,18 +176,18 @@ extension TrustRecords {
         guard authority.fingerprint.utf8.count == 64, authority.fingerprint.utf8.allSatisfy(Self.isHexadecimal) else {
             throw Refusal(
                 .invalid,
-                "An authority's fingerprint is the SHA-256 of its certificate: 64 hexadecimal digits."
+                "A CA's fingerprint is the SHA-256 of its certificate: 64 hexadecimal digits."
             )
         }
         guard (1...65_536).contains(authority.pem.utf8.count) else {
-            throw Refusal(.invalid, "An authority's certificate has at most 64 KiB.")
+            throw Refusal(.invalid, "A CA certificate has at most 64 KiB.")
         }
         var acceptance = Acceptance()
         if let known = authorities.first(where: { $0.fingerprint == authority.fingerprint }) {
             guard known.site == authority.site else {
                 throw Refusal(
                     .conflict,
-                    "That authority is trusted for \(Self.scope(known.site)). Remove it first, then add it for "
+                    "That CA is trusted for \(Self.scope(known.site)). Remove it first, then add it for "
                         + "\(Self.scope(authority.site))."
                 )
             }
@@ -196,7 +196,7 @@ extension TrustRecords {
         guard authorities.count < Self.authorityLimit else {
             throw Refusal(
                 .exhausted,
-                "\(Self.authorityLimit) authorities are trusted, and no more can be. Remove one first."
+                "\(Self.authorityLimit) CAs are trusted, and no more can be. Remove one first."
             )
         }
         authorities.append(authority)
@@ -216,7 +216,7 @@ extension TrustRecords {
         audit: inout AuditLog
     ) throws(Refusal) -> Acceptance {
         guard let index = authorities.firstIndex(where: { $0.fingerprint == fingerprint }) else {
-            throw Refusal(.notFound, "No trusted authority has the fingerprint \(fingerprint.prefix(64)).")
+            throw Refusal(.notFound, "No trusted CA has the fingerprint \(fingerprint.prefix(64)).")
         }
         authorities.remove(at: index)
         var acceptance = Acceptance()

@@ -201,6 +201,6 @@ extension ReplicaStatus {
         if membership.isEmpty {
             return "the cluster to let it join, through \(seeds.map { $0.text() }.joined(separator: " or "))"
         }
-        return leader == nil ? "a majority of the cluster's voters to answer" : nil
+        return leader == nil ? "a quorum of the cluster's voters to answer" : nil
     }
 }

@@ -144,7 +144,7 @@ package final class ClusterNode: CallRouting, Service {
         logger.warning(
             "cluster.leader.missing",
             metadata: [
-                "waited": "\(limit.text)", "remedy": "look at `godwit status`: a majority of the voters must answer",
+                "waited": "\(limit.text)", "remedy": "look at `godwit status`: a quorum of the voters must answer",
             ]
         )
     }
@@ -153,9 +153,9 @@ package final class ClusterNode: CallRouting, Service {
     package var obstacle: String? { view.withLock(\.obstacle) }
 
     private static let notCaughtUp =
-        "It has not caught up with a leader: a majority of the voters must answer, and the leader must reach it "
+        "It has not caught up with a leader: a quorum of the voters must answer, and the leader must reach it "
         + "(`cluster.advertise`); if its log says that the leader's certificate is refused, append the ca.crt of "
-        + "the leader's authority to its identity file"
+        + "the leader's CA to its identity file"
 
     /// How far the leader's log goes; Raft tells a follower only how much of what it has already is committed.
     private func leadersEnd() async -> LogIndex? {

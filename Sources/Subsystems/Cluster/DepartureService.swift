@@ -87,7 +87,7 @@ package final class DepartureService: Service {
         guard let record = known.node(node), record.state.isLive, !others.isEmpty else {
             throw RPCFailure(
                 .conflict,
-                "node \(node) has nobody to leave the cluster to: stop its agent instead"
+                "node \(node) is the cluster's only node: stop its agent instead"
             )
         }
         let heirs = others.filter { known.access.mayVote($0.node) }
@@ -125,7 +125,7 @@ package final class DepartureService: Service {
             logger.warning("node.leaving.unconfirmed", metadata: ["waited": "\(patience.text)"])
             throw RPCFailure(
                 .unavailable,
-                "node \(node) has left, but the others have not gone on without its vote yet: its agent runs until they have, and ends by itself"
+                "node \(node) has left, but the others have not removed its vote yet: its agent runs until they have, and then exits"
             )
         }
         return await replica.state.node(node) ?? record
@@ -149,7 +149,7 @@ package final class DepartureService: Service {
             }
             if await bequeath(to: replica.status.membership.voters) { await replica.handOver() }
             guard replica.clock() < deadline else {
-                throw RPCFailure(.unavailable, "no other node could take over the lead of the cluster; try again")
+                throw RPCFailure(.unavailable, "no other node could take over as leader; try again")
             }
             try await Task.sleep(for: .milliseconds(50))
         }

@@ -28,7 +28,7 @@ package final class CheckpointDisk: Sendable {
                     if try name(at: markPath) == known { return nil }
                     guard try FileSystem.list(folder).contains(where: { $0 == ".new" || hasCheckpoints($0) }) else {
                         return "\(folder) does not hold this node's checkpoints: mount the disk that does. "
-                            + "If they are gone for good, say so with `touch \(wordPath)`."
+                            + "If they are permanently lost, confirm that with `touch \(wordPath)`."
                     }
                 }
             } catch {

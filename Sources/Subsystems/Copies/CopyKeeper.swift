@@ -252,7 +252,7 @@ package actor CopyKeeper: CopySource, Service {
             let holders = state.job(key.job)?.checkpoint(key.generation)?.holders ?? []
             let hasHolder = holders.contains { state.node($0)?.state.isLive == true }
             guard retries.failed(key, hasHolder: hasHolder, now: .now) else {
-                return await decline(key, because: "No node that has it could give it: \(reason).")
+                return await decline(key, because: "No node that has it could send it: \(reason).")
             }
             logger.info(
                 "checkpoint.copy.postponed",

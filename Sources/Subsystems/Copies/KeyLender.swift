@@ -24,7 +24,7 @@ struct KeyLender: Sendable {
     func with<Result>(_ job: JobID, _ use: KeyUse, _ body: () async throws -> Result) async throws -> Result {
         let key: CheckpointKey?
         do { key = try await open(job, use) } catch {
-            throw ImageStoreError(Task.isCancelled ? .cancelled : .system, "Its key is not to be had: \(error).")
+            throw ImageStoreError(Task.isCancelled ? .cancelled : .system, "Its key is not available: \(error).")
         }
         await refresh()
         guard let key else { return try await body() }

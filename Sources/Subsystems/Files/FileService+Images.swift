@@ -125,9 +125,9 @@ extension FileService {
         var lack = lack
         if trusted.count < all.count {
             lack.remedy +=
-                " Nodes that neither vote nor may run the job were not asked for it, since the job has variables, secrets, files or mounts."
+                " Nodes that neither vote nor may run the job were not asked for it, since the job has environment variables, secrets, files or mounts."
         } else if !all.isEmpty {
-            lack.remedy += " No other node has given it."
+            lack.remedy += " No other node could supply it."
         }
         lack.remedy += failure
         throw lack

@@ -82,7 +82,7 @@ extension FileService {
     private func store(_ kept: inout WireKeptOutput, as request: WireKeptOutputRequest) async throws {
         guard let job = try await replica.job(JobID(rawValue: kept.job)), job.submitter.rawValue == kept.user,
             let output = job.specification.files.output, let host
-        else { throw RPCFailure(.notFound, "the cluster has forgotten its job; use `godwit output fetch`") }
+        else { throw RPCFailure(.notFound, "the record of its job was deleted; use `godwit output fetch`") }
         // What a later attempt has stored is not replaced.
         let isLast = job.incarnation.rawValue == kept.incarnation
         let names = job.outputSubfolders + (isLast ? [] : ["attempt-\(kept.incarnation)"])

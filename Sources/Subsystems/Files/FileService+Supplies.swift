@@ -44,7 +44,7 @@ extension FileService: JobSupplier {
             guard let name = use.variable else { continue }
             guard let text = String(validating: value, as: UTF8.self), !value.contains(0) else {
                 throw FileProblem(
-                    "the secret '\(use.name)' is no text, so no variable can hold it; take it as a file with `to`"
+                    "the secret '\(use.name)' is not text, so no environment variable can hold it; take it as a file with `to`"
                 )
             }
             environment.append(.init(name: name, value: text))

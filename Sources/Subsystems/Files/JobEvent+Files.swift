@@ -7,7 +7,7 @@ extension JobEvent {
     }
 
     static func fetchingImage(from source: NodeID, progress: String) -> Self {
-        Self(.transferred, code: "fetching", "Its image comes from node \(source): \(progress).")
+        Self(.transferred, code: "fetching", "Its image is being copied from node \(source): \(progress).")
     }
 
     static func imageFetched(on node: NodeID, from source: NodeID) -> Self {
@@ -15,7 +15,7 @@ extension JobEvent {
     }
 
     static func storingOutput(in place: String, progress: String) -> Self {
-        Self(.transferred, code: "storingOutput", "Its output goes to \(place): \(progress).")
+        Self(.transferred, code: "storingOutput", "Its output is being stored in \(place): \(progress).")
     }
 
     /// `action` says what the user did with the output that a node had kept.

@@ -39,7 +39,7 @@ struct ObjectStorage: Sendable {
         else {
             throw FileProblem(
                 "the secret '\(name)' needs the lines AWS_ACCESS_KEY_ID=... and AWS_SECRET_ACCESS_KEY=..., and may have "
-                    + "AWS_REGION=... and AWS_ENDPOINT_URL=https://...; store it anew with `godwit secret set \(name)`"
+                    + "AWS_REGION=... and AWS_ENDPOINT_URL=https://...; store it again with `godwit secret set \(name)`"
             )
         }
         (self.key, self.endpoint) = (key, endpoint)

@@ -46,7 +46,7 @@ package final class AsyncMutex: Sendable {
                     }
                     guard state.waiting.count < limit else {
                         return .failure(
-                            StorageError(.failed, "\(limit) others wait for their turn; try again in a moment.")
+                            StorageError(.failed, "\(limit) other requests are waiting; try again in a moment.")
                         )
                     }
                     state.waiting.append((number, continuation))

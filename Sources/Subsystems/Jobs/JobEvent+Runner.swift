@@ -57,7 +57,7 @@ extension JobEvent {
     /// `awaited` is the memory that post-copy still has to load; `obstacle` says why post-copy was not possible.
     static func resumed(after duration: Duration, awaited: ByteCount?, obstacle: String?) -> Self {
         let memory =
-            awaited.map { "; \($0) of its memory are still on their way" }
+            awaited.map { "; \($0) of its memory are still being loaded" }
             ?? ", with all of its memory in place\(obstacle.map { ", since \($0)" } ?? "")"
         return Self(.restored, code: "resumed", "It ran again after \(duration.text)\(memory).")
     }
@@ -75,7 +75,7 @@ extension JobEvent {
         Self(
             .warned,
             code: "memoryLost",
-            "It was ended, because memory that was still to come from \(source) could not be had: \(problem)"
+            "It was stopped because the rest of its memory from \(source) could not be loaded: \(problem)"
         )
     }
 

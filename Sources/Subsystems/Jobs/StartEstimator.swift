@@ -113,7 +113,7 @@ package actor StartEstimator: Service {
         let (promise, cause) = (broken.promise.specification.name, broken.cause.specification.name)
         let way =
             broken.promise.state == .queued
-            ? "have `godwit job hold \(promise)` said first" : "wait for the end of '\(promise)'"
+            ? "first run `godwit job hold \(promise)`" : "wait for the end of '\(promise)'"
         throw Refusal(
             .conflict,
             "\(outcome): the admitted deadline of '\(promise)' counts on what '\(cause)' would take or keep. "

@@ -14,5 +14,5 @@ extension JobEvent {
 }
 
 extension JobNotification {
-    fileprivate var subject: String { way == .url ? "The call about its end" : "The mail about its end" }
+    fileprivate var subject: String { way == .url ? "The webhook for its end" : "The mail about its end" }
 }

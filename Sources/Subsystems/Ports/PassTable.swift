@@ -36,7 +36,7 @@ struct PassTable: Sendable {
     ) throws -> PortTarget {
         guard number < Self.numberLimit, let index = passes[user]?.firstIndex(where: { $0.id == id && now < $0.end }),
             let target = passes[user]?[index].target
-        else { throw RPCFailure(.notFound, "\(user) has no such pass here, or it is used up; open the port anew") }
+        else { throw RPCFailure(.notFound, "\(user) has no such pass here, or it is used up; open the port again") }
         // The log has recorded one run of a program.
         if case .command = target, number > 0 { throw RPCFailure(.invalid, "a program is connection 0 of its pass") }
         guard passes[user]?[index].used.insert(number).inserted == true else {

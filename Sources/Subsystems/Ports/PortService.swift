@@ -57,7 +57,7 @@ final class PortService: Sendable {
             throw RPCFailure(.invalid, "name a program")
         }
         guard !job.isPaused else {
-            throw RPCFailure(.conflict, "the job is paused; let it go on with `godwit job resume \(job.id)`")
+            throw RPCFailure(.conflict, "the job is paused; resume it with `godwit job resume \(job.id)`")
         }
         // Its arguments may be secret.
         let what = "Asked to run \(program.prefix(100)) in job '\(job.specification.name)'."

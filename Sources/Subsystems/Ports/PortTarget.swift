@@ -55,7 +55,7 @@ enum PortTarget: Sendable, Equatable {
             }
             return RPCFailure(
                 .forbidden,
-                "to forward to an address that is not open takes the right admin; an administrator opens it with "
+                "forwarding to an address that is not open needs the admin role; an administrator opens it with "
                     + "`godwit access addresses add \(address):\(port) --node \(node)`"
             )
         }

@@ -35,7 +35,7 @@ package struct OwnKeys: Sendable {
     }
 
     private static func read(_ path: String) throws -> SealingKey {
-        let remedy = "put its backup there; without one remove it, and the other voters seal the secrets anew"
+        let remedy = "put its backup there; without one remove it, and the other voters encrypt the secrets for it again"
         let secret = try SecretStore.read(path, missingHint: remedy)
         guard secret.count == SealingKey.byteCount else { throw Refusal(.invalid, "\(path) is damaged: \(remedy)") }
         return try SealingKey(secret: secret)
@@ -77,7 +77,7 @@ package struct OwnKeys: Sendable {
         }.map(\.specification.name)
         guard !names.isEmpty else { return nil }
         let some = names.prefix(20).joined(separator: ", ") + (names.count > 20 ? " and \(names.count - 20) more" : "")
-        return "The environment or checkpoints of \(some) cannot be opened: \(Self.remedy(for: newest, in: state))."
+        return "The environment or checkpoints of \(some) cannot be decrypted: \(Self.remedy(for: newest, in: state))."
     }
 
     /// What to do about a key that no voter opens.
@@ -86,6 +86,6 @@ package struct OwnKeys: Sendable {
         return
             "that takes the file \(fileName) of \(names.isEmpty ? "an earlier voter" : "node \(names)"). Copy it from "
             + "its disk or backup into the leader's state folder as sealing-old.key, and restart that agent; "
-            + "without it, cancel the jobs and submit them anew"
+            + "without it, cancel the jobs and submit them again"
     }
 }

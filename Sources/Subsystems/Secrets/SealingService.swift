@@ -54,7 +54,7 @@ actor SealingService: Service {
             (erasure.done, failure) = (wanted, nil)
         } catch {
             failure = (
-                "The log of node \(keeper.node) still holds secrets that it is to forget. \(error)", .now + Self.pause
+                "The log of node \(keeper.node) still holds secrets that it should delete. \(error)", .now + Self.pause
             )
             logger.warning("secrets.erase.failed", metadata: ["error": "\(error)"])
         }
@@ -83,7 +83,7 @@ actor SealingService: Service {
         }
         let long = state.jobs(notSealedUnder: newest.number).first {
             !$0.state.isFinal && SealingPlan.isTooLong($0.specification.environment.map(\.value))
-        }.map { "The environment of \($0.specification.name) is too long to be sealed; give it a file instead." }
+        }.map { "The environment of \($0.specification.name) is too long to be encrypted; give it a file instead." }
         return [failure?.text, keeper.keys.lack(of: closed, in: state), long].compactMap(\.self)
     }
 }

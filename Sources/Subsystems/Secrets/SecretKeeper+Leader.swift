@@ -22,7 +22,7 @@ extension SecretKeeper {
         // One for which nothing can be sealed would hold up the shares of all voters.
         let key = [UInt8](base64: request.publicKey)
         guard key.base64 == request.publicKey, (try? SealingKey.seal([], for: key, purpose: "")) != nil else {
-            throw RPCFailure(.invalid, "this is no public key of X25519")
+            throw RPCFailure(.invalid, "this is not an X25519 public key")
         }
         let command = SealingCommand.publishSealingKey(node: caller, member: request.member, publicKey: key.base64)
         if let refusal = try await replica.propose(.sealing(command)).refusal { throw RPCFailure(refusal) }
@@ -57,15 +57,15 @@ extension SecretKeeper {
     func failure(toOpen number: UInt64) async -> RPCFailure {
         let state = await replica.state
         guard let key = state.checkpointKey(number) else {
-            return RPCFailure(.notFound, "checkpoint key \(number) is destroyed; submit the job anew")
+            return RPCFailure(.notFound, "checkpoint key \(number) is destroyed; submit the job again")
         }
         guard await voters(opening: key).isEmpty else {
             return RPCFailure(
                 .unavailable,
-                "only another voter than node \(node) can open the job's secrets; try again"
+                "only another voter than node \(node) can decrypt the job's secrets; try again"
             )
         }
-        return RPCFailure(.notFound, "no voter can open the job's secrets: \(OwnKeys.remedy(for: key, in: state))")
+        return RPCFailure(.notFound, "no voter can decrypt the job's secrets: \(OwnKeys.remedy(for: key, in: state))")
     }
 
     func voters(opening key: CheckpointKey) async -> [RaftMemberID] {

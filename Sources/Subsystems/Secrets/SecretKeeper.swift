@@ -52,7 +52,7 @@ package struct SecretKeeper: Sendable {
         }
         guard state.sealsSecrets, !values.isEmpty else { return submission }
         guard let key = keys.open(state.checkpointKeys.last) else {
-            throw RPCFailure(.unavailable, "node \(node) has no key to seal with yet; try again", wasNotBegun: true)
+            throw RPCFailure(.unavailable, "node \(node) has no encryption key yet; try again", wasNotBegun: true)
         }
         var sealed = submission
         sealed.sealedEnvironment = try key.seal(values, of: submission.id, hasParts: !parts.isEmpty)
@@ -74,7 +74,7 @@ package struct SecretKeeper: Sendable {
         var specification = record.specification
         let count = specification.environment.count
         guard values.count == count + (sealed.hasParts ? specification.privateParts.count : 0) else {
-            throw RPCFailure(.internal, "the sealed values do not fit the job's variables; submit it anew")
+            throw RPCFailure(.internal, "the encrypted values do not match the job's environment variables; submit it again")
         }
         for index in 0..<count { specification.environment[index].value = values[index] }
         if sealed.hasParts { specification.privateParts = Array(values[count...]) }
@@ -99,7 +99,7 @@ package struct SecretKeeper: Sendable {
             return SecretBytes([UInt8](reply.secret))
         }
         guard key.secret.bytes.count == CheckpointKeys.byteCount else {
-            throw RPCFailure(.internal, "what the leader gave is no checkpoint key; upgrade the older side")
+            throw RPCFailure(.internal, "the leader's answer is not a checkpoint key; upgrade the older side")
         }
         return key
     }

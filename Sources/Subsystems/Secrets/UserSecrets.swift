@@ -78,7 +78,7 @@ extension SecretKeeper {
         }
         let state = await replica.state
         guard state.sealsSecrets, let key = keys.open(state.checkpointKeys.last) else {
-            throw RPCFailure(.unavailable, "node \(node) has no key to seal with yet; try again", wasNotBegun: true)
+            throw RPCFailure(.unavailable, "node \(node) has no encryption key yet; try again", wasNotBegun: true)
         }
         let secret = try key.seal(Array(request.value), as: request.name, of: owner, at: time)
         return try await change(.setSecret(secret), of: owner)

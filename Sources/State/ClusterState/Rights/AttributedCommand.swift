@@ -50,7 +50,7 @@ extension ClusterState {
         throw Refusal(
             .conflict,
             "This request of \(act.user) was carried out before, and a signature counts once. `godwit cluster events "
-                + "--user \(act.user)` shows when; ask anew to have it done again."
+                + "--user \(act.user)` shows when; send a new request to repeat it."
         )
     }
 

@@ -113,13 +113,13 @@ extension ClusterState {
     /// Judged when it is applied and not at the leader's door: the job may change hands between the two.
     func narrowed(_ command: Command, to node: NodeID) throws(Refusal) -> Command {
         guard command.mayCome(from: node), let claim = command.claim else {
-            throw Refusal(.invalid, "Node \(node) speaks for itself and for the jobs that it holds, and no further.")
+            throw Refusal(.invalid, "Node \(node) may report only on itself and on its own jobs.")
         }
         func holds(_ id: JobID) -> Bool { job(id)?.isHeld(by: node) == true }
         func require(_ id: JobID, or isMet: Bool = false) throws(Refusal) {
             // What is said of a job that is forgotten is refused by the rules, in their words.
             guard !isMet, job(id) != nil, !holds(id) else { return }
-            throw Refusal(.stale, "Node \(node) does not hold job \(id), and cannot speak for it.")
+            throw Refusal(.stale, "Node \(node) does not hold job \(id), and may not report on it.")
         }
         switch claim {
         case .itself, .list: break

@@ -60,7 +60,7 @@ extension JobChange {
         record.quickLosses = 0
         if moves {
             let place =
-                yieldsTo.map { ", to make room for \($0 == record.id ? "a reservation" : "job \($0)")" }
+                yieldsTo.map { ", preempted by \($0 == record.id ? "a reservation" : "job \($0)")" }
                 ?? record.node.map { ", because node \($0) is being drained" } ?? ""
             return goOn(from: entry, because: "It was stopped with checkpoint \(entry.generation)\(place).")
         }
@@ -162,7 +162,7 @@ extension JobChange {
     /// Gives up a checkpoint that no node can take.
     mutating func passOver(_ generation: CheckpointGeneration, because reason: String) throws(Refusal) {
         guard record.state == .queued, let resumption = record.resumption, resumption.generation == generation else {
-            throw Refusal(.stale, "Job \(record.id) does not wait to go on from checkpoint \(generation).")
+            throw Refusal(.stale, "Job \(record.id) does not wait to resume from checkpoint \(generation).")
         }
         record.assignment = nil
         next(after: resumption, because: reason)

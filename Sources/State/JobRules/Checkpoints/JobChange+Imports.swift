@@ -132,9 +132,9 @@ extension JobChange {
         guard isForced || !(isAwaited || isLast) else {
             throw refuse(
                 isAwaited
-                    ? "it waits to go on from checkpoint \(generation)"
-                    : "checkpoint \(generation) is the only one that it can go on from",
-                "Remove it all the same with --force."
+                    ? "it waits to resume from checkpoint \(generation)"
+                    : "checkpoint \(generation) is the only one that it can resume from",
+                "Use --force to remove it anyway."
             )
         }
         retire(index)

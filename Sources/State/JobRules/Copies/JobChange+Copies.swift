@@ -28,7 +28,7 @@ extension JobChange {
         guard !entry.holders.contains(node) else {
             throw Refusal(.stale, "Node \(node) is known to have checkpoint \(generation).")
         }
-        guard nodes[node]?.state.isLive == true else { throw Refusal(.stale, "Node \(node) is not there any more.") }
+        guard nodes[node]?.state.isLive == true else { throw Refusal(.stale, "Node \(node) is no longer available.") }
         // One that nobody asked for is told as well: of a restore that fetched the files for itself.
         record.catalog[index].changeCopies { copies in
             copies.holders.append(node)

@@ -13,7 +13,7 @@ struct LostWork {
         guard isReported else { return "" }
         if cpuTime >= .seconds(1) { return " \(cpuTime.text) of CPU time is lost." }
         guard let runTime, runTime >= .seconds(1) else { return "" }
-        return " Up to \(runTime.text) of what it did is done again."
+        return " Up to \(runTime.text) of its work is repeated."
     }
 }
 
@@ -54,7 +54,7 @@ extension JobEvent {
             .warned,
             code: "checkpointEvicted",
             node: node,
-            "Checkpoint \(generation) was let go, newer ones are kept: \(why)"
+            "Checkpoint \(generation) was deleted to free space; newer ones are kept: \(why)"
         )
     }
 
@@ -113,7 +113,7 @@ extension JobEvent {
     static func restored(_ job: JobRecord, from generation: CheckpointGeneration, in duration: Duration) -> Self {
         Self(
             .restored,
-            "Restored from checkpoint \(generation) in \(duration.text); it goes on with \(job.ledger.total.text) of CPU time done.",
+            "Restored from checkpoint \(generation) in \(duration.text); it resumes with \(job.ledger.total.text) of CPU time done.",
             [
                 "startSeconds": duration.inSeconds, "incarnation": Double(job.incarnation.rawValue),
                 "generation": generation.number,
@@ -133,8 +133,8 @@ extension JobEvent {
         return Self(
             .warned,
             reason: Reason(code),
-            "Waits to go on from checkpoint \(from.generation). \(problem) It is tried again by itself, at least once a minute; "
-                + "\(command) tries at once, and with --from-beginning begins the job anew.",
+            "Waits to resume from checkpoint \(from.generation). \(problem) It is retried automatically, at least once a minute; "
+                + "\(command) retries now, and with --from-beginning restarts the job.",
             ["generation": from.generation.number]
         )
     }
@@ -150,9 +150,9 @@ extension JobEvent {
             if !others.isEmpty {
                 "Restore another one (\(list)) with \(job.restoreCommand("--generation"))."
             } else if job.goodCheckpoints.isEmpty {
-                "No complete checkpoint is left; \(job.restoreCommand("--from-beginning")) begins it anew."
+                "No complete checkpoint is left; \(job.restoreCommand("--from-beginning")) restarts it."
             } else {
-                "\(job.restoreCommand()) tries it again, and with --from-beginning begins the job anew."
+                "\(job.restoreCommand()) tries it again, and with --from-beginning restarts the job."
             }
         return Self(.warned, code: "checkpointUnusable", "\(why) \(remedy)")
     }
@@ -162,7 +162,7 @@ extension JobEvent {
         let place = holders.map { ", which is on \(JobChange.names($0))" } ?? ""
         return Self(
             .restarted,
-            "\(why) It goes on from checkpoint \(entry.generation)\(place).\(lost.text)",
+            "\(why) It resumes from checkpoint \(entry.generation)\(place).\(lost.text)",
             ["generation": entry.generation.number, "lostSeconds": lost.cpuTime.inSeconds]
         )
     }
@@ -170,8 +170,8 @@ extension JobEvent {
     static func awaitsHolder(_ job: JobRecord, of entry: CatalogEntry, because why: String, _ lost: LostWork) -> Self {
         Self(
             .warned,
-            "\(why) Checkpoint \(entry.generation) is on \(JobChange.names(entry.holders)) alone, so the job waits for that; "
-                + "\(job.restoreCommand("--from-beginning")) begins it anew.\(lost.text)",
+            "\(why) Checkpoint \(entry.generation) is on \(JobChange.names(entry.holders)) only, so the job waits; "
+                + "\(job.restoreCommand("--from-beginning")) restarts it.\(lost.text)",
             ["generation": entry.generation.number, "lostSeconds": lost.cpuTime.inSeconds]
         )
     }
@@ -203,10 +203,10 @@ extension JobEvent {
     }
 
     static func restartsElsewhere(because why: String, _ lost: LostWork) -> Self {
-        restart("\(why) It begins anew elsewhere.", lost)
+        restart("\(why) It restarts on another node.", lost)
     }
 
-    static func restartsOnRequest(_ lost: LostWork) -> Self { restart("Begins anew, as was asked.", lost) }
+    static func restartsOnRequest(_ lost: LostWork) -> Self { restart("Restarts from the beginning, as requested.", lost) }
 
     private static func restart(_ sentence: String, _ lost: LostWork) -> Self {
         Self(.restarted, sentence + lost.text, ["lostSeconds": lost.cpuTime.inSeconds])

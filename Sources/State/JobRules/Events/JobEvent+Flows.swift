@@ -49,7 +49,11 @@ extension JobEvent {
         Self(.restarted, code: "tasksRestarted", user: user, "\(user) restarted \(count) of its \(total) tasks.")
     }
 
-    static func scheduleEnded(_ name: String) -> Self { Self(.cancelled, "Its schedule '\(name)' has ended.") }
+    /// A job of a scheduled workflow ends in the same state as its schedule.
+    static func scheduleEnded(_ schedule: JobRecord) -> Self {
+        let kind: Decision.Kind = schedule.state == .completed ? .completed : schedule.state == .cancelled ? .cancelled : .failed
+        return Self(kind, "Its schedule '\(schedule.specification.name)' has ended.")
+    }
 
     /// Why a schedule starts a run.
     enum RunCause {
@@ -65,7 +69,7 @@ extension JobEvent {
             case .request(let user): "\(user) started \(name) by hand"
             case .due(let due, nil, _): "The run of \(due.secondsText) is \(name)"
             case .due(let due, let late?, let coversAll):
-                "The run of \(due.secondsText) is \(name), \(late.text) late\(coversAll ? " and for all since" : "")"
+                "The run of \(due.secondsText) is \(name), \(late.text) late\(coversAll ? " and replaces all missed since" : "")"
             }
         return Self(kind, what + (replaces ? "; it replaces the one before." : "."))
     }

@@ -63,7 +63,7 @@ extension JobEvent {
         return Self(
             .warned,
             reason: Reason(.startFailed),
-            "\(next) \(diagnosis) It is tried again by itself, at least once a minute\(bound)."
+            "\(next) \(diagnosis) It is retried automatically, at least once a minute\(bound)."
         )
     }
 
@@ -104,7 +104,7 @@ extension JobEvent {
     }
 
     static func notRecovered(after diagnosis: String) -> Self {
-        Self(.failed, "\(diagnosis) The job says `checkpoint.recovery: fail`.")
+        Self(.failed, "\(diagnosis) The job has `checkpoint.recovery: fail`.")
     }
 
     static func lostTooOften(_ count: Int, after diagnosis: String) -> Self {

@@ -14,7 +14,7 @@ extension JobEvent {
         Self(
             .placed,
             reason: Reason(.migrationPlanned, node: order.to, names: ["source": source.rawValue]),
-            "Will move from node \(source) to node \(order.to). \(order.reason)"
+            "Will migrate from node \(source) to node \(order.to). \(order.reason)"
         )
     }
 
@@ -22,7 +22,7 @@ extension JobEvent {
         Self(
             .migrated,
             reason: migration.cause(.migrationResumed),
-            "Moved from node \(migration.source) to node \(migration.destination); it stood still for \(downtime.text).",
+            "Migrated from node \(migration.source) to node \(migration.destination); the downtime was \(downtime.text).",
             ["downtimeSeconds": downtime.inSeconds, "incarnation": Double(incarnation.rawValue)]
         )
     }
@@ -31,8 +31,8 @@ extension JobEvent {
         Self(
             .migrated,
             reason: Reason(.migrationCompleted, node: migration.destination),
-            "The whole move to node \(migration.destination) took \(total.text): \(raw) of memory and files went across as "
-                + "\(sent). Node \(migration.source) holds nothing of it any more.",
+            "The whole migration to node \(migration.destination) took \(total.text): \(raw) of memory and files were sent as "
+                + "\(sent). Node \(migration.source) has released the job.",
             ["totalSeconds": total.inSeconds, "rawBytes": Double(raw.rawValue), "sentBytes": Double(sent.rawValue)]
         )
     }
@@ -42,7 +42,7 @@ extension JobEvent {
         Self(
             .warned,
             reason: migration.cause(.migrationFailed),
-            "The move to node \(migration.destination) was given up: \(JobChange.clause(problem)). The job stays on node "
+            "The migration to node \(migration.destination) was aborted: \(JobChange.clause(problem)). The job stays on node "
                 + "\(migration.source)."
         )
     }
@@ -52,14 +52,14 @@ extension JobEvent {
         Self(
             .warned,
             reason: migration.cause(.migrationFailed),
-            "The move to node \(migration.destination) failed: \(problem). The job runs on, on node \(migration.source), "
-                + "where it stood still for \(downtime.text); nothing is lost.",
+            "The migration to node \(migration.destination) failed: \(problem). The job continues on node \(migration.source), "
+                + "after a downtime of \(downtime.text); nothing is lost.",
             ["downtimeSeconds": downtime.inSeconds]
         )
     }
 
     static func migrationSourceGone(_ migration: Migration, because why: String) -> Self {
-        Self(.warned, "\(why) The job has left it; node \(migration.destination) goes on with it if it has everything.")
+        Self(.warned, "\(why) The job has migrated away, and continues on node \(migration.destination) if all of its memory has arrived.")
     }
 }
 

@@ -9,7 +9,7 @@ extension JobTable {
         guard change.record.flow != nil || specification.hasFlow else { return }
         var flow = change.record.flow ?? Flow()
         guard flow.awaited?.count == specification.after?.count, (flow.turns == nil) == (specification.schedule == nil)
-        else { throw Refusal(.invalid, "A job with `after` or `schedule` comes by `godwit job submit` alone.") }
+        else { throw Refusal(.invalid, "A job with `after` or `schedule` can only be created with `godwit job submit`.") }
         if let array = specification.array, flow.turns == nil, flow.tasks == nil, flow.isTemplate == nil {
             flow.tasks = TaskTable(count: array.indices.count, of: id)
         }
@@ -136,7 +136,7 @@ extension JobRecord {
 
 extension JobChange {
     func requireUngated() throws(Refusal) {
-        if record.isGated { throw Refusal(.stale, "Job \(record.id) is not to be begun. \(record.message)") }
+        if record.isGated { throw Refusal(.stale, "Job \(record.id) cannot start yet. \(record.message)") }
     }
 
     mutating func judgeDependencies() {

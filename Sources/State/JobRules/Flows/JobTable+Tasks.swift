@@ -127,7 +127,7 @@ extension JobRecord {
 
 extension JobChange {
     mutating func restartTasks(_ indices: TaskIndices?, onlyFailed: Bool, by user: UserID) throws(Refusal) {
-        try requireUnended(else: "it did so just now. Ask again.")
+        try requireUnended(else: "that happened just now. Try again.")
         guard var tasks = record.tasks, record.request == nil else {
             throw refuse("it cannot be restarted now", "Wait for its end.")
         }

@@ -42,7 +42,7 @@ extension JobTable {
     ) {
         for template in Array(jobs(in: .templates(of: schedule.id))) {
             var change = JobChange(template, at: time, in: cluster)
-            change.finish(schedule.state, "Its schedule '\(schedule.specification.name)' has ended.")
+            change.finish(.scheduleEnded(schedule))
             take(change, into: &acceptance)
         }
     }

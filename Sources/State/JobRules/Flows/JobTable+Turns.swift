@@ -114,10 +114,10 @@ let replaces = schedule.overlap == .replace && !isBehind
         }
         try change.requireUnended(else: "`godwit job restart \(name)` starts the schedule again.")
         if job.isOnHold {
-            throw change.refuse("it is held or paused", "Let it go on with `godwit job release` or `resume` first.")
+            throw change.refuse("it is held or paused", "Continue it with `godwit job release` or `resume` first.")
         }
         guard job.mayBeget else { throw change.refuse("it starts no runs now", job.message) }
-        guard !isFull else { throw Refusal(.exhausted, "The cluster holds no more jobs. Wait for some to end.") }
+        guard !isFull else { throw Refusal(.exhausted, "The cluster has reached its limit of jobs. Wait for some to end.") }
         if let other = turns.live.last, overlap == .skip || count(of: .throttled(by: id)) > 0 {
             let why = overlap == .skip ? "has not ended, and the schedule says `overlap: skip`" : "has not begun yet"
             throw Refusal(.conflict, "No run was started: '\(name)[\(other)]' \(why). Wait for it, or cancel it.")

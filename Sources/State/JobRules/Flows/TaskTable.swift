@@ -106,7 +106,7 @@ package struct TaskTable: Sendable, Equatable {
     /// Lets the ended tasks wait again, or those at some positions, and says how many these are.
     package mutating func restart(onlyFailed: Bool, positions: [Int]?, as array: JobID) throws(Refusal) -> Int {
         guard rounds.count < Self.roundLimit else {
-            throw Refusal(.exhausted, "The array was restarted \(Self.roundLimit) times. Submit it anew.")
+            throw Refusal(.exhausted, "The array was restarted \(Self.roundLimit) times. Submit it again.")
         }
         let chosen = (positions ?? Array(0..<count)).filter {
             self[$0].end != nil && !(onlyFailed && self[$0].end == .completed)

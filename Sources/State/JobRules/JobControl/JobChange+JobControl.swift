@@ -10,7 +10,7 @@ extension JobChange {
         switch steering.verb {
         case .hold:
             guard !record.state.mayHaveContainer else {
-                throw refuse("only a job that waits is held", "Let it stand still with `godwit job pause \(name)`.")
+                throw refuse("only a job that waits is held", "Pause it with `godwit job pause \(name)`.")
             }
             halt(\.hold, steering)
         case .pause:
@@ -20,10 +20,10 @@ extension JobChange {
             }
             halt(\.pause, steering)
         case .release:
-            if record.hold == nil, record.isPaused { throw refuse("it is paused", "Say `godwit job resume \(name)`.") }
+            if record.hold == nil, record.isPaused { throw refuse("it is paused", "Run `godwit job resume \(name)`.") }
             try lift(\.hold, steering)
         case .resume:
-            if !record.isPaused, record.hold != nil { throw refuse("it is held", "Say `godwit job release \(name)`.") }
+            if !record.isPaused, record.hold != nil { throw refuse("it is held", "Run `godwit job release \(name)`.") }
             if !record.isPaused, record.state == .suspended { throw refuse("it is not paused", remedyUntilItRuns) }
             try lift(\.pause, steering)
         case .update:
@@ -45,7 +45,7 @@ extension JobChange {
     }
 
     func requireReleased() throws(Refusal) {
-        if record.isOnHold { throw refuse("it is held or paused", "Wait until a user lets it go on.") }
+        if record.isOnHold { throw refuse("it is held or paused", "Wait until a user releases or resumes it.") }
     }
 
     private mutating func halt(_ kind: WritableKeyPath<JobRecord, JobHalt?>, _ steering: JobControl) {
@@ -93,7 +93,7 @@ extension JobChange {
         guard terms != before else { return }
         if record.state.mayHaveContainer { try requireHarmless(terms, isAdministrator: steering.isAdministrator) }
         if let run = terms.longestRun, let grace = terms.warning?.grace, grace >= run {
-            throw refuse("its grace takes \(grace.text)", "Give it a longer run than that.")
+            throw refuse("its grace period is \(grace.text)", "Give it a longer time limit than that.")
         }
         if terms.longestRun == nil { terms.warning = nil }
         record.specification.terms = terms
@@ -112,7 +112,7 @@ extension JobChange {
         }
         // It may have been let in because it ends before a promised start.
         if let old = before.longestRun, terms.longestRun.map({ $0 > old }) ?? true, !isAdministrator {
-            throw refuse("others count on its end", "Ask an administrator to give it more time.")
+            throw refuse("other jobs are planned around its time limit", "Ask an administrator to give it more time.")
         }
         if let run = terms.longestRun, run != before.longestRun, run <= record.runTime(at: time) {
             throw refuse("it has run for \(record.runTime(at: time).text)", "Give it more than that, or cancel it.")
@@ -123,7 +123,7 @@ extension JobChange {
         [
             "priority \(terms.priority)", "account \(terms.account?.rawValue ?? "of its owner")",
             "queue \(terms.queue?.rawValue ?? "none")", "reservation \(terms.reservation?.rawValue ?? "none")",
-            "longest run \(terms.longestRun?.text ?? "none")",
+            "time limit \(terms.longestRun?.text ?? "none")",
         ]
     }
 }

@@ -122,7 +122,7 @@ extension JobTable {
             do throws(Refusal) {
                 // A task that is named gets a whole record.
                 if records[job] == nil, isFull {
-                    throw Refusal(.exhausted, "The cluster holds no more jobs. Act on the whole array.")
+                    throw Refusal(.exhausted, "The cluster has reached its limit of jobs. Act on the whole array.")
                 }
                 let one = try change(job, at: steering.time, in: cluster) { (change) throws(Refusal) in
                     try change.steer(steering, shares: shares)

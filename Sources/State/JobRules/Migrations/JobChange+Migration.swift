@@ -5,13 +5,13 @@ import StateCore
 // Moving a job from node to node while it runs.
 extension JobChange {
     mutating func beginMigration(_ order: MigrationOrder) throws(Refusal) {
-        try requireUnended(else: "nothing is left to move.")
+        try requireUnended(else: "nothing is left to migrate.")
         guard record.state == .running, let source = record.node else {
-            throw refuse("only a running job can be moved", remedyUntilItRuns)
+            throw refuse("only a running job can be migrated", remedyUntilItRuns)
         }
         if let known = record.migration {
             throw refuse(
-                "it is on its way from \(known.source) to \(known.destination) already",
+                "it is migrating from \(known.source) to \(known.destination) already",
                 "Try again when that is done."
             )
         }
@@ -43,14 +43,14 @@ extension JobChange {
     /// The present move, if it is the one that is meant.
     private func migration(_ number: UInt64) throws(Refusal) -> Migration {
         guard let migration = record.migration, migration.number == number else {
-            throw Refusal(.stale, "Move \(number) of job \(record.id) is over.")
+            throw Refusal(.stale, "Migration \(number) of job \(record.id) is over.")
         }
         return migration
     }
 
     mutating func migrationPrepared(_ number: UInt64) throws(Refusal) {
         guard try migration(number).phase == .preparing else {
-            throw Refusal(.stale, "Move \(number) of job \(record.id) is prepared.")
+            throw Refusal(.stale, "Migration \(number) of job \(record.id) is prepared.")
         }
         record.migration?.phase = .prepared
         record.migration?.phaseSince = time
@@ -87,7 +87,7 @@ extension JobChange {
             throw Refusal(.stale, "Job \(record.id) cannot be handed over now: it is \(record.state.rawValue).")
         }
         guard nodes[migration.destination]?.state == .active else {
-            throw refuse("node \(migration.destination) is not there any more", "Give the move up.")
+            throw refuse("node \(migration.destination) is no longer available", "Abort the migration.")
         }
         if let consumed = handover.consumed { record.ledger.record(consumed) }
         (migration.settled, migration.current) = (record.ledger.settled, record.ledger.current)
@@ -101,7 +101,7 @@ extension JobChange {
         record.node = migration.destination
         record.assignment = JobAssignment(node: migration.destination, time: time, reason: migration.reason)
         let way = "from node \(migration.source) to node \(migration.destination)"
-        enter(.migrating, "Stands still while it moves \(way).")
+        enter(.migrating, "Is frozen while it migrates \(way).")
     }
 
     /// It runs at the destination.
@@ -137,9 +137,9 @@ extension JobChange {
     mutating func migrationFailed(_ number: UInt64, reason: String) throws(Refusal) {
         let migration = try migration(number)
         guard migration.phase == .handedOver else {
-            throw Refusal(.stale, "Job \(record.id) is not between two nodes.")
+            throw Refusal(.stale, "Job \(record.id) is not being handed over.")
         }
-        goBack(because: "node \(migration.destination) could not go on with it: \(Self.clause(reason))")
+        goBack(because: "node \(migration.destination) could not resume it: \(Self.clause(reason))")
     }
 
     /// Lets the source's container, which stands still, run on; where it is gone, too, the recovery rule says what
@@ -148,13 +148,13 @@ extension JobChange {
         guard let migration = record.migration else { return }
         let destination = migration.destination
         guard !migration.isSourceLost, nodes[migration.source]?.state.isLive == true else {
-            let what = "It was between two nodes when node \(migration.source) was lost, and \(reason)."
+            let what = "It was migrating when node \(migration.source) was lost, and \(reason)."
             return ended(.lost, cause: what)
         }
         record.lastIncarnation = record.incarnation
         record.incarnation = migration.incarnation
         record.node = migration.source
-        record.assignment = JobAssignment(node: migration.source, time: time, reason: "It came back from a move.")
+        record.assignment = JobAssignment(node: migration.source, time: time, reason: "It came back from a failed migration.")
         (record.ledger.settled, record.ledger.current) = (migration.settled, migration.current)
         record.migration = nil
         noteFailedMigration(reason, declinedBy: destination)

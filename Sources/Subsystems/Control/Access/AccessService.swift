@@ -43,7 +43,7 @@ struct AccessService: Sendable {
     func setGates(_ request: WireAccessGatesRequest, _ call: RPCCall) async throws -> WireAccessReply {
         let names = AccessGate.allCases.map(\.name)
         guard request.gates.allSatisfy(names.contains), !(request.open && request.gates.isEmpty) else {
-            throw RPCFailure(.invalid, "name a gate: \(names.joined(separator: " or "))")
+            throw RPCFailure(.invalid, "name a security setting: \(names.joined(separator: " or "))")
         }
         let gates = AccessGate.allCases.filter { request.gates.isEmpty || request.gates.contains($0.name) }
         return try await change(call) { .setGates(gates, closed: !request.open, by: $0, time: $1) }
@@ -64,7 +64,7 @@ struct AccessService: Sendable {
         guard account?.isRoot != true || request.allowRoot else {
             throw RPCFailure(
                 .invalid,
-                "with the number 0 jobs of \(user) have root's files in all allowed paths; say --allow-root to mean it"
+                "with UID or GID 0, jobs of \(user) can use root's files in all allowed paths; confirm with --allow-root"
             )
         }
         return try await change(call) { .setAccount(account, user: user, by: $0, time: $1) }
@@ -129,7 +129,7 @@ struct AccessService: Sendable {
         _ command: (UserID, Timestamp) -> AccessCommand
     ) async throws -> WireAccessReply {
         guard case .user(_, let user, _) = call.peer else {
-            throw RPCFailure(.forbidden, "this takes a user's certificate with the right admin; ask an administrator")
+            throw RPCFailure(.forbidden, "this needs a user certificate with the admin role; ask an administrator")
         }
         if let refusal = try await replica.propose(.access(command(user, now()))).refusal { throw refusal }
         return await show()
@@ -137,7 +137,7 @@ struct AccessService: Sendable {
 
     private static func user(_ name: String) throws -> UserID {
         guard isLabel(name) else {
-            throw RPCFailure(.invalid, "that is no user's name; write it as it was given to `godwit ca issue --user`")
+            throw RPCFailure(.invalid, "that is not a user name; write it as it was given to `godwit ca issue --user`")
         }
         return UserID(rawValue: name)
     }

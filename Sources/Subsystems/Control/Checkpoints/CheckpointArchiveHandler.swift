@@ -72,7 +72,7 @@ struct CheckpointArchiveHandler: Sendable {
             do { bytes = try await archive.next() } catch let error as ImageStoreError where error.code == .damaged {
                 // A reader of bytes that are not what was written: the same as a scrub has found.
                 _ = await checkpoints.keeper.actOnDamage(job.id, entry.generation, reason: error.description)
-                throw RPCFailure(.unavailable, "\(error) Another copy takes its place where there is one; try again")
+                throw RPCFailure(.unavailable, "\(error) Another copy is used if there is one; try again")
             }
             if bytes.isEmpty { return }
             var reply = WireCheckpointExportReply()

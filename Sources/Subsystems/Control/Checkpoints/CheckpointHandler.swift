@@ -99,9 +99,9 @@ struct CheckpointHandler: Sendable {
         if entry.state == .damaged {
             sentences.append("Cannot be restored; kept until a good one follows, or `godwit checkpoint rm` removes it.")
         } else if job.resumption?.generation == entry.generation, job.state == .queued || job.state == .restoring {
-            sentences.append("'\(name)' goes on from it\(job.state == .queued ? " when there is room" : " now").")
+            sentences.append("'\(name)' resumes from it\(job.state == .queued ? " when capacity is free" : " now").")
         } else if job.newestGoodCheckpoint?.generation == entry.generation {
-            sentences.append("The newest good one: '\(name)' goes on from it when its container or its node is lost.")
+            sentences.append("The newest good one: '\(name)' resumes from it when its container or its node is lost.")
         } else {
             sentences.append("An earlier one of \(job.specification.checkpoint.generations) that '\(name)' keeps.")
         }
@@ -109,13 +109,13 @@ struct CheckpointHandler: Sendable {
         if entry.state == .complete, nodeCount > 1, replicas > 0 {
             let missing = replicas + 1 - entry.holders.count
             if entry.seal == nil {
-                sentences.append("It is not sealed, so it stays on its node.")
+                sentences.append("It is not encrypted, so it stays on its node.")
             } else if !entry.wantedCopies.isEmpty {
                 let names = entry.wantedCopies.map(\.rawValue).joined(separator: ", ")
                 sentences.append("Waits for \(names) to fetch a copy.")
             } else if missing > 0 {
                 sentences.append(
-                    "Waits for \(missing) more cop\(missing == 1 ? "y" : "ies"): no node is there that can take one."
+                    "Waits for \(missing) more cop\(missing == 1 ? "y" : "ies"): no available node can take one."
                 )
             }
         }

@@ -67,7 +67,7 @@ struct RestoreHandler: Sendable {
         var reply = try Self.restoreReply(after, decisions.map(\.decision), fromBeginning: request.fromBeginning)
         // It ran, and goes back to what it was then.
         if record.state == .running, let entry = record.checkpoint(CheckpointGeneration(rawValue: reply.generation)) {
-            reply.message += " What it did in the \((asked - entry.taken).text) since that checkpoint is done again."
+            reply.message += " What it did in the \((asked - entry.taken).text) since that checkpoint is repeated."
         }
         reply.seconds = began.duration(to: .now).inSeconds
         return reply

@@ -68,13 +68,13 @@ struct NodeAdminHandler: Sendable {
             if id == node.node {
                 throw RPCFailure(
                     .conflict,
-                    "node \(id) leads the cluster at this moment: let it go by itself with `godwit node leave \(id)`"
+                    "node \(id) leads the cluster at this moment: remove it with `godwit node leave \(id)`"
                 )
             }
             guard !isAnswering || record.isDraining else {
                 throw RPCFailure(
                     .conflict,
-                    "node \(id) answers. Let it go by itself: `godwit node drain \(id)`, then `godwit node leave \(id)`; removing is for nodes "
+                    "node \(id) answers. Let it leave: `godwit node drain \(id)`, then `godwit node leave \(id)`; removing is for nodes "
                         + "that do not come back"
                 )
             }

@@ -162,7 +162,7 @@ extension WireJobListRequest {
         guard !pageToken.isEmpty else { return nil }
         let parts = pageToken.split(separator: ":")
         guard parts.count == 2, let time = Int64(parts[0]) else {
-            throw RPCFailure(.invalid, "the page token is none that an agent gave; begin without one")
+            throw RPCFailure(.invalid, "the page token is not valid; start without one")
         }
         return JobMark(time: Timestamp(rawValue: time), id: JobID(rawValue: String(parts[1])))
     }

@@ -34,13 +34,13 @@ struct MigrateHandler: Sendable {
         let told = decisions.filter { $0.kind == .migrated }
         guard let first = told.first else {
             let why = decisions.last { $0.kind != .placed }?.sentence ?? "it ended meanwhile"
-            throw RPCFailure(.conflict, "'\(name)' was not moved. \(why)")
+            throw RPCFailure(.conflict, "'\(name)' was not migrated. \(why)")
         }
         if !told.contains(where: { $0.numbers.contains { $0.name == "totalSeconds" } }),
             let end = decisions.last(where: { $0.kind == .restarted || $0.kind == .failed })
         {
             // It ran there, and what it still lacked could not be had.
-            throw RPCFailure(.unavailable, "The move of '\(name)' did not succeed. \(end.sentence)")
+            throw RPCFailure(.unavailable, "The migration of '\(name)' did not succeed. \(end.sentence)")
         }
         func figure(_ name: String) -> Double? { told.lazy.flatMap(\.numbers).first { $0.name == name }?.value }
         reply.message = first.sentence
@@ -74,7 +74,7 @@ struct MigrateHandler: Sendable {
             let record = try await lookup.wait(for: job) { $0.state != .checkpointing }
             let (command, move) = try await plan(record, to: wish, by: user)
             do {
-                let refusal = "'\(record.specification.name)' was not moved to \(move.to)"
+                let refusal = "'\(record.specification.name)' was not migrated to \(move.to)"
                 _ = try await deadlines.propose(
                     keepingPromises: [command],
                     else: refusal,
@@ -94,18 +94,18 @@ struct MigrateHandler: Sendable {
         let name = record.specification.name
         let state = await replica.state
         if let obstacle = MigrationPlan.obstacle(to: record) {
-            throw RPCFailure(.conflict, "'\(name)' was not moved: \(obstacle)")
+            throw RPCFailure(.conflict, "'\(name)' was not migrated: \(obstacle)")
         }
         guard let from = record.node, state.nodes.count(where: { $0.state != .left }) > 1 else {
             throw RPCFailure(
                 .conflict,
-                "'\(name)' was not moved: there is no other node; `godwit node list` shows them"
+                "'\(name)' was not migrated: there is no other node; `godwit node list` shows them"
             )
         }
         let plan = MigrationPlan()
         let doubted = await liveness.leader?.doubted(state) ?? []
         guard await !liveness.isSilent(from) else {
-            throw RPCFailure(.unavailable, "'\(name)' was not moved: node \(from), where it is, does not answer")
+            throw RPCFailure(.unavailable, "'\(name)' was not migrated: node \(from), where it is, does not answer")
         }
         let choice = plan.choose(
             record,
@@ -113,11 +113,11 @@ struct MigrateHandler: Sendable {
             among: NodeView.all(of: state, suspects: doubted, now: now()),
             now: now()
         )
-        guard let to = choice.to else { throw RPCFailure(.conflict, "'\(name)' was not moved. \(choice.reason)") }
+        guard let to = choice.to else { throw RPCFailure(.conflict, "'\(name)' was not migrated. \(choice.reason)") }
         for node in [from, to] where plan.isBusy(node, state) {
             throw RPCFailure(
                 .exhausted,
-                "'\(name)' was not moved: node \(node) takes part in \(plan.limitForNode) moves already; try again when one has ended"
+                "'\(name)' was not migrated: node \(node) takes part in \(plan.limitForNode) migrations already; try again when one has ended"
             )
         }
         let reason = to.rawValue == wish ? "Asked for by \(user)." : "Asked for by \(user). \(choice.reason)"

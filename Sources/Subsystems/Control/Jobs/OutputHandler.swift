@@ -46,7 +46,7 @@ struct OutputHandler: Sendable {
         {
             throw RPCFailure(
                 .forbidden,
-                "node \(asking) does not hold job '\(record.specification.name)', and its output takes a user's right read; "
+                "node \(asking) does not hold job '\(record.specification.name)', and its output needs a user with the read role; "
                     + "ask the cluster's administrator for a certificate made with `godwit ca issue --role read --user NAME`"
             )
         }

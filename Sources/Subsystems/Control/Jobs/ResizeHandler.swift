@@ -71,14 +71,14 @@ struct ResizeHandler: Sendable {
         if let limit = record.memoryLimit, wanted >= limit { return }
         let name = record.specification.name
         guard record.migration == nil else {
-            throw RPCFailure(.conflict, "'\(name)' is moving to another node; lower its memory limit when it is there")
+            throw RPCFailure(.conflict, "'\(name)' is migrating to another node; lower its memory limit when it is there")
         }
         let isToGoOn = record.state == .suspended || record.resumption != nil
         let entry = record.resumption.map { record.checkpoint($0.generation) } ?? record.newestGoodCheckpoint
         guard isToGoOn, let entry, wanted < entry.raw else { return }
         throw RPCFailure(
             .conflict,
-            "'\(name)' may need more than \(wanted) to go on: checkpoint \(entry.generation) holds \(entry.raw) of memory and files; "
+            "'\(name)' may need more than \(wanted) to resume: checkpoint \(entry.generation) holds \(entry.raw) of memory and files; "
                 + "restore it first, then lower its memory limit"
         )
     }

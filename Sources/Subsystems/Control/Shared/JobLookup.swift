@@ -33,7 +33,7 @@ package struct JobLookup: Sendable {
             if condition(record) { return record }
         }
         try Task.checkCancellation()
-        throw RPCFailure(.unavailable, "job \(id) was forgotten while it was waited for")
+        throw RPCFailure(.unavailable, "job \(id) was deleted during the wait")
     }
 
     /// Some tasks of an array, or runs of a schedule.

@@ -108,8 +108,8 @@ struct ShareHandler: Sendable {
             else { continue }
             throw RPCFailure(
                 .conflict,
-                "job '\(job.specification.name)' on node \(place) was promised its deadline, \(deadline); begin the "
-                    + "reservation after that, or say --force"
+                "job '\(job.specification.name)' on node \(place) has an admitted deadline, \(deadline); begin the "
+                    + "reservation after that, or use --force"
             )
         }
     }

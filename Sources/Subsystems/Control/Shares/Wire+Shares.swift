@@ -178,8 +178,8 @@ extension JobRecord {
 
         let name = specification.name.contains("[") ? "'\(specification.name)'" : specification.name
         return isPaused
-            ? "Paused by \(halt.by); `godwit job resume \(name)` lets it go on."
-            : "Held by \(halt.by); `godwit job release \(name)` lets it go on."
+            ? "Paused by \(halt.by); `godwit job resume \(name)` resumes it."
+            : "Held by \(halt.by); `godwit job release \(name)` releases it."
     }
 
     func addTerms(to summary: inout WireJobSummary, at time: Timestamp) {

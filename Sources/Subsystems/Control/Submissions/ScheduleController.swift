@@ -34,7 +34,7 @@ struct ScheduleController: LeaderController {
         }
         let recurrence = try Recurrence(text: schedule.when)
         guard let first = recurrence.first(at: now, in: rules) else {
-            throw Refusal(.invalid, "schedule: '\(schedule.when)' has no run to come. Name days that lie ahead.")
+            throw Refusal(.invalid, "schedule: '\(schedule.when)' has no future run. Name days in the future.")
         }
         let some = sequence(first: first) { recurrence.next(after: $0, submitted: now, in: rules) }.prefix(3)
         let sentence = "Its first runs: \(some.map(\.secondsText).joined(separator: ", "))."

@@ -59,7 +59,7 @@ extension SubmitHandler {
         if !request.allowInfeasible, let (cause, message) = await obstacle(to: all, searches: request.refuseMissing) {
             throw RPCFailure(
                 .conflict,
-                "nothing was submitted. \(message) Submit it with --allow-infeasible to have it tried all the same",
+                "nothing was submitted. \(message) Submit it with --allow-infeasible to try it anyway",
                 reason: .infeasible(Reason(cause, node: node.node))
             )
         }

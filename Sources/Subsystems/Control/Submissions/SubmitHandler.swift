@@ -83,7 +83,7 @@ struct SubmitHandler: Sendable {
                 let cause = forecast.isLate ? Reason(.deadlineTooEarly) : forecast.obstacle?.reason
                 throw RPCFailure(
                     .conflict,
-                    "'\(specification.name)' was not submitted. \(reason) \(remedy) with --allow-infeasible to have it tried all the same",
+                    "'\(specification.name)' was not submitted. \(reason) \(remedy) with --allow-infeasible to try it anyway",
                     reason: .infeasible(isInfeasible ? cause : Reason(.missingPath, node: forecast.node))
                 )
             }

@@ -31,13 +31,13 @@ struct AuthorityHandler: Sendable {
             throw RPCFailure(.invalid, error.message)
         }
         guard let certificate = certificates.first, certificates.count == 1 else {
-            throw RPCFailure(.invalid, "the file holds \(certificates.count) authorities; add one after the other")
+            throw RPCFailure(.invalid, "the file holds \(certificates.count) CA certificates; add one at a time")
         }
         guard certificate.authorityCluster == node.cluster, certificate.delegation == nil else {
             throw RPCFailure(
                 .invalid,
-                "\(certificate.subject) is not an authority of cluster \(node.cluster): make one for a site with `godwit ca init --cluster "
-                    + "\(node.cluster) --folder ...`; a delegate is trusted by itself"
+                "\(certificate.subject) is not a CA of cluster \(node.cluster): make one for a site with `godwit ca init --cluster "
+                    + "\(node.cluster) --folder ...`; an intermediate CA is trusted automatically"
             )
         }
         guard certificate.notAfter > now() else {
@@ -59,7 +59,7 @@ struct AuthorityHandler: Sendable {
         if authority.site != nil, trust?.tls.bundle.ownAuthority?.fingerprintDigits == authority.fingerprint {
             throw RPCFailure(
                 .conflict,
-                "the agent that answers lives on this authority: bound to a site it would shut others out"
+                "this agent's own certificate comes from this CA, so binding it to a site would lock out other nodes"
             )
         }
         _ = try await replica.commit(.trust(.trust(authority)))
@@ -88,7 +88,7 @@ struct AuthorityHandler: Sendable {
         guard digits.count >= 8 else {
             throw RPCFailure(
                 .invalid,
-                "name the authority by at least 8 digits of its fingerprint; `godwit ca trust list` shows them"
+                "name the CA by at least 8 digits of its fingerprint; `godwit ca trust list` shows them"
             )
         }
         let found = await replica.state.authorities.filter { $0.fingerprint.hasPrefix(digits) }
@@ -97,10 +97,10 @@ struct AuthorityHandler: Sendable {
             throw RPCFailure(
                 found.isEmpty ? .notFound : .invalid,
                 !found.isEmpty
-                    ? "\(found.count) authorities begin with \(digits): write more digits"
+                    ? "\(found.count) CAs begin with \(digits): write more digits"
                     : inFile
-                        ? "that authority is trusted because it is in the agents' identity files: it goes when they are replaced by files without it"
-                        : "no authority that was added begins with \(digits); `godwit ca trust list` shows them"
+                        ? "that CA is trusted because it is in the agents' identity files; replace them with files without it"
+                        : "no CA that was added begins with \(digits); `godwit ca trust list` shows them"
             )
         }
         let nodes = request.force ? [] : try await nodes(livingOn: authority.fingerprint)

@@ -34,7 +34,7 @@ struct KeyringHandler: Sendable {
     /// Adds a key; the leader brings it into use when all have it, and then takes the older ones away.
     func keyringRotate(_ request: WireKeyringRotateRequest, _ call: RPCCall) async throws -> WireKeyringRotateReply {
         guard let stored = await replica.state.keyring else {
-            throw RPCFailure(.conflict, "there is no keyring yet: a cluster of one has no gossip to seal")
+            throw RPCFailure(.conflict, "there is no keyring yet: a cluster of one has no gossip to encrypt")
         }
         var keyring = try GossipKeyring.decode(stored.secret.bytes.span)
         guard keyring.keyNumbers.count == 1 else {
@@ -51,7 +51,7 @@ struct KeyringHandler: Sendable {
         var reply = WireKeyringRotateReply()
         reply.id = UInt32(number)
         reply.message =
-            "Key \(number) is on its way to all agents; it is used in about ten seconds, and the older key goes ten seconds after that."
+            "Key \(number) is being distributed to all agents; it is used in about ten seconds, and the older key is removed ten seconds after that."
         return reply
     }
 }

@@ -92,7 +92,7 @@ struct RevocationHandler: Sendable {
         guard let leader, await !leader.takeVote(of: node), !isForced else { return }
         throw RPCFailure(
             .conflict,
-            "node \(node) votes, and without its vote those that answer are no majority: bring back or remove what does not answer "
+            "node \(node) votes, and without its vote the reachable voters are not a quorum: bring back or remove what does not answer "
                 + "(`godwit cluster voters`) first, or use --force and `godwitd recover`"
         )
     }

@@ -45,8 +45,8 @@ struct OutputHook: JobHook {
         }
         let required = report.missing.filter { output.requiredPaths?.contains($0) == true }
         let optional = report.missing.filter { !required.contains($0) }
-        if !required.isEmpty { warnings.append("It has written nothing at \(listed(required)), which is required.") }
-        if !optional.isEmpty { warnings.append("It has written nothing at \(listed(optional)).") }
+        if !required.isEmpty { warnings.append("It wrote nothing at \(listed(required)), which is required.") }
+        if !optional.isEmpty { warnings.append("It wrote nothing at \(listed(optional)).") }
         let sentence = (warnings + report.warnings).joined(separator: " ")
         guard !sentence.isEmpty else { return commands }
         let (job, incarnation, fails) = (key.job, key.incarnation, report.failure != nil || !required.isEmpty)

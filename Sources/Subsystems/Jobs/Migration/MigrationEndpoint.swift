@@ -36,7 +36,7 @@ package struct NoMigrations: MigrationLink {
         from node: NodeID,
         receiving receive: @escaping @Sendable (MigrationPart) async throws -> Void
     ) async throws {
-        throw RPCFailure(.unimplemented, "this agent takes no jobs from others")
+        throw RPCFailure(.unimplemented, "this agent accepts no migrations")
     }
 
     package func fetchFrames(
@@ -44,11 +44,11 @@ package struct NoMigrations: MigrationLink {
         from node: NodeID,
         receiving receive: @escaping @Sendable (HeldFrames) async throws -> Void
     ) async throws {
-        throw RPCFailure(.unimplemented, "this agent takes no jobs from others")
+        throw RPCFailure(.unimplemented, "this agent accepts no migrations")
     }
 
     package func fetchPages(_ request: PagesRequest, from node: NodeID) async throws -> [DumpPiece] {
-        throw RPCFailure(.unimplemented, "this agent takes no jobs from others")
+        throw RPCFailure(.unimplemented, "this agent accepts no migrations")
     }
 }
 
@@ -233,7 +233,7 @@ package final class MigrationEndpoint: Sendable {
         let key = Key(job: request.job, number: request.number)
         try check(key, node)
         guard case .open(_, let memory?)? = departure(key)?.stage else {
-            throw RPCFailure(.notFound, "this node has no memory of job \(request.job) for its move \(request.number)")
+            throw RPCFailure(.notFound, "this node has no memory of job \(request.job) for its migration \(request.number)")
         }
         let pieces: [DumpPiece]
         do {
@@ -266,7 +266,7 @@ package final class MigrationEndpoint: Sendable {
 
     private func check(_ key: Key, _ node: NodeID) throws(RPCFailure) {
         guard departure(key)?.destination == node else {
-            throw RPCFailure(.notFound, "job \(key.job) does not move from here to node \(node)")
+            throw RPCFailure(.notFound, "job \(key.job) does not migrate from here to node \(node)")
         }
     }
 
@@ -281,14 +281,14 @@ package final class MigrationEndpoint: Sendable {
         switch departure(key)?.stage {
         case .open(let dump, _): return dump
         case .coming:
-            throw RPCFailure(.unavailable, "job \(key.job) is still being dumped for its move \(key.number)")
+            throw RPCFailure(.unavailable, "job \(key.job) is still being dumped for its migration \(key.number)")
         // To a destination that takes memory later, a dump that is not here is gone for good.
         case .over, nil: throw Self.notHere(key)
         }
     }
 
     private static func notHere(_ key: Key) -> RPCFailure {
-        RPCFailure(.notFound, "this node has no dump of job \(key.job) for its move \(key.number)")
+        RPCFailure(.notFound, "this node has no dump of job \(key.job) for its migration \(key.number)")
     }
 }
 

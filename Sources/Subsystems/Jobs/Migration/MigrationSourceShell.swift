@@ -112,7 +112,7 @@ actor MigrationSourceShell {
         case .core(let event): core.receive(event, now: .now)
         case .state(let verdict):
             // Before, only the answer to a proposal counts.
-            if core.phase == .holding { tell(verdict, known: "the move is over") }
+            if core.phase == .holding { tell(verdict, known: "the migration is over") }
         case nil: core.tick(now: .now)
         }
         while true {

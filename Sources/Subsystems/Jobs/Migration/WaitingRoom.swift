@@ -30,7 +30,7 @@ final class WaitingRoom<Key: Hashable & Sendable>: Sendable {
         guard isToCome() else { return }
         let (wakes, waker) = AsyncStream<Void>.makeStream()
         guard let place = take(key, waker) else {
-            throw RPCFailure(.exhausted, "\(self.limit) calls wait here for moves already; try again")
+            throw RPCFailure(.exhausted, "\(self.limit) calls wait here for migrations already; try again")
         }
         defer { leave(key, place) }
         guard isToCome() else { return }

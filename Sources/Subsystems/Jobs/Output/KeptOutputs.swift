@@ -29,7 +29,7 @@ package struct KeptOutputs: Sendable {
     /// Where one is, or would be.
     package func folder(of id: String) throws(RPCFailure) -> String {
         guard OutputFolders.isPlain(id), !id.hasSuffix(".json") else {
-            throw RPCFailure(.invalid, "this is no id of kept output; `godwit output list` shows them")
+            throw RPCFailure(.invalid, "this is not an ID of kept output; `godwit output list` shows them")
         }
         return "\(root)/\(id)"
     }

@@ -83,7 +83,7 @@ extension ContainerExit {
         case .signalled(let number, let isOutOfMemory):
             isOutOfMemory ? "killed by the kernel: out of memory" : "ended by signal \(number)"
         case .notStarted(let reason): "not started: \(reason)"
-        case .fenced: "ended by its node, which was out of touch with the cluster"
+        case .fenced: "ended by its node, which had lost contact with the cluster"
         case .shutdown: "stopped because its node shut down"
         case .lost: "lost: nobody saw it end"
         }

@@ -159,7 +159,7 @@ extension JobRunner {
             let verdict = record?.verdict(on: key.incarnation, at: node, move: number) ?? .released
             shell.stateChanged(verdict)
             // The leader, a user or the destination has given it up.
-            if verdict == .isOurs || verdict == .released { shell.giveUp("the move was given up") }
+            if verdict == .isOurs || verdict == .released { shell.giveUp("the migration was aborted") }
             if let migration = record?.migration, migration.number == number, migration.phase == .running {
                 shell.destinationRuns()
             }
@@ -313,7 +313,7 @@ extension JobRunner {
             await follow { record in
                 guard let migration = record?.migration, migration.number == number, migration.destination == node
                 else {
-                    return shell.tell(.withdrawn(reason: "the move is over"))
+                    return shell.tell(.withdrawn(reason: "the migration is over"))
                 }
                 if let handover = migration.handover { shell.tell(.handedOver(isLazy: handover.isLazy)) }
                 if migration.isSourceLost { shell.tell(.sourceLost) }

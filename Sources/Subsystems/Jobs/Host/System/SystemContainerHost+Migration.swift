@@ -112,14 +112,14 @@ extension SystemContainerHost: MigrationHost {
             throw ContainerError(
                 .settingInvalid,
                 "The folder \(mount.source), which the job has mounted, is not on this node.",
-                remedy: "Move the job only to where its mounted folders are."
+                remedy: "Migrate the job only to nodes where its mounted folders are."
             )
         }
         let space = try FileSystem.space(at: scratch).available
         guard facts.room <= space else {
             throw ContainerError(
                 .diskFull,
-                "The job uses \(facts.memory) of memory, \(scratch) has room for \(space), and \(facts.room) are needed for the move.",
+                "The job uses \(facts.memory) of memory, \(scratch) has room for \(space), and \(facts.room) are needed for the migration.",
                 remedy: "Free memory, or give checkpoints.tmpfs more room."
             )
         }
