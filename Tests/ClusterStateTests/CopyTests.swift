@@ -140,7 +140,7 @@ struct CopyTests {
                 time: Bench.at(11)
             )
         )
-        #expect(bench.refusal(wish)?.message.contains("not sealed") == true)
+        #expect(bench.refusal(wish)?.message.contains("not encrypted") == true)
         bench.exited(.lost, at: 20)
         let elsewhere = Command.job(.assign(job: Bench.id(1), node: Bench.nodeID(2), reason: "r.", time: Bench.at(21)))
         #expect(bench.refusal(elsewhere)?.message.contains("on node n1 alone") == true)

@@ -40,6 +40,38 @@ struct AdmissionChainTests {
         }
     }
 
+    @Test func `An import is refused without the job's secrets`() async throws {
+        let text = ControlBench.job("probe", "secrets: [word]")
+        let job = try DocumentShell().jobSpecification(Array(text.utf8), name: "job.yaml", baseFolder: "/")
+        try await ControlBench.with { control in
+            let failure = await #expect(throws: RPCFailure.self) {
+                _ = try await control.checks.imported(job, as: JobID(rawValue: "a"), at: .epoch, call)
+            }
+            #expect(failure?.code == .conflict && failure?.message.contains("no secret 'word'") == true)
+        }
+    }
+
+    @Test func `An import that uses the node's programs runs as its owner's Unix user`() async throws {
+        let text = "{name: probe, image: {rootfs: /}, command: [work]}"
+        let job = try DocumentShell().jobSpecification(Array(text.utf8), name: "job.yaml", baseFolder: "/")
+        try await ControlBench.with { control in
+            let id = JobID(rawValue: "a")
+            let failure = await #expect(throws: RPCFailure.self) {
+                _ = try await control.checks.imported(job, as: id, at: .epoch, call)
+            }
+            #expect(failure?.code == .forbidden && failure?.message.contains("no Unix user") == true)
+
+            let account = Account(uid: 1000, gid: 100)
+            let commands: [AccessCommand] = [
+                .setAccount(account, user: Self.ada, by: Self.ada, time: .epoch),
+                .setScripts(ScriptRules(image: nil, runsOnNodes: true), by: Self.ada, time: .epoch),
+                .setGates([.paths], closed: true, by: Self.ada, time: .epoch),
+            ]
+            for command in commands { _ = try await control.checks.replica.commit(.access(command)) }
+            #expect(try await control.checks.imported(job, as: id, at: .epoch, call).account == account)
+        }
+    }
+
     @Test func `A submission checks the queue first, and a restart last`() async throws {
         var job = try privilegedJob()
         job.terms.queue = QueueID(rawValue: "absent")

@@ -124,7 +124,9 @@ extension NodeControllerCheckpointTests {
         let sentence = try #require(try await bench.sentences(id, .restarted).first)
         #expect(
             sentence.contains(
-                rule == .restart ? "The job has `checkpoint.recovery: restart`, so it starts from the beginning." : "There is no good checkpoint"
+                rule == .restart
+                    ? "The job has `checkpoint.recovery: restart`, so it starts from the beginning."
+                    : "There is no good checkpoint"
             )
         )
         await bench.stop()

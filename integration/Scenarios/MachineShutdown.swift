@@ -56,7 +56,11 @@ struct MachineShutdown: Scenario {
         try await agent.start()
         let counted = try await count(of: agent, beyond: before + 20)
         try expect(zip(counted, counted.dropFirst()).allSatisfy { $0 + 1 == $1 }, "work was repeated: \(counted)")
-        try await expectHistory(of: "polite", at: agent, has: "its node shut down. The job has `checkpoint.recovery: restart`, so it starts from the")
+        try await expectHistory(
+            of: "polite",
+            at: agent,
+            has: "its node shut down. The job has `checkpoint.recovery: restart`, so it starts from the"
+        )
         _ = try await run.eventually("the second start of polite") { try agent.processes(of: unsaved).first }
         for job in [saved, unsaved] { try await agent.ask { try await $0.cancel(job) } }
         try await agent.end(SIGTERM)

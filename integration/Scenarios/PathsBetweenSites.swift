@@ -25,7 +25,12 @@ struct PathsBetweenSites: NetworkScenario {
         let (near, far) = try await (sites.container("near", on: "south3"), sites.container("far", on: "west3"))
         for address in [far.address, far.address6] { try await sites.expectWay(from: near, to: address) }
         let story = Story(sites: sites, near: near, far: far, stream: try await near.stream(to: far.address))
-        try await sites.expectAnswer("site trace south3 west3", at: "north2", has: "relays it, encrypted", "decrypts it")
+        try await sites.expectAnswer(
+            "site trace south3 west3",
+            at: "north2",
+            has: "relays it, encrypted",
+            "decrypts it"
+        )
         try await story.plannedChanges()
         try await story.deaths()
         try await story.directLine()

@@ -69,7 +69,10 @@ struct SecretsAreSealed: Scenario {
         try await cluster.stop()
         let recover = ProgramCommand(run.programs + "/godwitd", ["recover", "--config", n3.folder + "/agent.yaml"])
         let said = try await ProcessRunner.run(recover, timeout: .seconds(40)).outputText
-        try expect(said.contains("of keeper cannot be decrypted") && said.contains("of node n1"), "recover says: \(said)")
+        try expect(
+            said.contains("of keeper cannot be decrypted") && said.contains("of node n1"),
+            "recover says: \(said)"
+        )
     }
 
     /// Upgrades one agent after the other; returns the checkpoint keys that stood in their logs.

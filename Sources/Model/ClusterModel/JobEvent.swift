@@ -19,9 +19,14 @@ package struct JobEvent: Sendable, Equatable {
         _ sentence: String,
         _ numbers: KeyValuePairs<String, Double?> = [:]
     ) {
-        self.init(kind, reason: reason, sentence, numbers: numbers.compactMap { name, value in
-            value.map { Decision.Number(name: name, value: $0) }
-        })
+        self.init(
+            kind,
+            reason: reason,
+            sentence,
+            numbers: numbers.compactMap { name, value in
+                value.map { Decision.Number(name: name, value: $0) }
+            }
+        )
     }
 
     /// Makes an event whose numbers are only known at run time.

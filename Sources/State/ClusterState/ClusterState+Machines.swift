@@ -98,7 +98,12 @@ extension ClusterState {
                 acceptance.add(try accept(.nodeLeft(departure)))
             }
             let identity = "spiffe://\(machines.cluster)/site/\(settings.site)/node/\(name)"
-            let revocation = Revocation(.identity(identity), by: author, time: time, reason: "its machine was destroyed")
+            let revocation = Revocation(
+                .identity(identity),
+                by: author,
+                time: time,
+                reason: "its machine was destroyed"
+            )
             do {
                 acceptance.add(
                     try trustRecords.apply(.revoke(revocation), keys: &keys, neededKeys: { [] }, audit: &auditLog)

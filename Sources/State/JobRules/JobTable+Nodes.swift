@@ -156,7 +156,9 @@ extension JobTable {
                 deadline: job.deadline ?? job.deadlineOfTasks
             )
             // Every array is judged, a single job only when it is in danger.
-            if record.id == id { change.decide(.reported(end != nil ? .admitted : job.isParent ? .queued : .warned, sentence)) }
+            if record.id == id {
+                change.decide(.reported(end != nil ? .admitted : job.isParent ? .queued : .warned, sentence))
+            }
             take(change, into: &acceptance)
         }
         return acceptance

@@ -134,7 +134,10 @@ package struct MachineTable: Sendable, Codable, Equatable {
             if let agent = new.via.first(where: { other.number(of: $0) != nil })
                 ?? other.via.first(where: { new.number(of: $0) != nil })
             {
-                throw Refusal(.conflict, "Node \(agent) cannot both call a provider and be an autoscaled machine. Change --via.")
+                throw Refusal(
+                    .conflict,
+                    "Node \(agent) cannot both call a provider and be an autoscaled machine. Change --via."
+                )
             }
         }
         guard new.nodes.isEmpty, let taken = nodes.first(where: { new.number(of: $0) != nil && self[$0] == nil }) else {

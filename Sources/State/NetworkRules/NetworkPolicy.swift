@@ -117,12 +117,19 @@ package struct NetworkPolicy: Sendable, Codable, Equatable {
                 let known = entrances.map(\.node).filter(gateways.contains).map(\.rawValue).joined(separator: ", ")
                 throw known.isEmpty
                     ? Refusal(.conflict, "No gateway accepts VPN clients yet. `godwit status` says what is wrong.")
-                    : Refusal(.notFound, "'\(gateway)' is not a gateway that accepts VPN clients. Name one of \(known).")
+                    : Refusal(
+                        .notFound,
+                        "'\(gateway)' is not a gateway that accepts VPN clients. Name one of \(known)."
+                    )
             }
             try add(Guest(name: name, key: key, address: place.address, entrance: entrance, until: until), at: time)
             lastGuest = place.offset
             let end = until.map { ", until \($0)" } ?? ""
-            audit.add("VPN client \(name) has \(place.address) at gateway \(gateway)\(end).", by: user.rawValue, at: time)
+            audit.add(
+                "VPN client \(name) has \(place.address) at gateway \(gateway)\(end).",
+                by: user.rawValue,
+                at: time
+            )
         case .removeGuest(let name, let user, let time):
             try requireGuest(name)
             remove(name)

@@ -104,7 +104,10 @@ package actor NotificationService: Service {
         case .failed(let why) where tries < pauses.count:
             stages[notification] = .resting(tries: tries + 1, until: .now + pauses[tries])
             guard tries == 0 else { return }
-            let warning = JobEvent.notificationFailed(notification, why, retries: pauses.count).decision(for: job.id, at: now())
+            let warning = JobEvent.notificationFailed(notification, why, retries: pauses.count).decision(
+                for: job.id,
+                at: now()
+            )
             _ = try? await replica.propose(.job(.note([warning])))
             return
         case .sent: event = .notified(notification)

@@ -35,7 +35,8 @@ package struct OwnKeys: Sendable {
     }
 
     private static func read(_ path: String) throws -> SealingKey {
-        let remedy = "put its backup there; without one remove it, and the other voters encrypt the secrets for it again"
+        let remedy =
+            "put its backup there; without one remove it, and the other voters encrypt the secrets for it again"
         let secret = try SecretStore.read(path, missingHint: remedy)
         guard secret.count == SealingKey.byteCount else { throw Refusal(.invalid, "\(path) is damaged: \(remedy)") }
         return try SealingKey(secret: secret)

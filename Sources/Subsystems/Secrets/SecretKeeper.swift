@@ -74,7 +74,10 @@ package struct SecretKeeper: Sendable {
         var specification = record.specification
         let count = specification.environment.count
         guard values.count == count + (sealed.hasParts ? specification.privateParts.count : 0) else {
-            throw RPCFailure(.internal, "the encrypted values do not match the job's environment variables; submit it again")
+            throw RPCFailure(
+                .internal,
+                "the encrypted values do not match the job's environment variables; submit it again"
+            )
         }
         for index in 0..<count { specification.environment[index].value = values[index] }
         if sealed.hasParts { specification.privateParts = Array(values[count...]) }

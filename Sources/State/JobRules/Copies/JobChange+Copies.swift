@@ -10,7 +10,7 @@ extension JobChange {
         let entry = record.catalog[index]
         guard entry.state == .complete, entry.seal != nil else {
             throw refuse(
-                "checkpoint \(generation) is \(entry.seal == nil ? "not sealed" : entry.state.rawValue)",
+                "checkpoint \(generation) is \(entry.seal == nil ? "not encrypted" : entry.state.rawValue)",
                 "Copy another one."
             )
         }

@@ -158,7 +158,8 @@ extension JobEvent {
     }
 
     /// `holders` is nil for an agent that never registered.
-    static func resumes(from entry: CatalogEntry, on holders: [NodeID]?, because why: String, _ lost: LostWork) -> Self {
+    static func resumes(from entry: CatalogEntry, on holders: [NodeID]?, because why: String, _ lost: LostWork) -> Self
+    {
         let place = holders.map { ", which is on \(JobChange.names($0))" } ?? ""
         return Self(
             .restarted,
@@ -206,7 +207,9 @@ extension JobEvent {
         restart("\(why) It restarts on another node.", lost)
     }
 
-    static func restartsOnRequest(_ lost: LostWork) -> Self { restart("Restarts from the beginning, as requested.", lost) }
+    static func restartsOnRequest(_ lost: LostWork) -> Self {
+        restart("Restarts from the beginning, as requested.", lost)
+    }
 
     private static func restart(_ sentence: String, _ lost: LostWork) -> Self {
         Self(.restarted, sentence + lost.text, ["lostSeconds": lost.cpuTime.inSeconds])

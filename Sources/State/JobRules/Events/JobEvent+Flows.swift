@@ -51,7 +51,8 @@ extension JobEvent {
 
     /// A job of a scheduled workflow ends in the same state as its schedule.
     static func scheduleEnded(_ schedule: JobRecord) -> Self {
-        let kind: Decision.Kind = schedule.state == .completed ? .completed : schedule.state == .cancelled ? .cancelled : .failed
+        let kind: Decision.Kind =
+            schedule.state == .completed ? .completed : schedule.state == .cancelled ? .cancelled : .failed
         return Self(kind, "Its schedule '\(schedule.specification.name)' has ended.")
     }
 
@@ -96,7 +97,9 @@ extension JobEvent {
 extension Awaited {
     /// What a job needed of this broken dependency, and what happened instead.
     fileprivate var need: String {
-        let how = isSkipped == true ? "was skipped" : end == .completed ? "has completed" : end == .failed ? "has failed" : "was cancelled"
+        let how =
+            isSkipped == true
+            ? "was skipped" : end == .completed ? "has completed" : end == .failed ? "has failed" : "was cancelled"
         return "It needs the \(on.rawValue) of '\(reference)', which \(how)"
     }
 }

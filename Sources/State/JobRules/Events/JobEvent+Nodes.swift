@@ -27,7 +27,8 @@ extension JobEvent {
         )
     }
 
-    static func migrationCompleted(_ migration: Migration, in total: Duration, raw: ByteCount, sent: ByteCount) -> Self {
+    static func migrationCompleted(_ migration: Migration, in total: Duration, raw: ByteCount, sent: ByteCount) -> Self
+    {
         Self(
             .migrated,
             reason: Reason(.migrationCompleted, node: migration.destination),
@@ -59,7 +60,10 @@ extension JobEvent {
     }
 
     static func migrationSourceGone(_ migration: Migration, because why: String) -> Self {
-        Self(.warned, "\(why) The job has migrated away, and continues on node \(migration.destination) if all of its memory has arrived.")
+        Self(
+            .warned,
+            "\(why) The job has migrated away, and continues on node \(migration.destination) if all of its memory has arrived."
+        )
     }
 }
 

@@ -9,7 +9,9 @@ extension JobTable {
         guard change.record.flow != nil || specification.hasFlow else { return }
         var flow = change.record.flow ?? Flow()
         guard flow.awaited?.count == specification.after?.count, (flow.turns == nil) == (specification.schedule == nil)
-        else { throw Refusal(.invalid, "A job with `after` or `schedule` can only be created with `godwit job submit`.") }
+        else {
+            throw Refusal(.invalid, "A job with `after` or `schedule` can only be created with `godwit job submit`.")
+        }
         if let array = specification.array, flow.turns == nil, flow.tasks == nil, flow.isTemplate == nil {
             flow.tasks = TaskTable(count: array.indices.count, of: id)
         }

@@ -90,8 +90,12 @@ extension JobTable {
                 change.record.flow?.turns?.backlog = (turns.backlog ?? []) + [due]
                 change.record.flow?.turns?.counts.left += 1
             } else {
-                let cause = JobEvent.RunCause.due(due, late: isMissed ? time - due : nil, coversAll: schedule.missed == .once)
-let replaces = schedule.overlap == .replace && !isBehind
+                let cause = JobEvent.RunCause.due(
+                    due,
+                    late: isMissed ? time - due : nil,
+                    coversAll: schedule.missed == .once
+                )
+                let replaces = schedule.overlap == .replace && !isBehind
                 addRun(to: &change, due: due, because: cause, replaces: replaces, in: cluster, into: &acceptance)
             }
         }
@@ -117,12 +121,21 @@ let replaces = schedule.overlap == .replace && !isBehind
             throw change.refuse("it is held or paused", "Continue it with `godwit job release` or `resume` first.")
         }
         guard job.mayBeget else { throw change.refuse("it starts no runs now", job.message) }
-        guard !isFull else { throw Refusal(.exhausted, "The cluster has reached its limit of jobs. Wait for some to end.") }
+        guard !isFull else {
+            throw Refusal(.exhausted, "The cluster has reached its limit of jobs. Wait for some to end.")
+        }
         if let other = turns.live.last, overlap == .skip || count(of: .throttled(by: id)) > 0 {
             let why = overlap == .skip ? "has not ended, and the schedule says `overlap: skip`" : "has not begun yet"
             throw Refusal(.conflict, "No run was started: '\(name)[\(other)]' \(why). Wait for it, or cancel it.")
         }
-        addRun(to: &change, due: time, because: .request(by: user), replaces: overlap == .replace, in: cluster, into: &acceptance)
+        addRun(
+            to: &change,
+            due: time,
+            because: .request(by: user),
+            replaces: overlap == .replace,
+            in: cluster,
+            into: &acceptance
+        )
         acceptance.submitted = change.record.flow?.turns.map { id.child($0.last) }
         take(change, into: &acceptance)
         return acceptance

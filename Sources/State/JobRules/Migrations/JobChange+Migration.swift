@@ -154,7 +154,11 @@ extension JobChange {
         record.lastIncarnation = record.incarnation
         record.incarnation = migration.incarnation
         record.node = migration.source
-        record.assignment = JobAssignment(node: migration.source, time: time, reason: "It came back from a failed migration.")
+        record.assignment = JobAssignment(
+            node: migration.source,
+            time: time,
+            reason: "It came back from a failed migration."
+        )
         (record.ledger.settled, record.ledger.current) = (migration.settled, migration.current)
         record.migration = nil
         noteFailedMigration(reason, declinedBy: destination)

@@ -71,7 +71,10 @@ struct ResizeHandler: Sendable {
         if let limit = record.memoryLimit, wanted >= limit { return }
         let name = record.specification.name
         guard record.migration == nil else {
-            throw RPCFailure(.conflict, "'\(name)' is migrating to another node; lower its memory limit when it is there")
+            throw RPCFailure(
+                .conflict,
+                "'\(name)' is migrating to another node; lower its memory limit when it is there"
+            )
         }
         let isToGoOn = record.state == .suspended || record.resumption != nil
         let entry = record.resumption.map { record.checkpoint($0.generation) } ?? record.newestGoodCheckpoint

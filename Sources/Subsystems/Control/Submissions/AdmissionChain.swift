@@ -91,11 +91,7 @@ package struct AdmissionChain: Sendable {
             case .notifications:
                 if let notify = job.notify {
                     for case let refusal? in notify.ways.map({ notifyRules.refusal(of: notify, by: $0) }) {
-                        throw RPCFailure(
-                            .forbidden,
-                            "job '\(job.name)': \(refusal)",
-                            reason: Reason(.notifyForbidden)
-                        )
+                        throw RPCFailure.notifyForbidden(job.name, refusal)
                     }
                 }
             case .access:

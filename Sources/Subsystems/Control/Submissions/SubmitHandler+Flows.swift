@@ -57,11 +57,7 @@ extension SubmitHandler {
     ) async throws -> (JobRecord?, DryRun?) {
         var all = try await submissions(of: work, .submission, call)
         if !request.allowInfeasible, let (cause, message) = await obstacle(to: all, searches: request.refuseMissing) {
-            throw RPCFailure(
-                .conflict,
-                "nothing was submitted. \(message) Submit it with --allow-infeasible to try it anyway",
-                reason: .infeasible(Reason(cause, node: node.node))
-            )
+            throw RPCFailure.infeasible(nil, cause: Reason(cause, node: node.node), message)
         }
         all[0].idempotencyKey = request.idempotencyKey.isEmpty ? nil : request.idempotencyKey
         let dryRun = await forecaster.dryRun(ofArray: all[0])

@@ -34,11 +34,7 @@ struct SubmitHandler: Sendable {
         guard let job = work.single else { return try await submit(work, request, call) }
         let (specification, account) = try await checks.admit(job, .submission, call)
         if let impossible = await controller.impossibility(specification) {
-            throw RPCFailure(
-                .invalid,
-                "job '\(specification.name)' can never run here: \(impossible)",
-                reason: .infeasible(Reason(.noEligibleNode, node: node.node))
-            )
+            throw RPCFailure.neverRuns(specification.name, on: node.node, impossible)
         }
         // A job without an objective is promised nothing, so nobody needs to see it first, and many share one write.
         var reply =
@@ -78,14 +74,9 @@ struct SubmitHandler: Sendable {
             let searches = request.refuseMissing && account == nil
             let lack = isInfeasible || !searches ? nil : await lack(specification, on: forecast.node)
             if let reason = isInfeasible ? forecast.refusal : lack {
-                // More time helps only where time is what is missing.
-                let remedy = isInfeasible && forecast.isLate ? "Allow more time, or submit it" : "Submit it"
                 let cause = forecast.isLate ? Reason(.deadlineTooEarly) : forecast.obstacle?.reason
-                throw RPCFailure(
-                    .conflict,
-                    "'\(specification.name)' was not submitted. \(reason) \(remedy) with --allow-infeasible to try it anyway",
-                    reason: .infeasible(isInfeasible ? cause : Reason(.missingPath, node: forecast.node))
-                )
+                let missing = Reason(.missingPath, node: forecast.node)
+                throw RPCFailure.infeasible(specification.name, cause: isInfeasible ? cause : missing, reason)
             }
         }
         var generator = SystemRandomNumberGenerator()
@@ -194,15 +185,6 @@ struct SubmitHandler: Sendable {
             (reply.id, reply.name, reply.node) = (record.id.rawValue, specification.name, record.node?.rawValue ?? "")
             if let admission = record.admission { reply.admission = admission.wire }
         }
-    }
-}
-
-extension Reason {
-    /// The reason of a refused submission: the details of its cause, and that cause's code under the name `cause`.
-    static func infeasible(_ cause: Reason?) -> Reason {
-        var reason = cause ?? Reason(.infeasible)
-        (reason.code, reason.names["cause"]) = (.infeasible, cause?.code.rawValue)
-        return reason
     }
 }
 

@@ -12,7 +12,12 @@ struct LateEndHook: JobHook {
             record.metDeadline == true || record.ledger.total.inSeconds > amount.inSeconds * 1.1
         else { return }
         let outside = runner.controller.qos.outsideText(key.job)
-        let event = JobEvent.endedLate(by: ended - deadline, used: record.ledger.total, declared: amount, outside: outside)
+        let event = JobEvent.endedLate(
+            by: ended - deadline,
+            used: record.ledger.total,
+            declared: amount,
+            outside: outside
+        )
         await runner.note(event)
     }
 }

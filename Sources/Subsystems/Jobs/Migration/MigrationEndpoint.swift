@@ -233,7 +233,10 @@ package final class MigrationEndpoint: Sendable {
         let key = Key(job: request.job, number: request.number)
         try check(key, node)
         guard case .open(_, let memory?)? = departure(key)?.stage else {
-            throw RPCFailure(.notFound, "this node has no memory of job \(request.job) for its migration \(request.number)")
+            throw RPCFailure(
+                .notFound,
+                "this node has no memory of job \(request.job) for its migration \(request.number)"
+            )
         }
         let pieces: [DumpPiece]
         do {

@@ -146,7 +146,12 @@ extension JobRunner {
         return record.state == .restoring && record.incarnation == key.incarnation
     }
 
-    private func tellPostponement(_ key: ContainerKey, _ generation: CheckpointGeneration, _ code: Reason.Code, _ reason: String) async {
+    private func tellPostponement(
+        _ key: ContainerKey,
+        _ generation: CheckpointGeneration,
+        _ code: Reason.Code,
+        _ reason: String
+    ) async {
         logger.warning("restore.postponed", metadata: ["container": "\(key)", "reason": "\(reason)"])
         await note(.restoreDelayed(generation, code, reason))
     }

@@ -160,7 +160,8 @@ extension Paths {
             var hop = WireSiteHop()
             (hop.node, hop.site) = (node.rawValue, (core.links.first { $0.node == node }?.site ?? core.site).rawValue)
             hop.roundTripSeconds = ((answers.first { $0.path.last == node }?.at ?? start) - start).inSeconds
-            hop.how = node == core.node ? "encrypts it" : node == route.path.last ? "decrypts it" : "relays it, encrypted"
+            hop.how =
+                node == core.node ? "encrypts it" : node == route.path.last ? "decrypts it" : "relays it, encrypted"
             return hop
         }
         reply.packetWhy = route.why

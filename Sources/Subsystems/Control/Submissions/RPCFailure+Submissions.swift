@@ -1,0 +1,42 @@
+import ClusterState
+import JobModel
+import Transport
+
+// Refusals of a submission that have a reason code. The CLI of 0.4.0 recognises them by `--allow-infeasible`, "can
+// never run here" and "`notify.".
+extension RPCFailure {
+    /// The job asks for more than this single node has.
+    static func neverRuns(_ job: String, on node: NodeID, _ problem: String) -> RPCFailure {
+        RPCFailure(
+            .invalid,
+            "job '\(job)' can never run here: \(problem)",
+            reason: .infeasible(Reason(.noEligibleNode, node: node))
+        )
+    }
+
+    /// The job would miss its deadline or could not start; `job` is nil for a workflow, an array or a schedule.
+    static func infeasible(_ job: String?, cause: Reason?, _ explanation: String) -> RPCFailure {
+        let outcome = job.map { "'\($0)' was not submitted" } ?? "nothing was submitted"
+        // More time helps only where time is what is missing.
+        let remedy = cause?.code == .deadlineTooEarly ? "Allow more time, or submit it" : "Submit it"
+        return RPCFailure(
+            .conflict,
+            "\(outcome). \(explanation) \(remedy) with --allow-infeasible to try it anyway",
+            reason: .infeasible(cause)
+        )
+    }
+
+    /// Administrators do not allow the job's notification address.
+    static func notifyForbidden(_ job: String, _ problem: String) -> RPCFailure {
+        RPCFailure(.forbidden, "job '\(job)': \(problem)", reason: Reason(.notifyForbidden))
+    }
+}
+
+extension Reason {
+    /// The details of the cause, with that cause's code under the name `cause`.
+    fileprivate static func infeasible(_ cause: Reason?) -> Reason {
+        var reason = cause ?? Reason(.infeasible)
+        (reason.code, reason.names["cause"]) = (.infeasible, cause?.code.rawValue)
+        return reason
+    }
+}

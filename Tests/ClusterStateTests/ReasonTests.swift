@@ -1,0 +1,63 @@
+import ClusterState
+import JobModel
+import Testing
+
+/// The codes that the state machine gives to audit entries, obstacles and decisions.
+struct ReasonTests {
+    private static func cluster(version: Int) -> Bench {
+        var bench = Bench()
+        for node in 1...2 { bench.apply(.node(.registerNode(Bench.registration(node) { $0.speaks = version }))) }
+        return bench
+    }
+
+    @Test(arguments: [9, 10])
+    func `An audit entry names its node from version 10 on`(version: Int) {
+        var bench = Self.cluster(version: version)
+        bench.lose(2, at: 10)
+        #expect(bench.state.audit.last?.reason == (version == 10 ? Reason(.nodeLost, node: Bench.nodeID(2)) : nil))
+    }
+
+    @Test func `An obstacle to a restore is recorded once for each code, however it is worded`() {
+        var bench = Self.cluster(version: 10)
+        let (job, node) = (Bench.id(1), Bench.nodeID(1))
+        func begin(at seconds: Double) {
+            if bench.job.assignedNode == nil {
+                bench.apply(.job(.assign(job: job, node: node, reason: "Goes to n1.", time: Bench.at(seconds))))
+            }
+            bench.apply(.job(.begin(job: job, node: node, time: Bench.at(seconds))))
+        }
+        bench.submit()
+        begin(at: 1)
+        bench.started()
+        bench.checkpoint(on: 1, consumed: .seconds(3), at: 5)
+        bench.exited(.lost, at: 100)
+        let obstacles: [(Reason.Code, String)] = [
+            (.checkpointUnavailable, "No answer."), (.checkpointUnavailable, "Timed out."), (.restoreBlocked, "Busy."),
+        ]
+        for (index, (code, text)) in obstacles.enumerated() {
+            let seconds = Double(200 + 100 * index)
+            begin(at: seconds)
+            let failure = RestoreFailure(
+                job: job,
+                incarnation: bench.job.incarnation,
+                generation: CheckpointGeneration(rawValue: 1),
+                reason: text,
+                isDamaged: false,
+                isOutside: true,
+                code: code,
+                time: Bench.at(seconds)
+            )
+            bench.apply(.checkpoint(.restoreFailed(failure)))
+            #expect(bench.job.waitReason?.code == code && bench.job.message.contains(text))
+        }
+        let warnings = bench.decisions.filter { $0.kind == .warned }
+        #expect(warnings.map(\.cause.code) == [.checkpointUnavailable, .restoreBlocked])
+    }
+
+    @Test func `A job that runs out of time fails with a code of its own`() {
+        var bench = Bench.running { $0.terms.longestRun = .seconds(10) }
+        #expect(bench.job.stateReason == Reason(.running))
+        bench.exited(.signalled(number: 9, isOutOfMemory: false), at: 20)
+        #expect(bench.job.state == .failed && bench.decisions.last?.cause.code.rawValue == "timeLimit")
+    }
+}
