@@ -55,22 +55,31 @@ struct HelpTests {
         #expect(printed == shipped, "print them anew: godwit completions \(shell) > agents/completions/\(file)")
     }
 
-    @Test func theManualKnowsEveryCommandAndOption() async throws {
-        let manual = try String(decoding: File.read("\(repository)/agents/man/godwit.1"), as: UTF8.self)
-        let written = Set(lines(manual).flatMap { $0.split(separator: " ").map(String.init) })
-        for entry in Self.entries where entry.command.configuration.subcommands.isEmpty {
-            let words = entry.words.dropFirst().joined(separator: " ")
-            #expect(manual.contains(".It Cm \(words)"), "agents/man/godwit.1 has no entry for '\(words)'")
-            let help = await execute(Array(entry.words.dropFirst()) + ["--help"]).output
-            for word in help.split(whereSeparator: { " ,\n".contains($0) }) where word.hasPrefix("--") && word.count > 2
-            {
-                let option = word.dropFirst(2).prefix { $0.isLetter || $0 == "-" }
-                #expect(
-                    written.contains("-\(option)") || option.isEmpty,
-                    "agents/man/godwit.1 does not know --\(option)"
-                )
-            }
+    /// `GODWIT_RECORD=1` rewrites the section.
+    @Test func theManualPageHasTheHelpOfEveryCommand() async throws {
+        let path = "\(repository)/agents/man/godwit.1"
+        let manual = try String(decoding: File.read(path), as: UTF8.self)
+        let start = try #require(manual.firstRange(of: ".Sh COMMANDS\n")).upperBound
+        let end = try #require(manual.firstRange(of: ".Sh GLOBAL OPTIONS\n")).lowerBound
+        var section = [#".\" Generated from each command's --help by HelpTests."#]
+        for entry in Self.entries.dropFirst() {
+            let words = Array(entry.words.dropFirst())
+            let help = await execute(words + ["--help"], width: 76).output
+            section += [".Ss \(words.joined(separator: " "))", ".Bd -literal"] + Self.roff(ofHelp: help) + [".Ed"]
         }
+        let expected = String(manual[..<start]) + section.joined(separator: "\n") + "\n" + String(manual[end...])
+        if environment("GODWIT_RECORD") == "1" { return try File.replace(path, with: Array(expected.utf8)) }
+        #expect(manual == expected, "run the test with GODWIT_RECORD=1 and commit agents/man/godwit.1")
         for status in [0, 1, 2, 3, 4, 5, 6, 7, 130] { #expect(manual.contains("\n.It \(status)\n")) }
+    }
+
+    /// The lines of a help text, escaped for roff, without what the page says once for all commands.
+    private static func roff(ofHelp help: String) -> [String] {
+        let kept = lines(help).prefix { $0 != "GLOBAL OPTIONS:" && $0 != "SUBCOMMANDS:" }
+            .filter { !$0.hasPrefix("  --version ") && !$0.hasPrefix("  -h, --help ") }
+        return kept.reversed().drop { $0.isEmpty || $0 == "OPTIONS:" }.reversed().map { line in
+            let text = line.replacing("OVERVIEW: ", with: "").replacing("\\", with: "\\e").replacing("-", with: "\\-")
+            return text.hasPrefix(".") || text.hasPrefix("'") ? "\\&" + text : text
+        }
     }
 }

@@ -162,7 +162,7 @@ struct TrustServiceTests {
         func objection(_ fingerprint: String, _ nodes: [NodeID], isForced: Bool = false) -> String? {
             TrustView.objection(toRemoving: fingerprint, own: "aa", nodes: nodes, isForced: isForced)
         }
-        #expect(objection("aa", [], isForced: true)?.contains("lives on this authority") == true)
+        #expect(objection("aa", [], isForced: true)?.contains("uses this CA") == true)
         #expect(objection("bb", nodes)?.contains("plover, stint") == true)
         #expect(objection("bb", nodes, isForced: true) == nil && objection("bb", []) == nil)
     }

@@ -12,8 +12,8 @@ on ip address add 198.19.254.1/32 dev lo
 mkdir "$run/ca" "$run/providers"
 quietly godwit ca init --cluster quickstart --folder "$run/ca"
 quietly godwit ca issue --folder "$run/ca" --node first --site here --out "$run/first.pem"
-quietly godwit ca issue --folder "$run/ca" --user me --right admin --out "$run/me.pem"
-quietly godwit ca delegate --folder "$run/ca" --out "$run/issuer"
+quietly godwit ca issue --folder "$run/ca" --user me --role admin --out "$run/me.pem"
+quietly godwit ca intermediate --folder "$run/ca" --out "$run/issuer"
 printf 'kind: local\nfolder: %s\n' "$run/machines" >"$run/providers/local.yaml"
 cat >"$run/first.yaml" <<YAML
 identity: {bundle: $run/first.pem, issuer: $run/issuer}

@@ -35,7 +35,7 @@ say "north is 10.1.0.0/24, and its gateway can be dialled at 198.19.1.1."
 say "south is 10.2.0.0/24, behind NAT: nobody can dial it. No worker reaches anything outside its site."
 mkdir "$run/ca"
 quietly godwit ca init --cluster quickstart --folder "$run/ca"
-quietly godwit ca issue --folder "$run/ca" --user me --right admin --out "$run/me.pem"
+quietly godwit ca issue --folder "$run/ca" --user me --role admin --out "$run/me.pem"
 start north1 north-gateway gateway
 start north3 north-worker worker 10.1.0.1
 await 60 "the start of north" '[.nodes[] | select(.state == "alive")] | length == 2' node list
@@ -49,7 +49,7 @@ command: [/bin/linpack, --order, "1500", --solves, "$(calculate "15 * 10 / $one"
 env: {OPENBLAS_NUM_THREADS: "1"}
 resources: {cpus: 1, cpuLimit: 0.5}
 checkpoint: {recovery: restore}
-objective: {cpuTime: 18s, frame: 90s}
+objective: {cpuTime: 18s, deadline: 90s}
 YAML
 sed 's/^/    | /' "$run/linpack.yaml"
 typed job submit "$run/linpack.yaml"

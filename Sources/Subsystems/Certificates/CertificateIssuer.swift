@@ -75,8 +75,9 @@ package struct CertificateIssuer: Sendable {
             {
                 throw TLSError(
                     .wrongPeer,
-                    "node \(asking) is of the authority of site \(site), and this issuer is not: give an agent "
-                        + "a delegate of that authority (`godwit ca intermediate`), or use `godwit ca renew FILE`"
+                    "node \(asking) has a certificate from the CA of site \(site), and this issuer belongs to "
+                        + "another CA: give an agent an intermediate of that CA (`godwit ca intermediate`), or use "
+                        + "`godwit ca renew FILE`"
                 )
             }
             signed = try authority.answer(

@@ -219,13 +219,12 @@ package struct TrustView: Sendable {
     ) -> String? {
         if fingerprint == own {
             return
-                "the agent that answers, which leads the cluster, lives on this authority itself: renew its certificate from another one "
-                + "that is trusted, then remove this one"
+                "the leader itself uses this CA: renew its certificate from another trusted CA, then remove this one"
         }
         guard !nodes.isEmpty, !isForced else { return nil }
         return
-            "\(nodes.count == 1 ? "node" : "nodes") \(nodes.map(\.rawValue).joined(separator: ", ")) would be shut out: issue them certificates of "
-            + "another authority first, or use --force"
+            "\(nodes.count == 1 ? "node" : "nodes") \(nodes.map(\.rawValue).joined(separator: ", ")) would be "
+            + "shut out: issue them certificates of another CA first, or use --force"
     }
 }
 

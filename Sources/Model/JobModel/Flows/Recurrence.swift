@@ -47,7 +47,7 @@ private struct RepeatingInterval {
         count = UInt32(parts[0]).map(Int64.init)
         guard parts.count == 3, count ?? 0 > 0 || ["", "-1"].contains(parts[0]) else {
             throw QuantityTextError(
-                "'\(text)' is no repeating interval; write R/START/PERIOD, or R5/START/PERIOD for five turns"
+                "'\(text)' is no repeating interval; write R/START/PERIOD, or R5/START/PERIOD for five runs"
             )
         }
         start = WrittenMoment(text: parts[1]) ?? WrittenMoment(text: parts[1] + "T00:00")

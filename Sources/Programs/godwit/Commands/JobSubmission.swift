@@ -89,7 +89,8 @@ struct JobSubmit: GodwitCommand {
 
             Files of Slurm, PBS, Kubernetes, Marathon, Chronos, Nomad and Compose are accepted too. Settings that are \
             not carried over are listed first; a difference that could change the result is refused with status 4 \
-            unless --accept names it.
+            unless --accept names it. While such a job runs, submitting its file again gives NAME-2, NAME-3 and so on, \
+            unless it has a schedule.
 
             Several files and folders are submitted in order, stopping at the first failure; jobs already submitted \
             keep running. With several files, --wait behaves like 'godwit job wait'. Words after a script are its \

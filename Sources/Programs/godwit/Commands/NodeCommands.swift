@@ -116,7 +116,12 @@ struct NodeDrain: GodwitCommand {
 
     @OptionGroup var node: NodeArgument
 
-    @Flag(help: "Stop the jobs immediately instead of migrating them.")
+    @Flag(
+        help: """
+            Stop the jobs instead of migrating them; they resume elsewhere from their newest replicated checkpoint, or \
+            restart.
+            """
+    )
     var now = false
 
     @OptionGroup(title: "Global options") var options: ClusterOptions

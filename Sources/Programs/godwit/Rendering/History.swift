@@ -6,8 +6,6 @@ extension Presentation {
     func story(_ reply: WireJobExplainReply, tellsAll: Bool = false) -> [String] {
         let (job, history) = (reply.job, JobHistory(reply, includesAll: tellsAll, style: self))
         let steps = history.steps
-        // Prose needs a line length even where the output has none.
-        let width = width ?? 100
         var lines = [jobTitle(job), ""] + wrapped(history.opening, to: width)
         if !steps.isEmpty {
             lines.append("")
@@ -20,7 +18,7 @@ extension Presentation {
             for (index, step) in steps.enumerated() {
                 let padding = String(repeating: " ", count: relativeWidth - relative[index].count)
                 let time = clocks[index] + String(repeating: " ", count: clockWidth - clocks[index].count)
-                let room = max(24, width - margin)
+                let room = width.map { max(24, $0 - margin) }
                 for (row, part) in wrapped(message(step.sentence), to: room).enumerated() {
                     let start =
                         row == 0

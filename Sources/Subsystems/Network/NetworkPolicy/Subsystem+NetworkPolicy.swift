@@ -53,7 +53,7 @@ private struct NetworkPolicyEndpoint: Sendable {
         let state = await replica.state
         func party(_ text: String) throws -> SiteRule.Party {
             guard case let name = String(text.dropFirst(4)), text.hasPrefix("job:"), isLabel(name) else {
-                return try read(text, "containers, guests, names, site:NAME, guest:NAME, job:USER/NAME or a network")
+                return try read(text, "containers, vpn, names, site:NAME, vpn:NAME, job:USER/NAME or a network")
             }
             guard let job = state.liveJob(named: name) else {
                 throw RPCFailure(.notFound, "there is no job '\(name)' yet; name its owner: job:USER/\(name)")
