@@ -17,6 +17,13 @@ struct ReasonTests {
         #expect(bench.state.audit.last?.reason == (version == 10 ? Reason(.nodeLost, node: Bench.nodeID(2)) : nil))
     }
 
+    @Test func `The revocation of a node's identity names the node`() {
+        var bench = Self.cluster(version: 10)
+        let identity = Revocation.Subject.identity("spiffe://home/site/north/node/n2")
+        bench.apply(.trust(.revoke(Revocation(identity, by: Bench.user, time: Bench.at(5)))))
+        #expect(bench.state.audit.contains { $0.reason == Reason(.certificateRevoked, node: Bench.nodeID(2)) })
+    }
+
     @Test func `An obstacle to a restore is recorded once for each code, however it is worded`() {
         var bench = Self.cluster(version: 10)
         let (job, node) = (Bench.id(1), Bench.nodeID(1))

@@ -13,7 +13,7 @@ package struct AuditEntry: Sendable, Codable, Equatable {
     package var origin: ActOrigin?
     /// What a user's act was about.
     package var subject: ActSubject?
-    /// What happened, for programs; nil before state version 10, and where `subject` says all.
+    /// What happened, for programs; nil in entries from before state version 10.
     @Rare package var reason: Reason?
 }
 
@@ -53,9 +53,10 @@ package struct AuditLog: Sendable, Codable, Equatable {
     }
 
     /// Adds what a user did under the next number.
-    package mutating func add(_ what: String, of act: Act, on subject: ActSubject?) {
+    package mutating func add(_ what: String, reason: Reason? = nil, of act: Act, on subject: ActSubject?) {
         last += 1
-        keep(AuditEntry(sequence: last, time: act.time, by: act.user.rawValue, what: what), of: act, on: subject)
+        let entry = AuditEntry(sequence: last, time: act.time, by: act.user.rawValue, what: what, reason: reason)
+        keep(entry, of: act, on: subject)
     }
 
     /// Removes the reasons of the entries behind a number, since the stored form before version 10 has none.
@@ -116,6 +117,8 @@ extension Reason.Code {
     package static let clusterRecovered = Self(rawValue: "clusterRecovered")
     /// A node's certificate was renewed.
     package static let certificateRenewed = Self(rawValue: "certificateRenewed")
+    /// A certificate or an identity was revoked.
+    package static let certificateRevoked = Self(rawValue: "certificateRevoked")
     /// Autoscaling started, stopped or lost a machine.
     package static let machineChanged = Self(rawValue: "machineChanged")
     /// A machine class is running out of budget.

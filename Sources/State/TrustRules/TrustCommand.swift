@@ -71,6 +71,13 @@ package struct Revocation: Sendable, Codable, Equatable {
         /// Every certificate of an identity (a URI SAN) that was issued up to the moment of the revocation.
         case identity(String)
 
+        /// The node of an identity that ends in `/node/NAME`.
+        var node: NodeID? {
+            guard case .identity(let identity) = self else { return nil }
+            let parts = identity.split(separator: "/").suffix(2)
+            return parts.first == "node" ? parts.last.map { NodeID(rawValue: String($0)) } : nil
+        }
+
         package var description: String {
             switch self {
             case .certificate(let serial, _): "certificate \(serial)"

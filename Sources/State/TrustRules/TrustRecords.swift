@@ -140,7 +140,13 @@ extension TrustRecords {
         revocations.set(revocation)
         acceptance.changedTrust = true
         let why = revocation.reason.map { ": \($0)" } ?? ""
-        audit.add("Revoked \(revocation.subject)\(why).", by: revocation.by.rawValue, at: revocation.time)
+        let reason = Reason(.certificateRevoked, node: revocation.subject.node)
+        audit.add(
+            "Revoked \(revocation.subject)\(why).",
+            reason: reason,
+            by: revocation.by.rawValue,
+            at: revocation.time
+        )
         return acceptance
     }
 

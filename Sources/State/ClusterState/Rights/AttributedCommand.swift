@@ -38,7 +38,7 @@ extension ClusterState {
         case .handedOn(let act, let subject, let what):
             try requireUnspent(act)
             spentStamps.spend(act)
-            auditLog.add(what, of: act, on: subject)
+            auditLog.add(what, reason: requestReason(nil), of: act, on: subject)
             return Acceptance()
         }
     }
@@ -70,15 +70,32 @@ extension ClusterState {
         switch command.userAct {
         case .onJob(let id, let what):
             guard acceptance.changed.contains(id), let record = job(id) else { break }
-            auditLog.add("\(what) job '\(record.specification.name)'.", of: act, on: ActSubject(record))
+            auditLog.add(
+                "\(what) job '\(record.specification.name)'.",
+                reason: requestReason(command),
+                of: act,
+                on: ActSubject(record)
+            )
         case .onJobs(let ids, let what):
             for record in Set(ids).intersection(acceptance.changed).sorted().compactMap(job) {
-                auditLog.add("\(what) job '\(record.specification.name)'.", of: act, on: ActSubject(record))
+                auditLog.add(
+                    "\(what) job '\(record.specification.name)'.",
+                    reason: requestReason(command),
+                    of: act,
+                    on: ActSubject(record)
+                )
             }
         case .onNode(let node): auditLog.attribute(after: before, to: act, on: .node(name: node))
         case .onCluster, nil: auditLog.attribute(after: before, to: act, on: nil)
         }
         return acceptance
+    }
+
+    /// The reason of a request's audit entry, which names the destination of a migration.
+    private func requestReason(_ command: Command?) -> Reason? {
+        guard version >= 10 else { return nil }
+        guard case .migration(.beginMigration(let order))? = command else { return Reason(.request) }
+        return Reason(.request, node: order.to)
     }
 
     private mutating func carryOut(_ command: Command) throws(Refusal) -> Acceptance {

@@ -56,6 +56,6 @@ extension WireClusterEvent {
         case .node(let name), .address(let name): node = name.rawValue
         case nil: break
         }
-        if let reason = entry.reason ?? entry.subject.map({ _ in Reason(.request) }) { self.reason = reason.wire }
+        if let reason = entry.reason { self.reason = reason.wire }
     }
 }
