@@ -52,7 +52,7 @@ struct JobFilesTests {
             ("files", ["from": "s3://bucket/a", "to": "/a"], "storage needs `login`"),
             ("files", ["from": "a", "to": "/a", "sha256": "abc"], "64"),
             ("files", ["text": "a", "to": "/a", "unpack": true], "has no effect here"),
-            ("secrets", ["../a"], "secret"), ("secrets", [["name": "a", "env": "A=B"]], "has no ="),
+            ("secrets", ["../a"], "secret"), ("secrets", [["name": "a", "env": "A=B"]], "or contain ="),
             ("secrets", [["name": "a", "to": "/work/key"]], "stored unencrypted"),
             ("output", ["to": "out", "paths": ["/a/x", "/b/x"]], "two would be stored"),
             ("output", ["to": "out", "paths": ["/a", "/a/b"]], "leave it out"),

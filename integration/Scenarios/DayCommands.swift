@@ -61,7 +61,7 @@ struct DayCommands: Scenario {
         kill -9 $!
         while "$godwit" job exec three sh -c "kill -0 $(cat inner)" 2>/dev/null; do sleep 0.1; done
         ends 0 "heckpoint 1" job restore three
-        ends 7 "goes on" job wait three --timeout 2s
+        ends 7 "keep running" job wait three --timeout 2s
         ends 0 "one" job list --all --label set=short --sort name --reverse -o name
         [ "$(echo $(cat said))" = "two one" ] || { echo "the list is $(cat said)" >&2; exit 1; }
         ends 2 "add --yes" job cancel --all
