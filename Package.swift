@@ -140,6 +140,10 @@ let layers: [[Target]] = [
             module("Transport", ["ClusterModel", "WireFormat", "TLS", "RPCMessages", nio, protobuf]),
             module("ControlMessages", ["RPCMessages", protobuf]),
             module("Methods", ["ClusterModel", "TLS", "Transport", "ControlMessages", nio, protobuf]),
+            module(
+                "Joining",
+                ["ClusterModel", "LinuxSystem", "TLS", "Transport", "ControlMessages", "Methods", protobuf]
+            ),
         ]
     ),
     layer(
@@ -182,9 +186,9 @@ let layers: [[Target]] = [
                 ]
             ),
             module("Cluster", ["Placement", "Gossip", "Secrets", "Jobs"]),
-            module("Certificates"),
+            module("Certificates", ["Digests"]),
             module("Ports", ["Containers"]),
-            module("Scaling", ["Placement", "Providers", "Jobs"]),
+            module("Scaling", ["Placement", "Providers", "Jobs", "Certificates"]),
             module("Notifications", ["HTTPClient"]),
             module("Files", ["Placement", "Digests", "Containers", "HTTPClient", "Secrets", "Jobs"]),
             module(
@@ -198,7 +202,7 @@ let layers: [[Target]] = [
                 "Agent",
                 [
                     "ResourceSamples", "QoS", "Placement", "YAML", "Storage", "Containers", "ImageStore", "Tunnels",
-                    "Providers", "GPU", "Gossip", "Secrets", "Sites", "Network", "Copies", "Jobs", "Cluster",
+                    "Providers", "GPU", "Joining", "Gossip", "Secrets", "Sites", "Network", "Copies", "Jobs", "Cluster",
                     "Certificates", "Ports", "Scaling", "Notifications", "Files", "Control", unixSignals,
                 ]
             ),
@@ -220,8 +224,8 @@ let layers: [[Target]] = [
             module(
                 "ControlAPI",
                 [
-                    "LinuxSystem", "TLS", "Transport", "ControlMessages", "Methods", "ForeignJobs", "Reports",
-                    "JobClient", nio, protobuf,
+                    "LinuxSystem", "TLS", "Transport", "ControlMessages", "Methods", "Joining", "ForeignJobs",
+                    "Reports", "JobClient", nio, protobuf,
                 ]
             ),
         ]
@@ -233,8 +237,9 @@ let layers: [[Target]] = [
             program(
                 "godwit",
                 [
-                    "JobModel", "JobFile", "LinuxSystem", "YAML", "TLS", "Transport", "ControlMessages", "Methods",
-                    "ForeignJobs", "Reports", "JobClient", "ControlAPI", argumentParser, nio, protobuf,
+                    "ClusterModel", "JobModel", "JobFile", "LinuxSystem", "YAML", "TLS", "Transport", "ControlMessages",
+                    "Methods", "Joining", "ForeignJobs", "Reports", "JobClient", "ControlAPI", argumentParser, nio,
+                    protobuf,
                 ]
             ),
             program("godwit-shim", ["CPOSIX", "CLinux"]),
@@ -304,7 +309,7 @@ let layers: [[Target]] = [
         tests("AgentTests", ["AgentTestSupport", logging, nio, protobuf]),
         tests(
             "GodwitTests",
-            ["AgentConfiguration", "JobClient", "godwitd", "godwit", argumentParser, protobuf],
+            ["AgentConfiguration", "ControlAPI", "godwitd", "godwit", argumentParser, protobuf],
             data: ["Golden"]
         ),
         tests("ClusterSimTests", ["ClusterSim"], data: ["Histories", "RecordedCluster.txt"]),

@@ -14,7 +14,7 @@ let scenarios: [any Scenario.Type] = [
     GatewaysInTurn.self,
     RollingUpgrade.self, SiteCutOff.self, PathsBetweenSites.self, DeadlineAcrossSites.self, ManyNodes.self,
     ClusterLife.self, ClusterRests.self,
-    TrustAtStart.self, Workflows.self, Schedules.self, SecretsAreSealed.self, ManyJobs.self,
+    TrustAtStart.self, Invitations.self, Workflows.self, Schedules.self, SecretsAreSealed.self, ManyJobs.self,
     NetworkOfASite.self, AddressMoves.self,
     CheckpointOutlivesNode.self, Migration.self, NetworkedContainers.self, DeadlinesAreSaved.self,
     MigrationUnderFaults.self, KillNine.self, Partitions.self,

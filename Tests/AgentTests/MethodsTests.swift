@@ -69,6 +69,11 @@ struct MethodsTests {
         try await expect([.enrol], for: PeerIdentity(uri: uri, organizationalUnit: "newcomer"))
     }
 
+    @Test func `The holder of an invitation may enrol and nothing else`() async throws {
+        let uri = "spiffe://flock/invitation/0123456789ab"
+        try await expect([.enrol], for: PeerIdentity(uri: uri, organizationalUnit: "invitee"))
+    }
+
     private func expect(_ open: Set<WireMethod>, for peer: PeerIdentity) async throws {
         try await ClusterBench.with(["a"]) { _, agents in
             for number in Self.routed {

@@ -276,7 +276,7 @@ actor AgentProcess {
     ///
     /// Below the range from which the kernel takes ports of outgoing connections, so that an agent that starts again
     /// finds its own free.
-    private static func freePort() throws -> Int {
+    static func freePort() throws -> Int {
         for _ in 0..<1000 {
             let port = UInt16.random(in: 20_000..<32_000)
             // Reserved first: the probe binds the port, which could keep its owner from binding it.

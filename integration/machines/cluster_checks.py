@@ -3,6 +3,7 @@
 from check import Setting
 from expectations import eventually, expect, expect_equal
 from job_checks import SHUTDOWN_SECONDS
+from node import APT
 
 # The default of cluster.partitionTimeout.
 LEASE_SECONDS = 30
@@ -14,6 +15,29 @@ def join(setting: Setting) -> None:
     expect_equal("the list of voters", first.ask("status")["voters"], [first.name])
     for node in setting.nodes:
         node.expect_no_problem()
+
+
+def invitation(setting: Setting) -> None:
+    """`godwitd init` and `godwitd join` set up and start the service, and `godwit join` gives a user access."""
+    first, second = setting.nodes
+    for node in setting.nodes:
+        if node.has_package():
+            node.purge()
+        node.install(setting.package)
+        # The other checks set their machines up by hand.
+        setting.afterwards(node, f"{APT} purge godwit; rm -rf /root/.config/godwit")
+    first.run("godwitd init --cluster home", seconds=240)
+    second.run("sed -i 's/^  level: .*/  level: debug/' /etc/godwit/agent.yaml")
+    eventually(lambda: second.write("token", first.run("godwit node invite")))
+    second.run("godwitd join --token-file token", seconds=240)
+    second.run("grep -q '^  level: debug' /etc/godwit/agent.yaml")
+    for node in setting.nodes:
+        state = node.run("systemctl is-enabled godwitd; systemctl is-active godwitd; stat -c %a /etc/godwit/node.pem")
+        expect_equal(f"the service and the key's mode on {node.name}", state.split(), ["enabled", "active", "600"])
+    eventually(lambda: expect_equal("the number of live nodes", first.ask("status")["health"].get("nodesAlive"), 2))
+    second.run(first.run("godwit user invite ada"))
+    expect_equal("the cluster that ada reaches", second.ask("status")["cluster"], "home")
+    first.expect_no_problem()
 
 
 def whole_life(setting: Setting) -> None:

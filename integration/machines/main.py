@@ -48,6 +48,7 @@ CHECKS = [
     *(Check("cluster", (1, 2), body) for body in CLUSTER),
     *(Check("network", (1, 2), body) for body in NETWORK),
     Check("debian13", (1,), package_checks.purge),
+    Check("cluster", (1, 2), cluster_checks.invitation),
 ]
 
 

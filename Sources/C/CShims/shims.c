@@ -79,6 +79,7 @@ static int window_destroy(BIO *bio) {
 static int revocations_index = -1;
 /* Every context sets the same function; atomic, since others may be in a handshake meanwhile. */
 static _Atomic(godwit_revocation_check) revocation_check;
+static _Atomic(godwit_invitation_check) invitation_check;
 
 int godwit_window_setup(void) {
     if (window_method != NULL) return 1;
@@ -124,6 +125,15 @@ static int refusal(SSL *ssl, X509_STORE_CTX *store) {
     return check(list, certificate, sk_X509_value(chain, 1), sk_X509_value(chain, count - 1));
 }
 
+/* Whether a client's self-signed certificate is that of an invitation. A server is never accepted for one. */
+static int is_invited(SSL *ssl, X509_STORE_CTX *store) {
+    if (ssl == NULL || !SSL_is_server(ssl)) return 0;
+    if (X509_STORE_CTX_get_error(store) != X509_V_ERR_DEPTH_ZERO_SELF_SIGNED_CERT) return 0;
+    void *list = SSL_CTX_get_ex_data(SSL_get_SSL_CTX(ssl), revocations_index);
+    godwit_invitation_check check = invitation_check;
+    return list != NULL && check != NULL && check(list, X509_STORE_CTX_get0_cert(store)) == 1;
+}
+
 /* Refuses what was revoked, and keeps a refused certificate, so that the refusal can name it. */
 static int judge(int is_good, X509_STORE_CTX *store) {
     SSL *ssl = X509_STORE_CTX_get_ex_data(store, SSL_get_ex_data_X509_STORE_CTX_idx());
@@ -131,6 +141,9 @@ static int judge(int is_good, X509_STORE_CTX *store) {
         int verdict = refusal(ssl, store);
         if (verdict == 0) return 1;
         X509_STORE_CTX_set_error(store, verdict == 2 ? X509_V_ERR_PERMITTED_VIOLATION : X509_V_ERR_CERT_REVOKED);
+    } else if (is_invited(ssl, store)) {
+        X509_STORE_CTX_set_error(store, X509_V_OK);
+        return 1;
     }
     X509 *certificate = X509_STORE_CTX_get0_cert(store);
     BIO *bio = ssl == NULL ? NULL : SSL_get_rbio(ssl);
@@ -161,7 +174,8 @@ int godwit_ctx_configure(SSL_CTX *ctx, int is_server) {
 
 void godwit_keep_buffers(SSL *ssl) { SSL_clear_mode(ssl, SSL_MODE_RELEASE_BUFFERS); }
 
-int godwit_ctx_set_revocations(SSL_CTX *ctx, godwit_revocation_check check, void *list) {
+int godwit_ctx_set_revocations(SSL_CTX *ctx, godwit_revocation_check check, godwit_invitation_check invited, void *list) {
+    invitation_check = invited;
     revocation_check = check;
     return SSL_CTX_set_ex_data(ctx, revocations_index, list);
 }

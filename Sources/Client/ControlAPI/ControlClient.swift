@@ -2,7 +2,7 @@ import ControlMessages
 package import Methods
 package import NIO
 import SwiftProtobuf
-import TLS
+package import TLS
 package import Transport
 
 /// The control plane of a cluster, in the messages of `control.proto`.
@@ -43,6 +43,18 @@ package final class ControlClient: Sendable {
             connectTimeout: .nanoseconds(connectTimeout.nanosecondsClamped)
         )
         return ControlClient(try await firstAnswer(credentials, tls, configuration, group ?? sharedLoop), tls)
+    }
+
+    /// Connects to one agent for somebody who has no identity file yet.
+    package static func connect(to address: String, tls: TLSContext, software: String) async throws -> RPCClient {
+        let agent = try AgentAddress(address, place: "the token")
+        return try await RPCClient.connect(
+            host: agent.host,
+            port: agent.port,
+            tls: tls,
+            configuration: RPCClientConfiguration(software: software),
+            group: sharedLoop
+        )
     }
 
     private static func firstAnswer(

@@ -1,5 +1,6 @@
 import ClusterModel
 import Glibc
+import Joining
 package import TLS
 import Transport
 
@@ -17,9 +18,8 @@ package struct Credentials: Sendable {
 
     /// Loads what the caller names, and what it does not name from the usual places.
     ///
-    /// Identity: `identityPath`, else `$GODWIT_IDENTITY`, else `~/.config/godwit/identity.pem`. Agents: `agents`, else
-    /// `$GODWIT_AGENT` (separated by commas), else the lines of `~/.config/godwit/agent` (`#` begins a comment), else
-    /// `127.0.0.1:7420`.
+    /// Identity: `identityPath`, else `$GODWIT_IDENTITY`, else that of the current context. Agents: `agents`, else
+    /// `$GODWIT_AGENT` (separated by commas), else those of the current context, else `127.0.0.1:7420`.
     ///
     /// - Throws: `TLSError` for the identity file, `RPCFailure` with code `invalid` for an address.
     package static func load(
@@ -28,7 +28,12 @@ package struct Credentials: Sendable {
         early: EarlyIdentity? = nil,
         environment: (String) -> String? = environmentVariable
     ) throws -> Credentials {
-        let folder = folder(environment)
+        let contexts = Contexts(environment: environment)
+        let needsContext =
+            identityPath ?? environment("GODWIT_IDENTITY") == nil
+            || agents.isEmpty && environment("GODWIT_AGENT") == nil
+        // A mistyped name must not send a request to another cluster.
+        if needsContext, let contexts, contexts.current != Contexts.standard { try contexts.require(contexts.current) }
         guard let path = identityPath ?? usualIdentityPath(environment) else {
             throw RPCFailure(
                 .invalid,
@@ -38,32 +43,31 @@ package struct Credentials: Sendable {
         let ready = early?.take(path)
         var credentials = Credentials(
             identity: try ready?.bundle ?? IdentityBundle.load(path),
-            agents: try addresses(agents, environment, folder)
+            agents: try addresses(agents, environment, contexts)
         )
         credentials.tls = ready?.tls
-        credentials.revocations = .of(identity: path, cluster: credentials.identity.identity.cluster, else: folder)
+        credentials.revocations = .of(
+            identity: path,
+            cluster: credentials.identity.identity.cluster,
+            else: contexts?.folder
+        )
         return credentials
     }
 
     static func usualIdentityPath(_ environment: (String) -> String?) -> String? {
-        environment("GODWIT_IDENTITY") ?? folder(environment).map { "\($0)/identity.pem" }
-    }
-
-    private static func folder(_ environment: (String) -> String?) -> String? {
-        if let base = environment("XDG_CONFIG_HOME") { return "\(base)/godwit" }
-        return environment("HOME").map { "\($0)/.config/godwit" }
+        environment("GODWIT_IDENTITY") ?? Contexts(environment: environment).map { $0.identityFile(of: $0.current) }
     }
 
     private static func addresses(
         _ named: [String],
         _ environment: (String) -> String?,
-        _ folder: String?
+        _ contexts: Contexts?
     ) throws -> [AgentAddress] {
         if !named.isEmpty { return try named.flatMap { try split($0, place: "--agent") } }
         if let text = environment("GODWIT_AGENT") { return try split(text, place: "$GODWIT_AGENT") }
-        if let folder, let text = readText("\(folder)/agent") {
-            let lines = text.split(separator: "\n").map { $0.prefix { $0 != "#" } }
-            let addresses = try lines.flatMap { try split(String($0), place: "\(folder)/agent") }
+        if let contexts {
+            let (name, file) = (contexts.current, contexts.agentFile(of: contexts.current))
+            let addresses = try contexts.agents(of: name).map { try AgentAddress($0, place: file) }
             if !addresses.isEmpty { return addresses }
         }
         return [AgentAddress(host: "127.0.0.1")]
@@ -71,17 +75,6 @@ package struct Credentials: Sendable {
 
     private static func split(_ text: String, place: String) throws -> [AgentAddress] {
         try text.split { $0 == "," || $0.isWhitespace }.map { try AgentAddress($0, place: place) }
-    }
-
-    /// The text of a small file; nil when it cannot be read.
-    private static func readText(_ path: String) -> String? {
-        let descriptor = unsafe open(path, O_RDONLY | O_CLOEXEC | O_NONBLOCK)
-        guard descriptor >= 0 else { return nil }
-        defer { close(descriptor) }
-        var bytes = [UInt8](repeating: 0, count: 64 << 10)
-        let count = unsafe bytes.withUnsafeMutableBytes { unsafe read(descriptor, $0.baseAddress, $0.count) }
-        guard count > 0 else { return nil }
-        return String(decoding: bytes.prefix(count), as: UTF8.self)
     }
 }
 

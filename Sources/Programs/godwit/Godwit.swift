@@ -27,6 +27,7 @@ struct Godwit: ParsableCommand {
             ENVIRONMENT
               GODWIT_AGENT     agents to connect to, HOST:PORT, separated by commas; --agent overrides it
               GODWIT_IDENTITY  file with certificate, key and CA; --identity overrides it
+              GODWIT_CONTEXT   context to use instead of the current one; the two above override it
               NO_COLOR         no colours unless --color always
 
             EXIT STATUS
@@ -60,6 +61,10 @@ struct Godwit: ParsableCommand {
             "account": AccountGroup.self,
             "queue": QueueGroup.self,
             "scale": ScaleGroup.self,
+            "join": JoinCommand.self,
+            "context": ContextGroup.self,
+            "user": UserGroup.self,
+            "invite": InviteGroup.self,
             "ca": AuthorityGroup.self,
             "access": AccessGroup.self,
             "network": NetworkGroup.self,

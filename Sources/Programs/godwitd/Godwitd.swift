@@ -16,12 +16,13 @@ struct Godwitd: AsyncParsableCommand {
             allocation that its deadline needs, checkpoints and restores them with CRIU, and serves `godwit` over \
             mutual TLS.
 
-            To begin, `godwitd doctor` checks this machine, and `godwitd config default --role worker` prints a \
-            configuration. See getting-started/first-cluster.md in the manual, in /usr/share/doc/godwit.
+            To begin, `godwitd doctor` checks this machine, and `godwitd init` or `godwitd join` sets it \
+            up. See getting-started/first-cluster.md in the manual, in /usr/share/doc/godwit.
             """,
         version: productVersion,
         subcommands: [
-            RunCommand.self, ConfigCommand.self, DoctorCommand.self, RecoverCommand.self, RestoreCommand.self,
+            InitCommand.self, JoinCommand.self, RunCommand.self, ConfigCommand.self, DoctorCommand.self,
+            RecoverCommand.self, RestoreCommand.self,
         ]
     )
 }

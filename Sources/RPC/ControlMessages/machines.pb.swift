@@ -442,7 +442,7 @@ package nonisolated struct WireEnrolRequest: Sendable {
   // `Message` and `Message+*Additions` files in the SwiftProtobuf library for
   // methods supported on all messages.
 
-  /// PKCS #10 in PEM, for its node
+  /// PKCS #10 in PEM, for its node or user
   package var request: Data = Data()
 
   package var unknownFields = SwiftProtobuf.UnknownStorage()
@@ -459,12 +459,22 @@ package nonisolated struct WireCertifyRequest: Sendable {
   /// PKCS #10 in PEM
   package var request: Data = Data()
 
+  /// with an invitation, the name of the node or user
   package var machine: String = String()
 
   package var token: String = String()
 
   /// else for its node
   package var isNewcomer: Bool = false
+
+  /// the ID of the invitation that was redeemed for it
+  package var invitation: String = String()
+
+  /// asks only whether it could sign for this URI; the answer is its root CA
+  package var probeIdentity: String = String()
+
+  /// the organizational unit of that identity
+  package var probeUnit: String = String()
 
   package var unknownFields = SwiftProtobuf.UnknownStorage()
 
@@ -1197,7 +1207,7 @@ nonisolated extension WireEnrolRequest: SwiftProtobuf.Message, SwiftProtobuf._Me
 
 nonisolated extension WireCertifyRequest: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
   package static let protoMessageName: String = _protobuf_package + ".CertifyRequest"
-  package static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}request\0\u{1}machine\0\u{1}token\0\u{3}is_newcomer\0")
+  package static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}request\0\u{1}machine\0\u{1}token\0\u{3}is_newcomer\0\u{1}invitation\0\u{3}probe_identity\0\u{3}probe_unit\0")
 
   package mutating func decodeMessage<D: SwiftProtobuf.Decoder>(decoder: inout D) throws {
     while let fieldNumber = try decoder.nextFieldNumber() {
@@ -1209,6 +1219,9 @@ nonisolated extension WireCertifyRequest: SwiftProtobuf.Message, SwiftProtobuf._
       case 2: try { try decoder.decodeSingularStringField(value: &self.machine) }()
       case 3: try { try decoder.decodeSingularStringField(value: &self.token) }()
       case 4: try { try decoder.decodeSingularBoolField(value: &self.isNewcomer) }()
+      case 5: try { try decoder.decodeSingularStringField(value: &self.invitation) }()
+      case 6: try { try decoder.decodeSingularStringField(value: &self.probeIdentity) }()
+      case 7: try { try decoder.decodeSingularStringField(value: &self.probeUnit) }()
       default: break
       }
     }
@@ -1227,6 +1240,15 @@ nonisolated extension WireCertifyRequest: SwiftProtobuf.Message, SwiftProtobuf._
     if self.isNewcomer != false {
       try visitor.visitSingularBoolField(value: self.isNewcomer, fieldNumber: 4)
     }
+    if !self.invitation.isEmpty {
+      try visitor.visitSingularStringField(value: self.invitation, fieldNumber: 5)
+    }
+    if !self.probeIdentity.isEmpty {
+      try visitor.visitSingularStringField(value: self.probeIdentity, fieldNumber: 6)
+    }
+    if !self.probeUnit.isEmpty {
+      try visitor.visitSingularStringField(value: self.probeUnit, fieldNumber: 7)
+    }
     try unknownFields.traverse(visitor: &visitor)
   }
 
@@ -1235,6 +1257,9 @@ nonisolated extension WireCertifyRequest: SwiftProtobuf.Message, SwiftProtobuf._
     if lhs.machine != rhs.machine {return false}
     if lhs.token != rhs.token {return false}
     if lhs.isNewcomer != rhs.isNewcomer {return false}
+    if lhs.invitation != rhs.invitation {return false}
+    if lhs.probeIdentity != rhs.probeIdentity {return false}
+    if lhs.probeUnit != rhs.probeUnit {return false}
     if lhs.unknownFields != rhs.unknownFields {return false}
     return true
   }

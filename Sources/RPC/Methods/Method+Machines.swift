@@ -17,7 +17,7 @@ extension Method<WireScaleActRequest, WireScaleReply> {
 }
 
 extension Method<WireEnrolRequest, WireCertifyReply> {
-    /// A new machine asks for the certificate of its node.
+    /// A new machine, or the holder of an invitation, asks for a first certificate.
     package static let enrol = Self(
         .enrol,
         place: .leader,

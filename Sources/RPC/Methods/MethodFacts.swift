@@ -45,7 +45,7 @@ package enum MethodRight: Sendable, Equatable {
     case user(UserRight)
     /// Agents only, with the certificate of a node.
     case node
-    /// Machines that were just started, and nobody else; they may call nothing else.
+    /// Machines that were just started and holders of invitations; they may call nothing else.
     case newcomer
 }
 

@@ -202,17 +202,19 @@ package struct CertificateAuthority: Sendable {
     /// Issues a node's certificate for the key in a request, which must ask for this identity.
     ///
     /// `identity` is who asks, as a handshake has shown it. Gives the certificate and those above it in PEM: no secret.
+    /// `allowsUsers` is for invitations: the certificate of a user is never renewed by an agent.
     ///
     /// - Throws: `TLSError`: with code `wrongPeer` when the request is for somebody else, or this authority may not
     ///   vouch for the node.
     package func answer(
         _ request: [UInt8],
         from identity: PeerIdentity,
+        allowsUsers: Bool = false,
         now: Timestamp,
         lifetime: Duration
     ) throws -> (pem: [UInt8], certificate: Certificate) {
         let request = try CertificateRequest(pem: request)
-        guard identity.place != nil else {
+        guard identity.place != nil || allowsUsers else {
             throw TLSError(.wrongPeer, "\(identity) is not a node: only nodes' certificates are renewed automatically")
         }
         guard try request.uri == identity.uri else {
@@ -227,6 +229,12 @@ package struct CertificateAuthority: Sendable {
         let issued = try certify(identity, request.publicKey, Self.usage(of: identity), now: now, lifetime: lifetime)
         let pem = try ([issued, certificate] + above).map { try $0.pem }.joined()
         return (Array(pem.utf8), issued)
+    }
+
+    /// Whether agents that trust its root would accept what it issues for an identity now.
+    package func vouches(for identity: PeerIdentity, under revocations: RevocationList, now: Timestamp) -> Bool {
+        identity.cluster == cluster && now < certificate.notAfter && !revocations.revokes(certificate)
+            && revocations.allows(identity, of: root.fingerprintDigits, through: delegation)
     }
 
     private static let nodeUsage = "serverAuth,clientAuth"
@@ -327,7 +335,9 @@ struct CertificateDraft {
                 throw TLSError.library("adding \(value) to a certificate")
             }
         }
-        guard unsafe X509_sign(pointer, issuerKey.pointer, EVP_sha256()) > 0 else { throw TLSError.library(doing) }
+        // Ed25519 takes no digest.
+        let digest = unsafe EVP_PKEY_get_base_id(issuerKey.pointer) == NID_ED25519 ? nil : EVP_sha256()
+        guard unsafe X509_sign(pointer, issuerKey.pointer, digest) > 0 else { throw TLSError.library(doing) }
         return certificate
     }
 

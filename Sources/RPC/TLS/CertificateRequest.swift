@@ -95,6 +95,9 @@ package func publicKey(inRequest pem: [UInt8]) throws -> String {
     return try unsafe withTextBIO("writing a public key") { bio in unsafe PEM_write_bio_PUBKEY(bio, key.pointer) == 1 }
 }
 
+/// The URI name that a request for a certificate asks for; throws `TLSError`.
+package func uriName(inRequest pem: [UInt8]) throws -> String { try CertificateRequest(pem: pem).uri }
+
 /// A certificate that is asked for: the new key, which its issuer never sees, and the request.
 package struct PendingCertificate: Sendable {
     /// PKCS #10 in PEM: for an agent that has an issuer.

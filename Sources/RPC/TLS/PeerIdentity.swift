@@ -29,17 +29,20 @@ package enum UserRight: String, Sendable, CaseIterable, Comparable {
 /// - `spiffe://CLUSTER/site/SITE/node/NODE`, OU `worker` or `gateway`
 /// - `spiffe://CLUSTER/user/USER`, OU `admin`, `submit` or `read`
 /// - `spiffe://CLUSTER/site/SITE/node/NODE/newcomer/TOKEN`, OU `newcomer`
+/// - `spiffe://CLUSTER/invitation/ID`, OU `invitee`
 package enum PeerIdentity: Sendable, Hashable, CustomStringConvertible {
     case node(cluster: ClusterID, site: SiteID, node: NodeID, role: NodeRole)
     case user(cluster: ClusterID, user: UserID, right: UserRight)
     /// A machine that was just started, and may only ask for the certificate of its node.
     case newcomer(cluster: ClusterID, site: SiteID, node: NodeID, token: String)
+    /// The holder of an invitation, who may only ask for the certificate that it grants.
+    case invitee(cluster: ClusterID, invitation: InvitationID)
 
     /// The cluster that the certificate belongs to.
     package var cluster: ClusterID {
         switch self {
         case .node(let cluster, _, _, _), .newcomer(let cluster, _, _, _): cluster
-        case .user(let cluster, _, _): cluster
+        case .user(let cluster, _, _), .invitee(let cluster, _): cluster
         }
     }
 
@@ -50,6 +53,7 @@ package enum PeerIdentity: Sendable, Hashable, CustomStringConvertible {
         case .user(let cluster, let user, _): "spiffe://\(cluster)/user/\(user)"
         case .newcomer(let cluster, let site, let node, let token):
             "spiffe://\(cluster)/site/\(site)/node/\(node)/newcomer/\(token)"
+        case .invitee(let cluster, let invitation): "spiffe://\(cluster)/invitation/\(invitation)"
         }
     }
 
@@ -59,6 +63,7 @@ package enum PeerIdentity: Sendable, Hashable, CustomStringConvertible {
         case .node(_, _, _, let role): role.rawValue
         case .user(_, _, let right): right.rawValue
         case .newcomer: "newcomer"
+        case .invitee: "invitee"
         }
     }
 
@@ -67,6 +72,7 @@ package enum PeerIdentity: Sendable, Hashable, CustomStringConvertible {
         switch self {
         case .node(_, _, let node, _), .newcomer(_, _, let node, _): node.rawValue
         case .user(_, let user, _): user.rawValue
+        case .invitee(_, let invitation): invitation.rawValue
         }
     }
 
@@ -76,17 +82,18 @@ package enum PeerIdentity: Sendable, Hashable, CustomStringConvertible {
         case .node(_, let site, let node, let role): "node \(node) of site \(site) (\(role.rawValue))"
         case .user(_, let user, let right): "user \(user) (\(right.rawValue))"
         case .newcomer(_, let site, let node, _): "newcomer \(node) of site \(site)"
+        case .invitee(_, let invitation): "the holder of invitation \(invitation)"
         }
     }
 
     /// The right that the identity has on the control plane.
     ///
-    /// A node may look, since it holds the replicated state anyway; a newcomer has none.
+    /// A node may look, since it holds the replicated state anyway; a newcomer or invitee has none.
     package var right: UserRight? {
         switch self {
         case .node: .read
         case .user(_, _, let right): right
-        case .newcomer: nil
+        case .newcomer, .invitee: nil
         }
     }
 
@@ -94,7 +101,7 @@ package enum PeerIdentity: Sendable, Hashable, CustomStringConvertible {
     var place: (site: SiteID, node: NodeID)? {
         switch self {
         case .node(_, let site, let node, _), .newcomer(_, let site, let node, _): (site, node)
-        case .user: nil
+        case .user, .invitee: nil
         }
     }
 
@@ -147,6 +154,8 @@ package enum PeerIdentity: Sendable, Hashable, CustomStringConvertible {
                 node: NodeID(rawValue: parts[4]),
                 token: parts[6]
             )
+        } else if parts.count == 3, parts[1] == "invitation", organizationalUnit == "invitee" {
+            self = .invitee(cluster: ClusterID(rawValue: parts[0]), invitation: InvitationID(rawValue: parts[2]))
         } else if parts.count == 3, parts[1] == "user" {
             guard let right = UserRight(rawValue: organizationalUnit) else {
                 throw TLSError(

@@ -59,6 +59,8 @@ package final class RevocationList: Sendable {
         var removed: Set<String> = []
         /// The site of each node of the cluster.
         var nodes: [NodeID: SiteID] = [:]
+        /// Hashes of the public keys of invitations.
+        var invitations: Set<String> = []
         var digest: UInt64 = 0
     }
     private let contents = Mutex(Contents())
@@ -100,6 +102,17 @@ package final class RevocationList: Sendable {
     ///
     /// Agents know each other by name alone, so who vouches for one site must not use the names of another's nodes.
     package func bind(nodes: [NodeID: SiteID]) { contents.withLock { $0.nodes = nodes } }
+
+    /// Lets the holders of these invitations, named by the hashes of their keys, finish a handshake.
+    package func bind(invitations: Set<String>) { contents.withLock { $0.invitations = invitations } }
+
+    /// Whether a self-signed certificate has the key of an invitation, and claims to be nothing but its holder.
+    func invites(_ certificate: Certificate) -> Bool {
+        let hash = certificate.keyHash
+        guard contents.withLock({ $0.invitations.contains(hash) }), case .invitee(_, let id) = try? certificate.identity
+        else { return false }
+        return id == InvitationID(keyHash: hash)
+    }
 
     /// The only site that an authority vouches for; nil when it is not bound to one.
     package func site(of authority: String) -> SiteID? { contents.withLock { $0.sites[authority] } }

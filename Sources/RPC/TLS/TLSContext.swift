@@ -91,9 +91,13 @@ final class LibSSLContext: @unchecked Sendable {
         guard unsafe godwit_ctx_configure(pointer, role == .server ? 1 : 0) == 1 else {
             throw TLSError.library("configuring TLS 1.3")
         }
+        // The holder of a token has only the CA's fingerprint. It sends no secret, and checks the answer instead.
+        if role == .client, case .invitee = bundle.identity, (bundle.authorities + authorities).isEmpty {
+            unsafe SSL_CTX_set_verify(pointer, SSL_VERIFY_NONE, nil)
+        }
         // The TLSContext owns the list, and every handler its TLSContext: the list outlives all connections.
         let list = unsafe Unmanaged.passUnretained(revocations).toOpaque()
-        guard unsafe godwit_ctx_set_revocations(pointer, isRevoked, list) == 1 else {
+        guard unsafe godwit_ctx_set_revocations(pointer, isRevoked, isInvited, list) == 1 else {
             throw TLSError.library("configuring TLS 1.3")
         }
         guard unsafe SSL_CTX_use_certificate(pointer, bundle.certificate.pointer) == 1,
@@ -133,4 +137,10 @@ private func isRevoked(
         return 0
     }
     return revocations.allows(certificate, issuer: issuer, anchor: anchor) ? 0 : 2
+}
+
+/// Asks a `RevocationList` about a client's self-signed certificate.
+private func isInvited(_ list: UnsafeMutableRawPointer?, _ certificate: OpaquePointer?) -> Int32 {
+    guard let list = unsafe list, let certificate = unsafe Certificate(borrowing: certificate) else { return 0 }
+    return unsafe Unmanaged<RevocationList>.fromOpaque(list).takeUnretainedValue().invites(certificate) ? 1 : 0
 }

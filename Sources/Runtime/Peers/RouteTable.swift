@@ -66,7 +66,7 @@ package struct RouteTable: RPCHandler {
         case .node: _ = try request.callingNode()
         case .newcomer:
             try gate?.requireOpen()
-            guard case .newcomer = request.peer else {
+            guard request.peer.right == nil else {
                 throw RPCFailure(
                     .forbidden,
                     "\(request.peer) may not use method \(method.number.rawValue): new machines do"

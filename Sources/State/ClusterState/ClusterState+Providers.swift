@@ -8,15 +8,21 @@ extension ClusterState {
     }
 
     /// The agents that can sign for a new machine, those of its site first; machines themselves are not asked.
-    package func issuers(for settings: ClassSettings) -> [NodeID] {
+    package func issuers(for settings: ClassSettings) -> [NodeID] { issuers(near: settings.site) }
+
+    /// The agents that have an issuer, those of a site first.
+    package func issuers(near site: SiteID) -> [NodeID] {
         let all = nodes.filter { $0.state == .active && $0.isIssuer && $0.machineRank == nil }
-        return (all.filter { $0.site == settings.site } + all.filter { $0.site != settings.site }).map(\.node)
+        return (all.filter { $0.site == site } + all.filter { $0.site != site }).map(\.node)
     }
 
     /// Where a new machine joins: at up to five nodes of its site that stay, gateways first.
     package func seeds(for settings: ClassSettings) -> [String] {
-        guard settings.join.isEmpty else { return settings.join }
-        let all = nodes.filter { $0.state == .active && $0.site == settings.site && $0.machineRank == nil }
+        settings.join.isEmpty ? seeds(at: settings.site) : settings.join
+    }
+
+    func seeds(at site: SiteID) -> [String] {
+        let all = nodes.filter { $0.state == .active && $0.site == site && $0.machineRank == nil }
         return (all.filter { $0.role == .gateway } + all.filter { $0.role != .gateway }).prefix(5).map(\.address)
     }
 

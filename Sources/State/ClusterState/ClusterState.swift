@@ -39,6 +39,8 @@ package struct ClusterState: Sendable, Equatable {
     var sealing = SealingRecords()
     /// What users have stored for their jobs.
     package internal(set) var secrets = SecretTable()
+    /// Who may get a first certificate.
+    package internal(set) var invitations = InvitationTable()
     var auditLog = AuditLog()
     /// The last time that the cluster began again from one log; nil when it never did.
     package internal(set) var recovery: Recovery?
@@ -83,6 +85,7 @@ package struct ClusterState: Sendable, Equatable {
         case .sealing(let command): try accept(command)
         case .secret(let command): try secrets.apply(command, keys: keys, audit: &auditLog)
         case .node(let command): try accept(command)
+        case .invitation(let command): try accept(command)
         case .access(let command): try access.apply(command, audit: &auditLog)
         case .trust(let command):
             try trustRecords.apply(
@@ -100,6 +103,7 @@ package struct ClusterState: Sendable, Equatable {
         if case .prune(let time) = command {
             spentStamps.prune(at: time)
             shares.prune(at: time)
+            invitations.prune(at: time)
             jobTable.usage.prune(at: time)
             nodeTable.prune(after: limits.endedRetention, at: time, into: &acceptance)
             trustRecords.pruneRevocations(at: time, into: &acceptance)
@@ -124,7 +128,7 @@ extension ClusterState: Codable {
         case network
         case perimeter, secrets
         // From version 10.
-        case runNumbers
+        case runNumbers, invitations
         // Only after a recovery; a program that does not know it is not heard by the others then.
         case recovery
         // Once a job was archived.
@@ -168,6 +172,7 @@ extension ClusterState: Codable {
         keys = CheckpointKeys(try container.decodeIfPresent([CheckpointKey].self, forKey: .checkpointKeys) ?? [])
         sealing = try container.decodeIfPresent(SealingRecords.self, forKey: .sealing) ?? SealingRecords()
         secrets = try container.decodeIfPresent(SecretTable.self, forKey: .secrets) ?? SecretTable()
+        invitations = try container.decodeIfPresent(InvitationTable.self, forKey: .invitations) ?? InvitationTable()
         recovery = try container.decodeIfPresent(Recovery.self, forKey: .recovery)
     }
 
@@ -195,6 +200,7 @@ extension ClusterState: Codable {
         if !keys.all.isEmpty { try container.encode(keys.all, forKey: .checkpointKeys) }
         if sealing != SealingRecords() { try container.encode(sealing, forKey: .sealing) }
         if secrets != SecretTable() { try container.encode(secrets, forKey: .secrets) }
+        if invitations != InvitationTable() { try container.encode(invitations, forKey: .invitations) }
         try container.encodeIfPresent(recovery, forKey: .recovery)
     }
 }

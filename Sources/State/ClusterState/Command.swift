@@ -23,6 +23,7 @@ package indirect enum Command: Sendable, Equatable {
     case access(AccessCommand)
     case sealing(SealingCommand)
     case secret(SecretCommand)
+    case invitation(InvitationCommand)
 
     /// What the capability's own rules are given.
     package var content: any SubsystemCommand {
@@ -44,6 +45,7 @@ package indirect enum Command: Sendable, Equatable {
         case .access(let command): command
         case .sealing(let command): command
         case .secret(let command): command
+        case .invitation(let command): command
         }
     }
 
@@ -57,7 +59,7 @@ package indirect enum Command: Sendable, Equatable {
             reading(Self.job), reading(Self.flow), reading(Self.checkpoint), reading(Self.copy),
             reading(Self.migration),
             reading(Self.node), reading(Self.trust), reading(Self.access), reading(Self.sealing),
-            reading(Self.secret),
+            reading(Self.secret), reading(Self.invitation),
         ].joined()
     )
 

@@ -3,11 +3,9 @@ import JobModel
 import Control
 import LinuxSystem
 import Providers
-import Scaling
-import TLS
 import YAML
 
-// An agent's part in machines that come and go: the providers that it calls, and its own first certificate.
+// The providers through which an agent starts and stops machines.
 extension AgentProgram {
     /// Reads the files of `machines.providers`.
     static func providers(_ configuration: AgentConfiguration) throws -> [String: any Provider] {
@@ -37,17 +35,5 @@ extension AgentProgram {
             }
         }
         return providers
-    }
-
-    /// Exchanges the certificate of a newcomer for that of its node; any other stays as it is.
-    static func enrol(_ bundle: IdentityBundle, _ configuration: AgentConfiguration) async throws -> IdentityBundle {
-        guard let enrolment = Enrolment(bundle, file: configuration.identity.bundle) else { return bundle }
-        do {
-            return try await enrolment.run(at: configuration.cluster.join) {
-                writeError(escapingControls("godwitd: this machine has no certificate yet: \($0)\n"))
-            }
-        } catch {
-            throw Failure("this machine gets no certificate: \(error)", exitCode: 78)
-        }
     }
 }

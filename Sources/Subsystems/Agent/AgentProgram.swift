@@ -88,7 +88,8 @@ package enum AgentProgram {
     static func readConfiguration(
         path: String?,
         role: NodeRole,
-        settings: [String] = []
+        settings: [String] = [],
+        environment: [String: String] = environment
     ) throws -> AgentConfiguration {
         var document: DocumentNode?
         if let path {

@@ -97,6 +97,7 @@ package actor TrustService: Service {
             wanted.authorities = told.trust.authorities
             wanted.revocations += told.trust.revocations
         }
+        tls.revocations.bind(invitations: Set(state.invitations.all.map(\.keyHash)))
         let hasChanged = bind(state.nodes) || wanted != inForce
         if wanted != inForce { putInForce(wanted) }
         let present = tls.trusted

@@ -43,7 +43,7 @@ struct OutputFetch: Sendable {
     }
 
     func answer(_ request: WireOutputFetchRequest, _ replies: Replies<WireOutputFetchReply>) async throws {
-        try await means.requireVoter(replies.call)
+        try await means.replica.requireVoter(replies.call)
         let since = Timestamp(seconds: min(max(0, request.sinceUnixSeconds), 9e9))
         try await means.output?.send(since: since) { try await replies.send($0) }
     }

@@ -58,7 +58,7 @@ struct ProviderCalls: Sendable {
     // MARK: On an agent with the provider
 
     func answer(_ request: WireProviderRequest, _ call: RPCCall) async throws -> WireProviderReply {
-        try await means.requireVoter(call)
+        try await means.replica.requireVoter(call)
         return try await carryOut(request)
     }
 
@@ -68,7 +68,7 @@ struct ProviderCalls: Sendable {
             throw RPCFailure(.unimplemented, "it has no provider \(request.provider) that can \(request.action)")
         }
         let name = NodeID(rawValue: request.machine)
-        let state = try await means.state { state in
+        let state = try await means.replica.state(on: means.facts.node) { state in
             guard let settings = state.machines.settings(request.className) else { return false }
             let isWanted = state.machines[name].map { $0.power == .booting && $0.token == request.token } ?? false
             return settings.provider == request.provider && settings.via.contains(means.facts.node)

@@ -1,4 +1,5 @@
 import SubsystemCore
+import Certificates
 import ClusterModel
 import ClusterState
 import ControlMessages
@@ -167,7 +168,7 @@ actor ProviderOperationService: Service {
         let action: ProviderCalls.Action =
             record.power == .booting ? (record.suspends ? .wake : .start) : (record.suspends ? .suspend : .destroy)
         if action == .start, settings.nodes.isEmpty, identity == nil {
-            identity = try await Certifier(means).newcomer(record, of: settings)
+            identity = try await means.certifier.newcomer(record, of: settings)
         }
         do {
             let reply = try await calls.call(action, for: settings, attempt: attempt) { [identity] in

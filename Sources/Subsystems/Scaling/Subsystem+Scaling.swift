@@ -1,4 +1,5 @@
 package import SubsystemCore
+package import Certificates
 package import ClusterModel
 import ClusterState
 package import Jobs
@@ -8,33 +9,31 @@ package import Peers
 package import Providers
 package import Replication
 import ServiceLifecycle
-package import TLS
 
 /// What all parts of scaling work with on one agent.
 package struct ScalingMeans: Sendable {
     let facts: OwnNode
     let replica: Replica
     let link: any PeerLink
+    let certifier: Certifier
     let logger: Logger
     let now: @Sendable () -> Timestamp
     /// What this agent can call, by name.
     package var providers: [String: any Provider] = [:]
     /// Nil where jobs write to no disk.
     package var output: OutputFolders?
-    /// Nil on a network in memory, where no machine gets a certificate.
-    package var tls: ReloadableTLSContext?
-    /// That of `identity.issuer`; nil on most agents.
-    package var issuerFolder: String?
 
-    /// Those of an agent that has neither providers nor certificates.
+    /// Those of an agent that has no providers.
     package init(
         facts: OwnNode,
         replica: Replica,
         link: any PeerLink,
+        certifier: Certifier,
         logger: Logger,
         now: @escaping @Sendable () -> Timestamp
     ) {
         (self.facts, self.replica, self.link, self.logger, self.now) = (facts, replica, link, logger, now)
+        self.certifier = certifier
     }
 }
 
@@ -43,14 +42,14 @@ extension Subsystem {
     ///
     /// `notice` says whether this agent's own machine is taken back.
     package static func scaling(_ means: ScalingMeans, notice: (@Sendable () async throws -> Bool)?) -> Subsystem {
-        let (endpoint, certifier, calls) = (ScalingEndpoint(), Certifier(means), ProviderCalls(means))
+        let (endpoint, calls) = (ScalingEndpoint(), ProviderCalls(means))
         let control = ScaleService(means: means, endpoint: endpoint)
         let operations = ProviderOperationService(means, endpoint: endpoint)
         return Subsystem(
             "scaling",
             routes: [
                 Route(.scaleShow, control.show), Route(.scaleSet, control.set), Route(.scaleAct, control.act),
-                Route(.enrol, certifier.enrol), Route(.certify, certifier.answer), Route(.providerCall, calls.answer),
+                Route(.providerCall, calls.answer),
                 Route(streaming: .outputFetch, OutputFetch(means).answer),
             ],
             controllers: [ScalingController(endpoint: endpoint)],

@@ -45,9 +45,11 @@ void godwit_keep_buffers(SSL *ssl);
    not vouch for it. `issuer` and `anchor`, the certificates above it and at the end of its chain, come with the peer's own
    certificate only. */
 typedef int (*godwit_revocation_check)(void *list, X509 *certificate, X509 *issuer, X509 *anchor);
-/* Lets every handshake of `ctx` ask `check` about each certificate of the peer's chain. `list` must outlive the connections
-   of `ctx`. 1 on success. */
-int godwit_ctx_set_revocations(SSL_CTX *ctx, godwit_revocation_check check, void *list);
+/* 1 when a self-signed certificate has the key and the name of an invitation. */
+typedef int (*godwit_invitation_check)(void *list, X509 *certificate);
+/* Lets every handshake of `ctx` ask `check` about each certificate of the peer's chain, and `invited` about a client's
+   self-signed one. `list` must outlive the connections of `ctx`. 1 on success. */
+int godwit_ctx_set_revocations(SSL_CTX *ctx, godwit_revocation_check check, godwit_invitation_check invited, void *list);
 
 /* A new P-256 key; NULL on failure. */
 EVP_PKEY *godwit_new_p256_key(void);

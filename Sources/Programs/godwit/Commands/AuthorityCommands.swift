@@ -1,6 +1,7 @@
 import Reports
 import ArgumentParser
 import JobModel
+import Joining
 import TLS
 
 /// `godwit ca`.
@@ -32,16 +33,7 @@ struct AuthorityFolder: ParsableArguments {
     var folder: String?
 
     /// The folder's path.
-    func path(in context: CommandContext) throws -> String { try folder ?? userFolder(in: context) + "/ca" }
-}
-
-/// Where the user's own credentials are: `~/.config/godwit`.
-func userFolder(in context: CommandContext) throws -> String {
-    if let base = context.environment("XDG_CONFIG_HOME"), base.hasPrefix("/") { return base + "/godwit" }
-    guard let home = context.environment("HOME"), !home.isEmpty else {
-        throw CommandFailure(.usage, "HOME is not set, so there is no default place; name the file or folder")
-    }
-    return home + "/.config/godwit"
+    func path(in context: CommandContext) throws -> String { try folder ?? context.contexts().folder + "/ca" }
 }
 
 /// Turns the library's errors into the program's.
@@ -302,6 +294,7 @@ struct CertificateFacts {
                         ("cluster", "cluster", cluster.rawValue), ("site", "site", site.rawValue),
                         ("node", "node", node.rawValue),
                     ]
+                case .invitee: kind = "other"
                 case .user(let cluster, let user, let right):
                     kind = "user"
                     who = [

@@ -12,7 +12,7 @@ struct NodeGroup: ParsableCommand {
         subcommands: [
             NodeList.self, NodeShow.self, NodeLogs.self, NodeLabel.self, NodeCordon.self, NodeDrain.self,
             NodeUndrain.self,
-            NodeLeave.self, NodeRemove.self,
+            NodeInvite.self, NodeLeave.self, NodeRemove.self,
         ]
     )
 }

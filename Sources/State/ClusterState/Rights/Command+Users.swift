@@ -45,8 +45,8 @@ extension Command {
         case .node(.cordon(let node, _, _)), .node(.drain(let node, _, _, _)), .node(.undrain(let node, _, _)):
             .onNode(node)
         case .node(.nodeLeft(let departure)): .onNode(departure.node)
-        case .secret(.resealSecret): nil
-        case .trust, .access, .secret: .onCluster
+        case .secret(.resealSecret), .invitation(.redeemInvitation): nil
+        case .trust, .access, .secret, .invitation: .onCluster
         case .job, .checkpoint, .copy, .migration, .node, .sealing, .attributed: nil
         }
     }

@@ -84,6 +84,7 @@ struct Assembly: Sendable {
             ),
             parts.upkeep(),
             trust.map(parts.certificates),
+            .enrolment(parts.certifier),
             parts.scaling(),
             .access(of: base.node, replica: base.replica, now: base.now),
             .ports(

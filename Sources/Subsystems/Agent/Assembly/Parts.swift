@@ -167,16 +167,29 @@ struct Parts: Sendable {
         return offered + [NodeRecord.label(renewal: certificate.issued + certificate.lifetime * 0.6)]
     }
 
+    var certifier: Certifier {
+        var certifier = Certifier(
+            facts: settings.facts,
+            replica: base.replica,
+            link: dependencies.link,
+            signer: dependencies.signer,
+            logger: base.logger,
+            now: base.now
+        )
+        (certifier.tls, certifier.issuerFolder) = (dependencies.tls?.context, settings.issuerFolder)
+        return certifier
+    }
+
     func scaling() -> Subsystem {
         var means = ScalingMeans(
             facts: settings.facts,
             replica: base.replica,
             link: dependencies.link,
+            certifier: certifier,
             logger: base.logger,
             now: base.now
         )
         (means.providers, means.output) = (dependencies.providers, dependencies.outputFolders)
-        (means.tls, means.issuerFolder) = (dependencies.tls?.context, settings.issuerFolder)
         return .scaling(means, notice: dependencies.reclaimNotice)
     }
 

@@ -1,0 +1,11 @@
+/// Names an invitation in lists and in the audit log; it is no secret.
+package struct InvitationID: RawRepresentable, Sendable, Hashable, Codable, CustomStringConvertible {
+    package let rawValue: String
+
+    package init(rawValue: String) { self.rawValue = rawValue }
+
+    /// The ID of the invitation whose public key has this hash.
+    package init(keyHash: String) { rawValue = String(keyHash.prefix(12)) }
+
+    package var description: String { rawValue }
+}

@@ -1,0 +1,244 @@
+import Reports
+import JobClient
+import ArgumentParser
+import ClusterModel
+import ControlAPI
+import ControlMessages
+import Joining
+import Methods
+import SwiftProtobuf
+import TLS
+
+/// What both kinds of invitation take, and how they are made.
+struct InviteOptions: ParsableArguments {
+    @Option(
+        help: ArgumentHelp(
+            "Put this agent's address into the token instead of those that the cluster knows; may be repeated.",
+            valueName: "host:port"
+        )
+    )
+    var address: [String] = []
+
+    /// Creates the invitation, and prints the command that redeems it with `program`.
+    func invite(
+        _ request: WireInviteRequest,
+        program: String,
+        options: ClusterOptions,
+        in context: CommandContext
+    ) async throws -> ExitStatus {
+        guard address.count <= 8 else { throw CommandFailure(.usage, "give --address at most 8 times") }
+        let addresses = try explaining { try address.map { try AgentAddress($0, place: "--address").description } }
+        let key = try reporting { try InvitationKey.random() }
+        var request = request
+        request.keyHash = key.hash
+        var reply = try await options.withConnection(in: context) { [request] in try await $0.call(.invite, request) }
+        if !addresses.isEmpty { reply.addresses = addresses }
+        guard !reply.addresses.isEmpty else {
+            throw CommandFailure(.failure, "the cluster knows no address for the token; name one with --address")
+        }
+        reply.token = try InvitationToken.text(of: reply, key: key)
+        try options.print(reply, in: context) { style in
+            for note in Self.notes(reply, style) { context.diagnostics.write(printable(note) + "\n") }
+            return ["\(program) join \(reply.token)"]
+        }
+        return .success
+    }
+
+    private static func notes(_ reply: WireInviteReply, _ style: Presentation) -> [String] {
+        let invitation = reply.invitation
+        let whom =
+            invitation.user.isEmpty
+            ? "\(invitation.useLimit) \(invitation.role)\(invitation.useLimit == 1 ? "" : "s") at site \(invitation.site)"
+            : "user \(invitation.user) with the role \(invitation.role)"
+        return [
+            "Invitation \(invitation.id) admits \(whom) until \(style.moment(invitation.expiresUnixSeconds)).",
+            reply.isNewSite ? "Site \(invitation.site) is new: it has no node yet." : nil,
+            "Its holder must reach one of \(reply.addresses.joined(separator: ", ")); --address names others.",
+            "The token is a secret and is shown only now. "
+                + (invitation.user.isEmpty ? "Run this as root on the new machine:" : "The user runs this:"),
+        ].compactMap(\.self)
+    }
+}
+
+/// `godwit node invite`.
+struct NodeInvite: GodwitCommand {
+    static let configuration = CommandConfiguration.ofCommand(
+        commandName: "invite",
+        abstract: "Print the command with which a new machine joins the cluster.",
+        discussion: """
+            The machine chooses its own name, and cannot take that of an existing node. Some agent must have \
+            identity.issuer set, as the first node has after 'godwitd init'. JSON: InviteReply.
+
+              godwit node invite
+              godwit node invite --uses 20 --for 8h
+              godwit node invite --site west --role gateway --address gateway.example.org:443
+            """
+    )
+
+    @Option(help: ArgumentHelp("The site of the new nodes. Default: that of the leader.", valueName: "name"))
+    var site: String?
+
+    @Option(help: ArgumentHelp("The role of the new nodes: worker or gateway.", valueName: "role"))
+    var role = "worker"
+
+    @Option(help: ArgumentHelp("How many machines may join with the token, up to 1024.", valueName: "count"))
+    var uses: UInt32 = 1
+
+    @Option(
+        name: .customLong("for"),
+        help: ArgumentHelp("How long the token is valid, up to 30d. Default: 1h.", valueName: "duration"),
+        transform: parseDuration
+    )
+    var lifetime: Duration?
+
+    @OptionGroup var common: InviteOptions
+    @OptionGroup(title: "Global options") var options: ClusterOptions
+
+    func validate() throws {
+        if NodeRole(rawValue: role) == nil { throw ValidationError("The role of a node is worker or gateway") }
+        if let site, !isLabel(site) { throw ValidationError("The name of a site has 1 to 63 of a-z, 0-9 and -") }
+    }
+
+    func run(in context: CommandContext) async throws -> ExitStatus {
+        let request = WireInviteRequest.with {
+            ($0.site, $0.role, $0.useLimit) = (site ?? "", role, uses)
+            $0.lifetimeSeconds = lifetime?.inSeconds ?? 3600
+        }
+        return try await common.invite(request, program: "godwitd", options: options, in: context)
+    }
+}
+
+/// `godwit user`.
+struct UserGroup: ParsableCommand {
+    static let configuration = CommandConfiguration(
+        commandName: "user",
+        abstract: "Invite people to the cluster.",
+        subcommands: [UserInvite.self]
+    )
+}
+
+/// `godwit user invite`.
+struct UserInvite: GodwitCommand {
+    static let configuration = CommandConfiguration.ofCommand(
+        commandName: "invite",
+        abstract: "Print the command with which a person gets a certificate.",
+        discussion: """
+            The token works once, for this name and role. Some agent must have the root CA as its identity.issuer, as the \
+            first node has after 'godwitd init'. JSON: InviteReply.
+
+              godwit user invite ada
+              godwit user invite grace --role admin --for 2h
+            """
+    )
+
+    @Argument(help: "The user's name: a-z, 0-9 and -.")
+    var name: String
+
+    @Option(help: ArgumentHelp("The user's role: read, submit or admin.", valueName: "role"))
+    var role = "submit"
+
+    @Option(
+        name: .customLong("for"),
+        help: ArgumentHelp("How long the token is valid, up to 30d. Default: 1d.", valueName: "duration"),
+        transform: parseDuration
+    )
+    var lifetime: Duration?
+
+    @Flag(help: "Allow a user who exists already, for a second computer or a certificate that expires.")
+    var existing = false
+
+    @OptionGroup var common: InviteOptions
+    @OptionGroup(title: "Global options") var options: ClusterOptions
+
+    func validate() throws {
+        if UserRight(rawValue: role) == nil { throw ValidationError("The role of a user is read, submit or admin") }
+        if !isLabel(name) { throw ValidationError("\(quoted(name)) cannot name a user: use 1 to 63 of a-z, 0-9 and -") }
+    }
+
+    func run(in context: CommandContext) async throws -> ExitStatus {
+        let request = WireInviteRequest.with {
+            ($0.user, $0.role, $0.useLimit, $0.isExistingUser) = (name, role, 1, existing)
+            $0.lifetimeSeconds = lifetime?.inSeconds ?? 86_400
+        }
+        return try await common.invite(request, program: "godwit", options: options, in: context)
+    }
+}
+
+/// `godwit invite`.
+struct InviteGroup: ParsableCommand {
+    static let configuration = CommandConfiguration(
+        commandName: "invite",
+        abstract: "List and revoke invitations.",
+        discussion: "'godwit node invite' and 'godwit user invite' create them.",
+        subcommands: [InviteList.self, InviteRevoke.self]
+    )
+}
+
+/// `godwit invite list`.
+struct InviteList: GodwitCommand {
+    static let configuration = CommandConfiguration.ofCommand(
+        commandName: "list",
+        abstract: "List invitations and who has used them.",
+        discussion: """
+            An invitation is listed until a day after it expires. JSON: InvitationListReply.
+
+              godwit invite list
+            """
+    )
+
+    @OptionGroup(title: "Global options") var options: ClusterOptions
+
+    func run(in context: CommandContext) async throws -> ExitStatus {
+        let reply = try await options.withConnection(in: context) { try await $0.call(.invitationList, .init()) }
+        try options.print(reply, in: context) { style in
+            guard !reply.invitations.isEmpty else {
+                return ["no invitations; 'godwit node invite' and 'godwit user invite' create them"]
+            }
+            let titles = ["ID", "FOR", "ROLE", "STATE", "USES", "EXPIRES", "BY", "USED BY"]
+            var table = Table(columns: titles.map { .init(title: $0) })
+            table.rows = reply.invitations.map { invitation in
+                let whom = invitation.user.isEmpty ? "site \(invitation.site)" : "user \(invitation.user)"
+                let cells = [
+                    whom, invitation.role, invitation.state, "\(invitation.usedBy.count)/\(invitation.useLimit)",
+                    style.moment(invitation.expiresUnixSeconds), invitation.createdBy, someOf(invitation.usedBy),
+                ]
+                return [.init(invitation.id, .strong)] + cells.map { .init($0) }
+            }
+            return table.lines(style)
+        }
+        return .success
+    }
+}
+
+/// `godwit invite revoke`.
+struct InviteRevoke: GodwitCommand {
+    static let configuration = CommandConfiguration.ofCommand(
+        commandName: "revoke",
+        abstract: "Make an invitation unusable.",
+        discussion: """
+            Certificates that it has granted stay valid; 'godwit ca revoke' revokes those. JSON: InvitationListReply.
+
+              godwit invite revoke 3f9a1c07b2e4
+            """
+    )
+
+    @Argument(help: "The invitation's ID, as 'godwit invite list' shows it.")
+    var id: String
+
+    @OptionGroup(title: "Global options") var options: ClusterOptions
+
+    func run(in context: CommandContext) async throws -> ExitStatus {
+        // A token that is given by mistake must not leave this machine.
+        guard id.utf8.count == 12, id.allSatisfy(\.isHexDigit) else {
+            throw CommandFailure(.usage, "an invitation's ID has 12 hexadecimal digits; 'godwit invite list' shows it")
+        }
+        let request = WireInvitationRevokeRequest.with { $0.id = id.lowercased() }
+        let reply = try await options.withConnection(in: context) { try await $0.call(.invitationRevoke, request) }
+        try options.print(reply, in: context) { _ in
+            let names = reply.invitations.flatMap(\.usedBy)
+            let note = "the certificates of \(someOf(names)) stay valid; 'godwit ca revoke' revokes them"
+            return ["invitation \(request.id) is revoked"] + (names.isEmpty ? [] : [note])
+        }
+        return .success
+    }
+}

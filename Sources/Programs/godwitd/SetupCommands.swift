@@ -1,0 +1,118 @@
+import Agent
+import ArgumentParser
+import ClusterModel
+
+/// The options that `init` and `join` share.
+struct SetupArguments: ParsableArguments {
+    @Option(help: ArgumentHelp("The node's name. Default: the short host name.", valueName: "node"))
+    var name: String?
+
+    @Option(
+        help: ArgumentHelp(
+            "Keep all files of the node in this folder, and start no service. With --port, several nodes can run on "
+                + "one machine.",
+            valueName: "folder"
+        )
+    )
+    var folder: String?
+
+    @Option(help: ArgumentHelp("The port to listen on (listen.port). Default: 7420.", valueName: "number"))
+    var port: UInt16?
+
+    @Option(
+        name: .customLong("set"),
+        help: ArgumentHelp("Write this value into the configuration; may be repeated.", valueName: "section.key=value")
+    )
+    var settings: [String] = []
+
+    @Flag(help: "Write the files, but do not start the service.")
+    var noStart = false
+
+    var options: SetupOptions {
+        SetupOptions(
+            name: name,
+            folder: folder,
+            settings: (port.map { ["listen.port=\($0)"] } ?? []) + settings,
+            startsService: !noStart
+        )
+    }
+}
+
+/// `godwitd init`.
+struct InitCommand: AsyncParsableCommand {
+    static let configuration = CommandConfiguration(
+        commandName: "init",
+        abstract: "Set up this machine as the first node of a new cluster.",
+        discussion: """
+            Creates the cluster's certificate authority (CA), the node's certificate and its configuration in /etc/godwit, \
+            and an administrator's context in ~/.config/godwit. Then it starts the systemd service, or prints the command \
+            that starts the agent. The CA's key stays on this node, so that the agent can answer invitations and renew \
+            certificates.
+
+            Exit codes: 0 done, 1 refused or failed, 64 wrong usage, 78 invalid configuration.
+            """
+    )
+
+    @Option(help: ArgumentHelp("The cluster's name, which cannot be changed later.", valueName: "name"))
+    var cluster = "godwit"
+
+    @Option(help: ArgumentHelp("The node's site.", valueName: "name"))
+    var site = "main"
+
+    @Option(help: "worker or gateway.")
+    var role = NodeRole.worker
+
+    @Option(help: ArgumentHelp("The name of the first administrator.", valueName: "user"))
+    var admin = "admin"
+
+    @OptionGroup var setup: SetupArguments
+
+    func validate() throws {
+        for (option, name) in [("--cluster", cluster), ("--site", site), ("--admin", admin)] where !isLabel(name) {
+            throw ValidationError("\(option) takes 1 to 63 of a-z, 0-9 and -, not beginning or ending with -")
+        }
+    }
+
+    func run() async throws {
+        try await AgentProgram.exitOnFailure {
+            try await AgentProgram.initialize(
+                cluster: ClusterID(rawValue: cluster),
+                site: SiteID(rawValue: site),
+                role: role,
+                administrator: UserID(rawValue: admin),
+                options: setup.options
+            )
+        }
+    }
+}
+
+/// `godwitd join`.
+struct JoinCommand: AsyncParsableCommand {
+    static let configuration = CommandConfiguration(
+        commandName: "join",
+        abstract: "Add this machine to a cluster, with a token from `godwit node invite`.",
+        discussion: """
+            Creates a key, gets its certificate from the cluster, and writes both and the configuration to /etc/godwit. Then \
+            it starts the systemd service, or prints the command that starts the agent. After a failure, run the same \
+            command again: that costs no further use of the token.
+
+            Other users of this machine can see a token on the command line. Use --token-file or - to keep it from them.
+
+            Exit codes: 0 done, 1 refused or failed, 64 wrong usage or a damaged token, 78 invalid configuration.
+            """
+    )
+
+    @Argument(help: "The token, or - to read it from standard input.")
+    var token: String?
+
+    @Option(help: ArgumentHelp("Read the token from this file.", valueName: "file"), completion: .file())
+    var tokenFile: String?
+
+    @OptionGroup var setup: SetupArguments
+
+    func run() async throws {
+        try await AgentProgram.exitOnFailure {
+            try await AgentProgram.join(token: token, file: tokenFile, options: setup.options)
+        }
+    }
+}

@@ -1,0 +1,95 @@
+import ClusterModel
+import Glibc
+import LinuxSystem
+package import TLS
+import Transport
+
+/// The clusters that a user's programs remember: for each an identity and the addresses of agents.
+package struct Contexts: Sendable {
+    /// The context whose files are in ``folder`` itself, where users put them by hand.
+    package static let standard = "default"
+
+    /// `$XDG_CONFIG_HOME/godwit`, or `~/.config/godwit`.
+    package let folder: String
+    /// `$GODWIT_CONTEXT`.
+    package let override: String?
+
+    /// Nil when the environment names no home.
+    package init?(environment: (String) -> String?) {
+        func value(_ name: String) -> String? { environment(name).flatMap { $0.isEmpty ? nil : $0 } }
+        guard let base = value("XDG_CONFIG_HOME") ?? value("HOME").map({ $0 + "/.config" }) else { return nil }
+        (folder, override) = (base + "/godwit", value("GODWIT_CONTEXT"))
+    }
+
+    private var choiceFile: String { folder + "/context" }
+    private var choice: String? { (try? FileSystem.readLine(choiceFile)).flatMap { $0.isEmpty ? nil : $0 } }
+
+    /// The name of the context in use, which may not exist.
+    package var current: String { override ?? choice ?? Self.standard }
+
+    /// The names of all contexts, sorted.
+    package var names: [String] {
+        Set(((try? FileSystem.list(folder + "/contexts")) ?? []) + [Self.standard]).filter(contains).sorted()
+    }
+
+    /// Whether a context exists.
+    package func contains(_ name: String) -> Bool { isLabel(name) && FileSystem.exists(identityFile(of: name)) }
+
+    /// The file with a context's key and certificate.
+    package func identityFile(of name: String) -> String { folder(of: name) + "/identity.pem" }
+
+    /// The file with a context's agents.
+    package func agentFile(of name: String) -> String { folder(of: name) + "/agent" }
+
+    /// The addresses in that file, as they are written; `#` begins a comment.
+    package func agents(of name: String) -> [String] {
+        let lines = ((try? FileSystem.readText(agentFile(of: name), limit: 64 << 10)) ?? "").split(separator: "\n")
+        return lines.flatMap { $0.prefix { $0 != "#" }.split { $0 == "," || $0.isWhitespace } }.map(String.init)
+    }
+
+    private func folder(of name: String) -> String { name == Self.standard ? folder : "\(folder)/contexts/\(name)" }
+
+    /// Throws `RPCFailure` unless a context exists.
+    package func require(_ name: String) throws {
+        guard !contains(name) else { return }
+        throw RPCFailure(.notFound, "there is no context \(quoted(name)); `godwit context list` shows them all")
+    }
+
+    /// Throws `RPCFailure` unless a text can name a context.
+    package static func check(name: String) throws {
+        guard !isLabel(name) else { return }
+        throw RPCFailure(.invalid, "\(quoted(name)) cannot name a context: use 1 to 63 of a-z, 0-9 and -")
+    }
+
+    /// Creates or replaces a context, and makes it the current one.
+    package func save(_ name: String, identity: IdentityBundle, agents: [String]) throws {
+        try Self.check(name: name)
+        try FileSystem.createFolder(folder(of: name), mode: 0o700)
+        try FileSystem.writeAtomically(agents.map { $0 + "\n" }.joined(), to: agentFile(of: name))
+        // The context exists from here on.
+        try FileSystem.writeAtomically(identity.pem, to: identityFile(of: name), mode: 0o600)
+        try use(name)
+    }
+
+    /// Makes a context the current one.
+    package func use(_ name: String) throws {
+        try require(name)
+        try FileSystem.writeAtomically(name + "\n", to: choiceFile)
+    }
+
+    /// Deletes a context with its key. If it was the current one, `default` is from now on.
+    package func remove(_ name: String) throws {
+        try require(name)
+        guard name != Self.standard else {
+            throw RPCFailure(
+                .invalid,
+                "the context \(name) is the file \(identityFile(of: name)); delete that yourself"
+            )
+        }
+        if choice == name { try FileSystem.removeAll(choiceFile) }
+        try FileSystem.removeAll(folder(of: name))
+    }
+
+    /// Removes the folder that a failed join has made, unless it holds something.
+    package func removeIfEmpty(_ name: String) { _ = unsafe rmdir(folder(of: name)) }
+}

@@ -1,0 +1,109 @@
+package import ClusterModel
+package import ControlMessages
+import FoundationEssentials
+import Glibc
+import LinuxSystem
+import SwiftProtobuf
+package import TLS
+import Transport
+
+/// All that a machine or a person needs to join a cluster; `proto/invitations.proto` has the layout.
+package struct InvitationToken: Sendable {
+    /// Whom the token is for. The cluster goes by its own record, so a changed token gains nothing.
+    package enum Holder: Sendable, Equatable {
+        case node(site: SiteID, role: NodeRole)
+        case user(UserID, role: UserRight)
+    }
+
+    package let cluster: ClusterID
+    package let holder: Holder
+    /// Agents to ask, as `HOST:PORT`.
+    package let addresses: [String]
+    /// The fingerprint of the cluster's root CA, 64 hexadecimal digits.
+    let authority: String
+    let key: InvitationKey
+
+    private static let prefix = "godwit1-"
+    private static let limitBytes = 16 << 10
+
+    /// The token of an invitation that the cluster has stored for this key.
+    package static func text(of reply: WireInviteReply, key: InvitationKey) throws -> String {
+        let digits = Array(reply.caFingerprint)
+        let wire = WireInvitationToken.with { wire in
+            (wire.secret, wire.cluster, wire.addresses) = (Data(key.secret), reply.cluster, reply.addresses)
+            (wire.user, wire.site, wire.role) = (reply.invitation.user, reply.invitation.site, reply.invitation.role)
+            wire.caFingerprint = Data(
+                stride(from: 1, to: digits.count, by: 2).compactMap { UInt8(String(digits[$0 - 1...$0]), radix: 16) }
+            )
+        }
+        let bytes: [UInt8] = try wire.serializedBytes()
+        let encoded = Data(bytes + checksum(bytes)).base64EncodedString()
+        return prefix + encoded.replacing("+", with: "-").replacing("/", with: "_").replacing("=", with: "")
+    }
+
+    /// Reads the token of a command line: the argument itself, standard input for `-`, or a file.
+    ///
+    /// - Throws: `RPCFailure` with code `invalid`, which never quotes the token.
+    package static func read(
+        argument: String?,
+        file: String?,
+        standardInput: () throws -> [UInt8] = readStandardInput
+    ) throws -> InvitationToken {
+        guard (argument == nil) != (file == nil) else {
+            throw RPCFailure(
+                .invalid,
+                "give the token once: as an argument, with --token-file, or - for standard input"
+            )
+        }
+        if let argument, argument != "-" { return try InvitationToken(argument) }
+        let bytes: [UInt8]
+        do { bytes = try file.map { try FileSystem.read($0, limit: limitBytes) } ?? standardInput() } catch {
+            throw RPCFailure(.invalid, "cannot read the token: \(error)")
+        }
+        return try InvitationToken(String(decoding: bytes, as: UTF8.self))
+    }
+
+    /// Reads standard input to its end, or until it is too long for a token.
+    package static func readStandardInput() -> [UInt8] {
+        var bytes: [UInt8] = []
+        while bytes.count <= limitBytes, let byte = UInt8(exactly: getchar()) { bytes.append(byte) }
+        return bytes
+    }
+
+    /// Reads a token, or the whole line that `invite` printed. Line breaks within the token do not matter.
+    init(_ text: String) throws {
+        guard text.utf8.count <= Self.limitBytes, let start = text.firstRange(of: Self.prefix) else {
+            throw RPCFailure(
+                .invalid,
+                "this is not a token: one begins with \(Self.prefix), and comes from `godwit node invite` or `godwit "
+                    + "user invite`"
+            )
+        }
+        let damaged = RPCFailure(.invalid, "the token is incomplete or damaged; copy it again")
+        var encoded = text[start.upperBound...].filter { !$0.isWhitespace }
+        encoded = encoded.replacing("-", with: "+").replacing("_", with: "/")
+        encoded += String(repeating: "=", count: (4 - encoded.count % 4) % 4)
+        let bytes = Data(base64Encoded: encoded).map { [UInt8]($0) } ?? []
+        let content = Array(bytes.dropLast(4))
+        guard Array(bytes.suffix(4)) == Self.checksum(content),
+            let wire = try? WireInvitationToken(serializedBytes: content),
+            wire.secret.count == 32, wire.caFingerprint.count == 32, isLabel(wire.cluster), !wire.addresses.isEmpty
+        else { throw damaged }
+        if isLabel(wire.user), let role = UserRight(rawValue: wire.role) {
+            holder = .user(UserID(rawValue: wire.user), role: role)
+        } else if isLabel(wire.site), let role = NodeRole(rawValue: wire.role) {
+            holder = .node(site: SiteID(rawValue: wire.site), role: role)
+        } else {
+            throw damaged
+        }
+        (cluster, addresses) = (ClusterID(rawValue: wire.cluster), wire.addresses)
+        authority = wire.caFingerprint.map { ($0 < 16 ? "0" : "") + String($0, radix: 16) }.joined()
+        key = try InvitationKey(secret: [UInt8](wire.secret))
+    }
+
+    /// FNV-1a. It catches a copying mistake before that costs a use of the invitation.
+    private static func checksum(_ bytes: [UInt8]) -> [UInt8] {
+        let sum = bytes.reduce(UInt32(0x811C_9DC5)) { ($0 ^ UInt32($1)) &* 0x0100_0193 }
+        return [24, 16, 8, 0].map { UInt8(truncatingIfNeeded: sum >> UInt32($0)) }
+    }
+}

@@ -1,0 +1,28 @@
+package import ControlMessages
+import TLS
+
+extension Method<WireInviteRequest, WireInviteReply> {
+    /// Creates an invitation for nodes or for a user.
+    package static let invite = Self(.invite, place: .leader, right: .user(.admin), since: 10, repeated: { $0 })
+}
+
+extension Method<WireInvitationListRequest, WireInvitationListReply> {
+    /// The invitations, until a day after they expire.
+    package static let invitationList = Self(
+        .invitationList,
+        place: .leaderElseHere,
+        right: .user(.admin),
+        repeated: { $0 }
+    )
+}
+
+extension Method<WireInvitationRevokeRequest, WireInvitationListReply> {
+    /// Makes an invitation unusable, and answers with it.
+    package static let invitationRevoke = Self(
+        .invitationRevoke,
+        place: .leader,
+        right: .user(.admin),
+        since: 10,
+        repeated: { $0 }
+    )
+}

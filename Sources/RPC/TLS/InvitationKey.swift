@@ -1,0 +1,75 @@
+import COpenSSL
+package import ClusterModel
+
+/// The secret of an invitation: an Ed25519 key, of which the cluster stores only a hash of the public half.
+///
+/// Its holder shows a self-signed certificate in the handshake, so the secret is never sent.
+package struct InvitationKey: Sendable {
+    /// The private key, 32 bytes.
+    package let secret: [UInt8]
+    /// SHA-256 of the public key, 64 hexadecimal digits.
+    package let hash: String
+    private let key: PrivateKey
+
+    /// Takes the secret of a token.
+    package init(secret: [UInt8]) throws {
+        LibSSL.enter()
+        guard let pointer = unsafe EVP_PKEY_new_raw_private_key(NID_ED25519, nil, secret, secret.count) else {
+            throw TLSError.library("reading the key of an invitation")
+        }
+        let key = unsafe PrivateKey(owning: pointer)
+        (self.secret, self.key) = (secret, key)
+        hash = try Self.certificate(for: key, subject: [(NID_commonName, "invitation")], names: []).keyHash
+    }
+
+    /// Draws a new secret.
+    package static func random() throws -> InvitationKey {
+        LibSSL.enter()
+        var secret = [UInt8](repeating: 0, count: 32)
+        guard unsafe RAND_priv_bytes(&secret, 32) == 1 else { throw TLSError.library("drawing a key") }
+        return try InvitationKey(secret: secret)
+    }
+
+    /// The identity with which the holder asks for a certificate.
+    ///
+    /// It trusts no CA and checks no agent. Whoever uses it must check the answer against the token's fingerprint.
+    package func bundle(in cluster: ClusterID) throws -> IdentityBundle {
+        try bundle(as: .invitee(cluster: cluster, invitation: InvitationID(keyHash: hash)))
+    }
+
+    func bundle(as identity: PeerIdentity) throws -> IdentityBundle {
+        let certificate = try Self.certificate(
+            for: key,
+            subject: [
+                (NID_organizationalUnitName, identity.organizationalUnit), (NID_commonName, identity.commonName),
+            ],
+            names: [identity.uri]
+        )
+        return IdentityBundle(identity: identity, certificate: certificate, authorities: [], key: key)
+    }
+
+    /// Valid at any time: the leader's clock decides when an invitation expires, not that of a new machine.
+    private static func certificate(
+        for key: PrivateKey,
+        subject: [(kind: Int32, text: String)],
+        names: [String]
+    ) throws -> Certificate {
+        try CertificateDraft(
+            subject: subject,
+            notBefore: .epoch,
+            notAfter: Timestamp(seconds: 8e9),
+            extensions: [(NID_basic_constraints, "critical,CA:FALSE"), (NID_ext_key_usage, "clientAuth")]
+                + names.map { (NID_subject_alt_name, "critical,URI:\($0)") }
+        ).signed(key: key, by: nil, issuerKey: key)
+    }
+}
+
+extension Certificate {
+    /// SHA-256 of its public key, 64 hexadecimal digits; empty when that cannot be read.
+    var keyHash: String {
+        var digest = [UInt8](repeating: 0, count: 32)
+        var count: UInt32 = 32
+        guard unsafe X509_pubkey_digest(pointer, EVP_sha256(), &digest, &count) == 1 else { return "" }
+        return digest.map(hexadecimal).joined()
+    }
+}

@@ -1,0 +1,28 @@
+package import ClusterModel
+package import ClusterState
+package import Replication
+package import Transport
+
+// What an agent checks before it carries out an order of the leader.
+extension Replica {
+    /// Refuses a node that cannot be the leader.
+    package nonisolated func requireVoter(_ call: RPCCall) async throws {
+        let caller = try call.request.callingNode()
+        guard await !votes(caller) else { return }
+        throw RPCFailure(
+            .forbidden,
+            "node \(caller) is not a voter, and only a leader orders machines and certificates",
+            wasNotBegun: true
+        )
+    }
+
+    /// The state, as soon as it holds what the leader refers to; a follower learns of that a moment later.
+    package nonisolated func state(on node: NodeID, with isThere: (ClusterState) -> Bool) async throws -> ClusterState {
+        for _ in 0..<150 {
+            let state = await self.state
+            if isThere(state) { return state }
+            try await Task.sleep(for: .milliseconds(20))
+        }
+        throw RPCFailure(.unavailable, "node \(node) has not learned of this from the leader yet", wasNotBegun: true)
+    }
+}

@@ -1,0 +1,117 @@
+package import JobModel
+
+extension Invitation {
+    /// Whether an invitation can still be redeemed, and why not.
+    package enum Condition: String, Sendable {
+        case open, used, expired, revoked
+    }
+
+    /// The URI name in the certificate of a node or user that it grants.
+    package func uri(of name: String) -> String {
+        switch grant {
+        case .nodes(let site, _): "spiffe://\(cluster)/site/\(site)/node/\(name)"
+        case .user(let user, _): uri(ofUser: user)
+        }
+    }
+
+    fileprivate func uri(ofUser user: UserID) -> String { "spiffe://\(cluster)/user/\(user)" }
+}
+
+// Who may redeem an invitation, and under which name.
+extension ClusterState {
+    /// Whether an invitation can be redeemed at a time.
+    ///
+    /// Revoking the user who made it, or the one whom it is for, revokes it too.
+    package func condition(of invitation: Invitation, at time: Timestamp) -> Invitation.Condition {
+        var users = [invitation.by]
+        if case .user(let name, _) = invitation.grant { users.append(name) }
+        if invitation.isRevoked || users.contains(where: { revokes(invitation.uri(ofUser: $0), invitation.created) }) {
+            return .revoked
+        }
+        if invitation.uses.count >= invitation.useLimit { return .used }
+        return time < invitation.expires ? .open : .expired
+    }
+
+    /// Whether a user of this name has left a trace or has an open invitation. There is no list of users.
+    package func knows(user: UserID, at time: Timestamp) -> Bool {
+        let isInvited = invitations.all.contains { invitation in
+            guard case .user(user, _) = invitation.grant else { return false }
+            return condition(of: invitation, at: time) == .open
+        }
+        return isInvited || secrets.all.contains { $0.owner == user } || jobs.contains { $0.submitter == user }
+            || audit.contains { $0.by == user.rawValue }
+    }
+
+    /// Up to five agents that the holder of an invitation is likely to reach; `home` is the site for users.
+    package func addresses(for grant: Invitation.Grant, home: SiteID) -> [String] {
+        guard case .nodes(let site, let role) = grant else { return seeds(at: home) }
+        let own = seeds(at: site)
+        guard own.isEmpty || role == .gateway else { return own }
+        let gateways = nodes.filter { $0.state == .active && $0.role == .gateway && $0.site != site }
+        let found = (own.prefix(3) + gateways.map(\.address)).prefix(5)
+        return found.isEmpty ? seeds(at: home) : Array(found)
+    }
+
+    mutating func accept(_ command: InvitationCommand) throws(Refusal) -> Acceptance {
+        switch command {
+        case .createInvitation(let invitation): try invitations.add(invitation, audit: &auditLog)
+        case .redeemInvitation(let id, let use): try redeem(id, use)
+        case .revokeInvitation(let id, let user, let time):
+            try invitations.revoke(id, by: user, at: time, audit: &auditLog)
+        }
+        return Acceptance()
+    }
+
+    private mutating func redeem(_ id: InvitationID, _ use: Invitation.Use) throws(Refusal) {
+        func refusal(_ why: String) -> Refusal {
+            Refusal(.conflict, "Invitation \(id) \(why). Ask an administrator for a new one.")
+        }
+        guard let invitation = invitations[id] else { throw refusal("is not known to this cluster") }
+        let condition = condition(of: invitation, at: use.time)
+        guard condition != .revoked else { throw refusal("was revoked") }
+        if let earlier = invitation.use(by: use.name, key: use.key) {
+            guard revokes(invitation.uri(of: use.name), earlier.time) else { return }
+            throw refusal("granted a certificate that has been revoked")
+        }
+        guard condition != .used else { throw refusal("has been used up") }
+        guard condition != .expired else { throw refusal("expired at \(invitation.expires)") }
+        switch invitation.grant {
+        case .nodes: try requireFree(NodeID(rawValue: use.name), for: use.key)
+        case .user(let name, _): guard use.name == name.rawValue else { throw refusal("is for user \(name)") }
+        }
+        invitations.record(use, of: id, audit: &auditLog)
+    }
+
+    private func requireFree(_ name: NodeID, for key: String) throws(Refusal) {
+        guard isLabel(name.rawValue) else { throw Refusal(.invalid, "The name of a node must be a DNS label.") }
+        let remedy = "Choose another name with --name"
+        let record = node(name)
+        if let record, record.state != .left {
+            throw Refusal(
+                .conflict,
+                "The cluster has a node \(name) already. \(remedy), or run `godwit node remove \(name)` if this "
+                    + "machine replaces it."
+            )
+        }
+        if let owner = machines.classes.first(where: { $0.nodes.isEmpty && $0.number(of: name) != nil }) {
+            throw Refusal(.conflict, "The name \(name) belongs to machine class \(owner.name). \(remedy).")
+        }
+        // A machine that has its certificate is no node until its agent starts.
+        let left = record?.since ?? .epoch
+        let holder = invitations.all.first { other in
+            guard case .nodes = other.grant, !other.isRevoked else { return false }
+            return other.uses.contains { $0.name == name.rawValue && $0.key != key && $0.time >= left }
+        }
+        guard let holder else { return }
+        throw Refusal(
+            .conflict,
+            "Another machine has taken the name \(name) and has not started its agent yet. \(remedy), or run "
+                + "`godwit invite revoke \(holder.id)` if that machine is gone."
+        )
+    }
+
+    /// Whether an identity was revoked at a time or after it.
+    private func revokes(_ uri: String, _ time: Timestamp) -> Bool {
+        revocation(of: .identity(uri)).map { $0.time >= time } ?? false
+    }
+}

@@ -1,0 +1,189 @@
+package import JobModel
+package import StateCore
+
+/// Creates, redeems and revokes invitations. Version 10.
+package enum InvitationCommand: SubsystemCommand {
+    /// Does nothing when an invitation with this key exists, so that a request can be repeated.
+    case createInvitation(Invitation)
+    /// Does nothing when this name has redeemed it with this key before, so that a lost answer costs no use.
+    case redeemInvitation(id: InvitationID, use: Invitation.Use)
+    case revokeInvitation(id: InvitationID, by: UserID, time: Timestamp)
+
+    /// The names in the stored form.
+    package enum CodingKeys: String, CodingKey, CaseIterable {
+        case createInvitation, redeemInvitation, revokeInvitation
+    }
+
+    package var requiredVersion: Int { 10 }
+
+    package var time: Timestamp? {
+        switch self {
+        case .createInvitation(let invitation): invitation.created
+        case .redeemInvitation(_, let use): use.time
+        case .revokeInvitation(_, _, let time): time
+        }
+    }
+}
+
+/// Allows whoever holds a token to get the certificate of a new node, or of one user.
+package struct Invitation: Sendable, Codable, Equatable {
+    /// What the certificates say.
+    package enum Grant: Sendable, Codable, Equatable {
+        /// Each machine chooses its own name.
+        case nodes(site: SiteID, role: NodeRole)
+        /// `role` is `read`, `submit` or `admin`.
+        case user(name: UserID, role: String)
+    }
+
+    /// One certificate that was granted.
+    package struct Use: Sendable, Codable, Equatable {
+        /// Of the node or user.
+        package var name: String
+        /// A hash of the public key that is certified.
+        package var key: String
+        /// The IP address from which it was asked for; empty when that is not known.
+        package var address: String
+        package var time: Timestamp
+
+        /// Takes the values as they are.
+        package init(name: String, key: String, address: String, time: Timestamp) {
+            (self.name, self.key, self.address, self.time) = (name, key, address, time)
+        }
+    }
+
+    /// SHA-256 of the token's public key, 64 hexadecimal digits.
+    package var keyHash: String
+    package var cluster: ClusterID
+    /// The fingerprint of the root CA that the token names.
+    package var authority: String
+    package var grant: Grant
+    package var useLimit: Int
+    package var by: UserID
+    package var created: Timestamp
+    package var expires: Timestamp
+    package fileprivate(set) var uses: [Use] = []
+    package fileprivate(set) var isRevoked = false
+
+    /// Takes the values as they are; the table checks them.
+    package init(
+        keyHash: String,
+        cluster: ClusterID,
+        authority: String,
+        grant: Grant,
+        useLimit: Int,
+        by: UserID,
+        created: Timestamp,
+        expires: Timestamp
+    ) {
+        (self.keyHash, self.cluster, self.authority, self.grant) = (keyHash, cluster, authority, grant)
+        (self.useLimit, self.by, self.created, self.expires) = (useLimit, by, created, expires)
+    }
+
+    /// Its name in lists and in the audit log.
+    package var id: InvitationID { InvitationID(keyHash: keyHash) }
+
+    /// The use by this name with this key; nil when there was none.
+    package func use(by name: String, key: String) -> Use? { uses.first { $0.name == name && $0.key == key } }
+}
+
+/// The invitations of a cluster, oldest first.
+package struct InvitationTable: Sendable, Codable, Equatable {
+    /// Invitations that are stored at once, and uses of one.
+    package static let limit = 1024
+    /// The longest that an invitation is valid.
+    package static let lifetimeLimit = Duration.seconds(30 * 86_400)
+    /// How long an expired invitation is kept, so that its holder is told why it fails and can repeat a request.
+    package static let retention = Duration.seconds(86_400)
+
+    package private(set) var all: [Invitation] = []
+
+    /// Has no invitation.
+    package init() {}
+
+    /// The invitation with an ID; nil when there is none.
+    package subscript(id: InvitationID) -> Invitation? { place(of: id).map { all[$0] } }
+
+    private func place(of id: InvitationID) -> Int? { all.firstIndex { $0.id == id } }
+
+    /// Stores a new invitation.
+    package mutating func add(_ invitation: Invitation, audit: inout AuditLog) throws(Refusal) {
+        let whom = try Self.check(invitation)
+        if let known = self[invitation.id] {
+            guard known.keyHash != invitation.keyHash else { return }
+            throw Refusal(.conflict, "Another invitation has the ID \(known.id). Run the command again.")
+        }
+        var kept = self
+        kept.prune(at: invitation.created)
+        guard kept.all.count < Self.limit else {
+            throw Refusal(
+                .exhausted,
+                "The cluster stores at most \(Self.limit) invitations, each until a day after it expires. Wait, or "
+                    + "issue the certificate with `godwit ca issue`."
+            )
+        }
+        all = kept.all + [invitation]
+        audit.add(
+            "Created invitation \(invitation.id) for \(whom), valid until \(invitation.expires).",
+            by: invitation.by.rawValue,
+            at: invitation.created
+        )
+    }
+
+    /// Returns whom a valid invitation is for.
+    private static func check(_ invitation: Invitation) throws(Refusal) -> String {
+        func require(_ holds: Bool, _ message: String) throws(Refusal) {
+            guard holds else { throw Refusal(.invalid, message) }
+        }
+        let (hash, lifetime) = (invitation.keyHash, invitation.expires - invitation.created)
+        try require(
+            hash.utf8.count == 64 && hash.allSatisfy("0123456789abcdef".contains),
+            "The hash of an invitation's key has 64 hexadecimal digits."
+        )
+        try require(lifetime >= .seconds(1) && lifetime <= lifetimeLimit, "An invitation is valid for 1s to 30d.")
+        let form = "1 to 63 of a-z, 0-9 and -, and does not begin or end with -."
+        switch invitation.grant {
+        case .nodes(let site, let role):
+            try require(isLabel(site.rawValue), "The name of a site has \(form)")
+            try require((1...limit).contains(invitation.useLimit), "An invitation has 1 to \(limit) uses.")
+            return "\(invitation.useLimit) \(role.rawValue)\(invitation.useLimit == 1 ? "" : "s") at site \(site)"
+        case .user(let name, let role):
+            try require(isLabel(name.rawValue), "The name of a user has \(form)")
+            try require(invitation.useLimit == 1, "The invitation of a user has one use.")
+            return "user \(name) with the role \(role)"
+        }
+    }
+
+    /// Records a use that the caller has checked.
+    package mutating func record(_ use: Invitation.Use, of id: InvitationID, audit: inout AuditLog) {
+        guard let place = place(of: id) else { return }
+        all[place].uses.append(use)
+        let isUser = if case .user = all[place].grant { true } else { false }
+        let origin = use.address.isEmpty ? "" : " from \(use.address)"
+        audit.add(
+            "\(isUser ? "User" : "Node") \(use.name) redeemed invitation \(id)\(origin).",
+            by: isUser ? use.name : "node:\(use.name)",
+            at: use.time
+        )
+    }
+
+    /// Makes an invitation unusable; certificates that it has granted stay valid.
+    package mutating func revoke(
+        _ id: InvitationID,
+        by user: UserID,
+        at time: Timestamp,
+        audit: inout AuditLog
+    ) throws(Refusal) {
+        guard let place = place(of: id) else {
+            throw Refusal(.notFound, "No invitation has this ID. `godwit invite list` shows them all.")
+        }
+        guard !all[place].isRevoked else { return }
+        all[place].isRevoked = true
+        audit.add("Revoked invitation \(id).", by: user.rawValue, at: time)
+    }
+
+    /// Forgets invitations that expired more than ``retention`` ago.
+    package mutating func prune(at time: Timestamp) {
+        guard all.contains(where: { $0.expires + Self.retention <= time }) else { return }
+        all.removeAll { $0.expires + Self.retention <= time }
+    }
+}

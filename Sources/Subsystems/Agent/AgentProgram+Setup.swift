@@ -1,0 +1,143 @@
+import AgentConfiguration
+package import ClusterModel
+import Glibc
+import Joining
+import LinuxSystem
+import NIO
+import Sites
+import TLS
+import Transport
+
+// `godwitd init` and `godwitd join`, and the first certificate of an autoscaled machine.
+extension AgentProgram {
+    /// Sets up the first node of a new cluster: the CA, the node, and a context for its administrator.
+    package static func initialize(
+        cluster: ClusterID,
+        site: SiteID,
+        role: NodeRole,
+        administrator: UserID,
+        options: SetupOptions
+    ) async throws {
+        let setup = try NodeSetup(options, cluster: cluster, role: role) {
+            ["identity.issuer=\($0)/ca", "cluster.join="]
+        }
+        let (listen, issuer) = (setup.configuration.listen, setup.configuration.identity.issuer)
+        guard listen.port != 0, !issuer.isEmpty else {
+            throw Failure("the first node needs a fixed listen.port and an identity.issuer", exitCode: 64)
+        }
+        let home = environment["HOME"] ?? "/root"
+        guard let contexts = Contexts(environment: { $0 == "HOME" ? home : environment[$0] }) else {
+            throw Failure("HOME is empty, so there is no place for the administrator's certificate", exitCode: 64)
+        }
+        let name = cluster.rawValue
+        guard !contexts.contains(name) else {
+            throw Failure(
+                "\(contexts.identityFile(of: name)) exists: choose another name with --cluster, or run `godwit context "
+                    + "remove \(name)` if that cluster is gone"
+            )
+        }
+        let (hasAuthority, now) = (FileSystem.exists(issuer), WallClock.now())
+        let authority =
+            hasAuthority
+            ? try CertificateAuthority.load(from: issuer) : try CertificateAuthority.create(cluster: cluster, now: now)
+        guard authority.cluster == cluster else {
+            throw Failure(
+                "\(issuer) is the CA of cluster \(authority.cluster): name that with --cluster, or move it aside"
+            )
+        }
+        let node = try authority.issueNode(setup.node, site: site, role: role, now: now)
+        let user = try authority.issueUser(administrator, right: .admin, now: now)
+        let agent = try ((try? PeerAddress(listen.address)) ?? PeerAddress("127.0.0.1")).text(port: listen.port)
+        let previous = contexts.current
+        try await setup.withFolders {
+            do {
+                if !hasAuthority { try authority.save(to: issuer) }
+                try asOwner(of: home, contexts) { try contexts.save(name, identity: user, agents: [agent]) }
+                try setup.write(node)
+            } catch {
+                if !hasAuthority { try? FileSystem.removeAll(issuer) }
+                try? asOwner(of: home, contexts) {
+                    try contexts.remove(name)
+                    try contexts.use(previous)
+                }
+                throw error
+            }
+        }
+        write(
+            """
+            Node \(setup.node) is the first node of cluster \(cluster), at site \(site).
+            The cluster's CA is in \(issuer); back it up.
+            `godwit` now uses the context \(name), as user \(administrator): \(contexts.identityFile(of: name)).
+            Add machines with `godwit node invite`, and people with `godwit user invite NAME`.
+
+            """
+        )
+        try await setup.finish()
+    }
+
+    /// Under `sudo -E` the home is that of another user, who could not read what root writes there.
+    private static func asOwner(of home: String, _ contexts: Contexts, _ body: () throws -> Void) throws {
+        guard geteuid() == 0, contexts.folder.hasPrefix(home + "/"),
+            let owner = FileSystem.status(home, followingLinks: true), owner.user != 0
+        else { return try body() }
+        let group = getegid()
+        defer { _ = (seteuid(0), setegid(group)) }
+        guard setegid(owner.group) == 0, seteuid(owner.user) == 0 else {
+            throw Failure("cannot write to \(home) as its owner; set HOME to a folder of root")
+        }
+        try body()
+    }
+
+    /// Makes this machine a node with a token, which is an argument, `-` for standard input, or in a file.
+    package static func join(token argument: String?, file: String?, options: SetupOptions) async throws {
+        let token: InvitationToken
+        do { token = try InvitationToken.read(argument: argument, file: file) } catch {
+            throw Failure("\(error)", exitCode: 64)
+        }
+        guard case .node(let site, let role) = token.holder else {
+            throw Failure("this token is for a user: run `godwit join` with it", exitCode: 64)
+        }
+        let setup = try NodeSetup(options, cluster: token.cluster, role: role) { _ in
+            ["cluster.join=" + token.addresses.joined(separator: ",")]
+        }
+        let identity = PeerIdentity.node(cluster: token.cluster, site: site, node: setup.node, role: role)
+        let enrolment = try Enrolment(token, for: identity, file: setup.configuration.identity.bundle)
+        _ = try await setup.withFolders { try await run(enrolment, setup.configuration, store: setup.write) }
+        write(
+            "Node \(setup.node) has its certificate as a \(role.rawValue) of cluster \(token.cluster), at site \(site).\n"
+        )
+        try await setup.finish()
+    }
+
+    /// Exchanges the certificate of a newcomer for that of its node; any other stays as it is.
+    static func enrol(_ bundle: IdentityBundle, _ configuration: AgentConfiguration) async throws -> IdentityBundle {
+        let file = configuration.identity.bundle
+        guard let enrolment = Enrolment(newcomer: bundle, file: file) else { return bundle }
+        do { return try await run(enrolment, configuration) { try $0.replace(file) } } catch {
+            throw Failure("this machine gets no certificate: \(error)", exitCode: 78)
+        }
+    }
+
+    private static func run(
+        _ enrolment: Enrolment,
+        _ configuration: AgentConfiguration,
+        store: (IdentityBundle) throws -> Void
+    ) async throws -> IdentityBundle {
+        let (relay, group) = (try relaySettings(configuration), MultiThreadedEventLoopGroup(numberOfThreads: 1))
+        defer { group.shutdownGracefully { _ in } }
+        return try await enrolment.run(
+            at: configuration.cluster.join.map { $0.text() },
+            connect: { address, tls in
+                let channel = try await relay.connect(to: PeerAddress(address), on: group.next())
+                return try await RPCClient.connect(
+                    over: channel.eventLoop.makeSucceededFuture(channel),
+                    place: address,
+                    tls: tls,
+                    configuration: RPCClientConfiguration(software: "godwitd \(productVersion)")
+                )
+            },
+            tell: { writeError(escapingControls("godwitd: this machine has no certificate yet: \($0)\n")) },
+            store: store
+        )
+    }
+}

@@ -1,0 +1,166 @@
+import AgentConfiguration
+import ClusterModel
+import FoundationEssentials
+import LinuxSystem
+import TLS
+
+/// What `godwitd init` and `godwitd join` are told about the new node.
+package struct SetupOptions: Sendable {
+    /// Nil takes the host name.
+    package var name: String?
+    /// Holds all files of the node; nil uses the package's places.
+    package var folder: String?
+    /// Words `section.key=value` for the configuration.
+    package var settings: [String]
+    /// Whether the systemd service is started, where there is one.
+    package var startsService: Bool
+
+    package init(name: String?, folder: String?, settings: [String], startsService: Bool) {
+        (self.name, self.folder, self.settings, self.startsService) = (name, folder, settings, startsService)
+    }
+}
+
+/// The files of a new node. All that can be checked is checked before anything is written or a token is spent.
+struct NodeSetup {
+    private typealias Failure = AgentProgram.Failure
+
+    let node: NodeID
+    /// Holds `agent.yaml`.
+    let folder: String
+    let configuration: AgentConfiguration
+    private let role: NodeRole
+    private let startsService: Bool
+    /// The file that is there, and whether somebody has changed its values.
+    private let old: (bytes: [UInt8], isEdited: Bool)?
+
+    private static let standardFolder = "/etc/godwit"
+    var configurationFile: String { folder + "/agent.yaml" }
+    private var backupFile: String { configurationFile + ".before-setup" }
+
+    /// `defaults` makes the command's own settings from the folder; those of the options override them.
+    init(_ options: SetupOptions, cluster: ClusterID, role: NodeRole, defaults: (String) -> [String]) throws {
+        guard let name = options.name ?? Machine.nodeName, isLabel(name) else {
+            throw Failure(
+                "\(quoted(options.name ?? Machine.hostName)) cannot name a node: give --name with 1 to 63 of a-z, 0-9 "
+                    + "and -",
+                exitCode: 64
+            )
+        }
+        (node, self.role) = (NodeID(rawValue: name), role)
+        folder = options.folder.map { absolute($0, from: FileManager().currentDirectoryPath) } ?? Self.standardFolder
+        startsService = options.startsService && options.folder == nil
+        let file = folder + "/agent.yaml"
+        let isThere = FileSystem.exists(file)
+        // The package ships a worker's defaults, which must not override those of a gateway.
+        let isEdited = try isThere && Self.read(file, .worker, []) != AgentConfiguration(role: .worker)
+        old = isThere ? (try FileSystem.read(file), isEdited) : nil
+        let places = options.folder == nil ? [] : Self.places(in: folder, cgroup: "/godwit-\(cluster)-\(name)")
+        configuration = try Self.read(isEdited ? file : nil, role, places + defaults(folder) + options.settings)
+        try requireNewMachine()
+    }
+
+    private static func read(_ file: String?, _ role: NodeRole, _ settings: [String]) throws -> AgentConfiguration {
+        try AgentProgram.readConfiguration(path: file, role: role, settings: settings, environment: [:])
+    }
+
+    /// What keeps a node apart from others on its machine, but for its port.
+    private static func places(in folder: String, cgroup: String) -> [String] {
+        [
+            "identity.bundle=\(folder)/node.pem", "folders.state=\(folder)/state", "folders.runtime=\(folder)/run",
+            "checkpoints.tmpfs=\(folder)/tmpfs", "machines.providers=\(folder)/providers", "cgroup.parent=\(cgroup)",
+            "metrics.port=0",
+        ]
+    }
+
+    private func requireNewMachine() throws {
+        let (identity, state) = (configuration.identity.bundle, configuration.folders.state)
+        guard !FileSystem.exists(identity) else {
+            throw Failure(
+                "this machine is set up already: \(identity) exists. To set it up again, stop its agent and move that "
+                    + "file and \(state) aside; for a second node on this machine use --folder and --port"
+            )
+        }
+        guard !FileSystem.exists(state + "/state") else {
+            throw Failure("\(state) holds the state of an earlier agent; stop that agent and move the folder aside")
+        }
+    }
+
+    /// Runs the steps that write files. If one fails, the folders that were made for them are removed again.
+    func withFolders<Result>(_ body: () async throws -> Result) async throws -> Result {
+        var made: [String] = []
+        do {
+            for folder in [folder, FileSystem.parent(of: configuration.identity.bundle)] {
+                let isNew = !FileSystem.exists(folder)
+                let probe = folder + "/.setup"
+                do {
+                    try FileSystem.createFolder(folder)
+                    if isNew { made.append(folder) }
+                    try FileSystem.writeAtomically("", to: probe)
+                    try FileSystem.removeAll(probe)
+                } catch {
+                    throw Failure("\(error); run this as root, or name a folder that you may write with --folder")
+                }
+            }
+            return try await body()
+        } catch {
+            // A key that the cluster may have granted stays for the next try.
+            for folder in made.reversed() where (try? FileSystem.list(folder)) == [] {
+                try? FileSystem.removeAll(folder)
+            }
+            throw error
+        }
+    }
+
+    /// Writes the configuration and then the identity, with which the node is set up; a failure changes neither.
+    func write(_ identity: IdentityBundle) throws {
+        do {
+            if let old, old.isEdited { try FileSystem.writeAtomically(old.bytes, to: backupFile, mode: 0o600) }
+            let head =
+                "# Written for node \(node) when it was set up. Values that differ from their defaults are its own.\n"
+            let mode = FileSystem.status(configurationFile)?.mode ?? 0o644
+            try FileSystem.writeAtomically(
+                head + configuration.documentText(role: role),
+                to: configurationFile,
+                mode: mode
+            )
+            try identity.save(to: configuration.identity.bundle)
+        } catch {
+            if let old {
+                let mode = FileSystem.status(configurationFile)?.mode ?? 0o644
+                try? FileSystem.writeAtomically(old.bytes, to: configurationFile, mode: mode)
+            } else {
+                try? FileSystem.removeAll(configurationFile)
+            }
+            throw error
+        }
+    }
+
+    /// Tells what was written, and starts the service or says how to start the agent.
+    func finish() async throws {
+        AgentProgram.write("Wrote \(configuration.identity.bundle) and \(configurationFile).\n")
+        if old?.isEdited == true {
+            AgentProgram.write("Your settings are kept. The earlier file, with its comments, is \(backupFile).\n")
+        }
+        let hasService = folder == Self.standardFolder ? await Self.hasService() : false
+        guard hasService, startsService else {
+            let service = hasService ? " with `systemctl enable --now godwitd`, or in the foreground" : ""
+            AgentProgram.write("Start the agent\(service):\n  godwitd run --config \(configurationFile)\n")
+            return
+        }
+        let start = ProgramCommand("systemctl", ["enable", "--now", "godwitd.service"])
+        let result = try await ProcessRunner.run(start, timeout: .seconds(180))
+        guard result.isSuccess else {
+            throw Failure(
+                "node \(node) is set up, but its service did not start (\(result.complaint)); see `journalctl -u "
+                    + "godwitd`, then run `systemctl enable --now godwitd`"
+            )
+        }
+        AgentProgram.write("Started godwitd.service. `godwit node list` shows the cluster's nodes.\n")
+    }
+
+    private static func hasService() async -> Bool {
+        guard FileSystem.exists("/run/systemd/system") else { return false }
+        let unit = ProgramCommand("systemctl", ["cat", "godwitd.service"])
+        return (try? await ProcessRunner.run(unit, timeout: .seconds(60)))?.isSuccess == true
+    }
+}

@@ -1,0 +1,138 @@
+import SubsystemCore
+import ClusterModel
+import ClusterState
+import ControlMessages
+import Digests
+import FoundationEssentials
+import Logging
+import Peers
+import Replication
+import SwiftProtobuf
+import TLS
+import Transport
+
+// The part of an agent that has an issuer. It signs only what its own copy of the state has granted.
+extension Certifier {
+    /// What the state allows a request.
+    private struct Grant {
+        var identity: PeerIdentity
+        var lifetime: Duration
+        var issued: Timestamp
+        /// The fingerprint of the root CA that must vouch for it; nil allows any.
+        var authority: String?
+    }
+
+    func answer(_ order: WireCertifyRequest, _ call: RPCCall) async throws -> WireCertifyReply {
+        try await replica.requireVoter(call)
+        return try await sign(order)
+    }
+
+    func sign(_ order: WireCertifyRequest) async throws -> WireCertifyReply {
+        guard let issuerFolder else {
+            throw RPCFailure(.unimplemented, "it has no issuer (`identity.issuer` of its configuration)")
+        }
+        do {
+            let issuer = try CertificateAuthority.load(from: issuerFolder)
+            if !order.probeIdentity.isEmpty {
+                try require(
+                    issuer,
+                    vouchesFor: PeerIdentity(uri: order.probeIdentity, organizationalUnit: order.probeUnit)
+                )
+                return try .with { $0.certificates = Data(try issuer.root.pem.utf8) }
+            }
+            let pem = [UInt8](order.request)
+            let key = try publicKey(inRequest: pem)
+            let grant =
+                if order.invitation.isEmpty { try await grant(ofMachine: order, key: key) } else {
+                    try await grant(ofInvitee: order, key: RunningDigest.of(text: key))
+                }
+            if let authority = grant.authority {
+                try require(issuer, vouchesFor: grant.identity)
+                guard issuer.root.fingerprintDigits == authority else {
+                    throw RPCFailure(.unavailable, "its issuer is of another CA than the invitation")
+                }
+            }
+            let signed = try issuer.answer(
+                pem,
+                from: grant.identity,
+                allowsUsers: true,
+                now: grant.issued,
+                lifetime: grant.lifetime
+            )
+            logger.notice(
+                "certificate.issued",
+                metadata: ["identity": "\(grant.identity)", "serial": "\(signed.certificate.serial)"]
+            )
+            return .with { $0.certificates = Data(signed.pem) }
+        } catch let error as TLSError {
+            throw RPCFailure(.unavailable, error.message)
+        }
+    }
+
+    /// Refuses when agents would not accept the certificate.
+    private func require(_ issuer: CertificateAuthority, vouchesFor identity: PeerIdentity) throws {
+        guard tls?.trusted.contains(issuer.root.fingerprintDigits) ?? true,
+            issuer.vouches(for: identity, under: tls?.revocations ?? RevocationList(), now: now())
+        else { throw RPCFailure(.unavailable, "its issuer may not sign this, has expired or is no longer trusted") }
+    }
+
+    private func grant(ofMachine order: WireCertifyRequest, key: String) async throws -> Grant {
+        let name = NodeID(rawValue: order.machine)
+        let state = try await replica.state(on: facts.node) { state in
+            guard let record = state.machines[name] else { return false }
+            return record.power == .booting && record.token == order.token && (order.isNewcomer || record.key == key)
+        }
+        guard let record = state.machines[name], let settings = state.machines.settings(of: name) else {
+            throw RPCFailure(.conflict, "no class has machine \(name)")
+        }
+        let identity = identity(record, settings, isNewcomer: order.isNewcomer)
+        return Grant(
+            identity: identity,
+            lifetime: order.isNewcomer ? settings.effectiveBootLimit : settings.certificateLife,
+            issued: state.firstValidTime(of: identity, from: now())
+        )
+    }
+
+    private func grant(ofInvitee order: WireCertifyRequest, key: String) async throws -> Grant {
+        let (id, name) = (InvitationID(rawValue: order.invitation), order.machine)
+        let state = try await replica.state(on: facts.node) { $0.invitations[id]?.use(by: name, key: key) != nil }
+        guard let invitation = state.invitations[id], let use = invitation.use(by: name, key: key) else {
+            throw RPCFailure(.conflict, "invitation \(id) has not been redeemed")
+        }
+        // Else a repeated request would outlive a revocation.
+        var trial = state
+        if let refusal = trial.apply(.invitation(.redeemInvitation(id: id, use: use))).refusal { throw refusal }
+        let identity = try invitation.grant.identity(named: name, in: facts.cluster)
+        return Grant(
+            identity: identity,
+            lifetime: CertificateAuthority.defaultIssuedLifetime,
+            issued: state.firstValidTime(of: identity, from: use.time),
+            authority: invitation.authority
+        )
+    }
+}
+
+extension ClusterState {
+    /// A revocation covers what was issued up to its second, so a new holder of the name gets a later date.
+    fileprivate func firstValidTime(of identity: PeerIdentity, from time: Timestamp) -> Timestamp {
+        max(time, revocation(of: .identity(identity.uri)).map { $0.time + .seconds(1) } ?? .epoch)
+    }
+}
+
+extension Invitation.Grant {
+    /// The site of nodes; nil for a user.
+    var site: SiteID? { if case .nodes(let site, _) = self { site } else { nil } }
+
+    /// Whom a certificate names; `name` counts for nodes only.
+    func identity(named name: String, in cluster: ClusterID) throws -> PeerIdentity {
+        switch self {
+        case .nodes(let site, let role):
+            return .node(cluster: cluster, site: site, node: NodeID(rawValue: name), role: role)
+        case .user(let user, let role):
+            guard let right = UserRight(rawValue: role) else {
+                throw RPCFailure(.invalid, "the role of a user is read, submit or admin")
+            }
+            return .user(cluster: cluster, user: user, right: right)
+        }
+    }
+}

@@ -1,0 +1,148 @@
+package import SubsystemCore
+package import ClusterModel
+package import ClusterState
+import ControlMessages
+import Digests
+import FoundationEssentials
+package import Logging
+import Methods
+package import Peers
+package import Replication
+import SwiftProtobuf
+package import TLS
+import Transport
+
+/// Gets the first certificates of autoscaled machines and of those who hold an invitation.
+///
+/// The leader decides and an issuer signs, so the leader needs no key of a CA.
+package struct Certifier: Sendable {
+    let facts: OwnNode
+    let replica: Replica
+    let link: any PeerLink
+    let signer: any Signer
+    let logger: Logger
+    let now: @Sendable () -> Timestamp
+    /// Nil on a network in memory, where no machine gets a certificate.
+    package var tls: ReloadableTLSContext?
+    /// That of `identity.issuer`; nil on most agents.
+    package var issuerFolder: String?
+
+    /// That of an agent without certificates.
+    package init(
+        facts: OwnNode,
+        replica: Replica,
+        link: any PeerLink,
+        signer: any Signer,
+        logger: Logger,
+        now: @escaping @Sendable () -> Timestamp
+    ) {
+        (self.facts, self.replica, self.link, self.signer) = (facts, replica, link, signer)
+        (self.logger, self.now) = (logger, now)
+    }
+
+    /// The identity file for a machine that is to be started, with its private key.
+    package func newcomer(_ record: MachineRecord, of settings: ClassSettings) async throws -> String {
+        guard let tls else { return "" }
+        let pending = try PendingCertificate(of: tls.bundle, for: identity(record, settings, isNewcomer: true))
+        let order = WireCertifyRequest.with {
+            ($0.request, $0.isNewcomer) = (Data(pending.request), true)
+            ($0.machine, $0.token) = (record.name.rawValue, record.token)
+        }
+        return try await pending.completed(
+            with: [UInt8](ask(order, near: settings.site).certificates),
+            trusting: tls.furtherAuthorities,
+            revocations: tls.revocations,
+            now: now()
+        ).pem
+    }
+
+    /// Answers a newcomer or the holder of an invitation, as often as it asks with the same key.
+    func enrol(_ request: WireEnrolRequest, _ call: RPCCall) async throws -> WireCertifyReply {
+        let pem = [UInt8](request.request)
+        let (key, uri): (String, String)
+        do { (key, uri) = try (publicKey(inRequest: pem), uriName(inRequest: pem)) } catch {
+            throw RPCFailure(.invalid, "\(error)")
+        }
+        var order = WireCertifyRequest.with { $0.request = request.request }
+        switch call.peer {
+        case .newcomer(_, let site, let name, let token):
+            try await commitIfNew(.machine(.enrol(name, token: token, key: key, time: now()))) {
+                $0.machines[name]?.key == key
+            }
+            (order.machine, order.token) = (name.rawValue, token)
+            return try await ask(order, near: site)
+        case .invitee(_, let id):
+            // The ID is no secret, so the word of the agent that passed this on is not enough.
+            guard (try? SignedRequest(call.request)?.signer(judgedBy: signer)) == call.peer else {
+                throw RPCFailure(.forbidden, "the request is not signed with a known invitation", wasNotBegun: true)
+            }
+            let use = Invitation.Use(
+                name: String(uri.split(separator: "/").last ?? ""),
+                key: try RunningDigest.of(text: key),
+                address: call.request.address,
+                time: now()
+            )
+            let invitation = await replica.state.invitations[id]
+            guard let invitation, invitation.uri(of: use.name) == uri else {
+                throw RPCFailure(.conflict, "invitation \(id) is not for \(quoted(uri)); ask for a new one")
+            }
+            try await commitIfNew(.invitation(.redeemInvitation(id: id, use: use))) {
+                $0.invitations[id]?.use(by: use.name, key: use.key) != nil
+            }
+            (order.invitation, order.machine) = (id.rawValue, use.name)
+            return try await ask(order, near: invitation.grant.site)
+        case .node, .user: throw RPCFailure(.forbidden, "\(call.peer) has a certificate already")
+        }
+    }
+
+    /// Keeps a command out of the log when it would be refused, or has had its effect.
+    func commitIfNew(_ command: Command, isDone: (ClusterState) -> Bool) async throws {
+        guard await replica.isUpToDate() else {
+            throw RPCFailure(.unavailable, "the leader is not confirmed by a quorum; try again", wasNotBegun: true)
+        }
+        let state = await replica.state
+        var trial = state
+        if let refusal = trial.apply(command).refusal { throw refusal }
+        if !isDone(state), let refusal = try await replica.propose(command).refusal { throw refusal }
+    }
+
+    /// Asks the issuers in turn, those of a site first.
+    func ask(_ order: WireCertifyRequest, near site: SiteID?) async throws -> WireCertifyReply {
+        var failure = "no agent has an issuer"
+        for issuer in await replica.state.issuers(near: site ?? facts.site).prefix(16) {
+            do {
+                if issuer == facts.node { return try await sign(order) }
+                return try await link.call(.certify, order, on: issuer, timeout: .seconds(5))
+            } catch {
+                failure = "node \(issuer): \((error as? RPCFailure)?.message ?? "\(error)")"
+            }
+        }
+        let whom = order.machine.isEmpty ? "can be issued" : "was issued for \(order.machine)"
+        throw RPCFailure(.unavailable, "no certificate \(whom) (\(failure))")
+    }
+
+    func identity(_ record: MachineRecord, _ settings: ClassSettings, isNewcomer: Bool) -> PeerIdentity {
+        isNewcomer
+            ? .newcomer(cluster: facts.cluster, site: settings.site, node: record.name, token: record.token)
+            : .node(cluster: facts.cluster, site: settings.site, node: record.name, role: .worker)
+    }
+}
+
+extension Subsystem {
+    /// Keeps invitations, and issues first certificates.
+    package static func enrolment(_ certifier: Certifier) -> Subsystem {
+        let invitations = InvitationHandler(certifier: certifier)
+        return Subsystem(
+            "enrolment",
+            routes: [
+                Route(.enrol, certifier.enrol), Route(.certify, certifier.answer), Route(.invite, invitations.create),
+                Route(.invitationList, invitations.list), Route(.invitationRevoke, invitations.revoke),
+            ]
+        )
+    }
+}
+
+extension Method<WireCertifyRequest, WireCertifyReply> {
+    /// Has an issuer sign a first certificate.
+    static let certify = Self(.certify, place: .here, right: .node, on: .byVoters, lane: .cluster)
+}

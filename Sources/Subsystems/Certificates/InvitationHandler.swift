@@ -1,0 +1,118 @@
+import SubsystemCore
+import ClusterModel
+import ClusterState
+import ControlMessages
+import FoundationEssentials
+import Replication
+import SwiftProtobuf
+import TLS
+import Transport
+
+/// Creates, lists and revokes invitations for administrators.
+struct InvitationHandler: Sendable {
+    let certifier: Certifier
+    private var replica: Replica { certifier.replica }
+
+    func create(_ request: WireInviteRequest, _ call: RPCCall) async throws -> WireInviteReply {
+        let id = InvitationID(keyHash: request.keyHash)
+        // A repeated request finds its invitation, also on another leader.
+        if await replica.state.invitations[id]?.keyHash != request.keyHash {
+            let invitation = try await checked(request, by: UserID(rawValue: call.peer.commonName))
+            try await certifier.commitIfNew(.invitation(.createInvitation(invitation))) { $0.invitations[id] != nil }
+        }
+        let state = await replica.state
+        guard let invitation = state.invitations[id] else {
+            throw RPCFailure(.unavailable, "the invitation was not stored; try again")
+        }
+        return .with { reply in
+            reply.invitation = wire(invitation, state)
+            (reply.cluster, reply.caFingerprint) = (invitation.cluster.rawValue, invitation.authority)
+            reply.addresses = state.addresses(for: invitation.grant, home: certifier.facts.site)
+            reply.isNewSite = invitation.grant.site.map { site in !state.nodes.contains { $0.site == site } } ?? false
+        }
+    }
+
+    private func checked(_ request: WireInviteRequest, by user: UserID) async throws -> Invitation {
+        let (grant, now) = (try grant(of: request), certifier.now())
+        let lifetime = request.lifetimeSeconds.isFinite ? min(max(request.lifetimeSeconds, 0), 1e9) : 0
+        var invitation = Invitation(
+            keyHash: request.keyHash,
+            cluster: certifier.facts.cluster,
+            authority: "",
+            grant: grant,
+            useLimit: Int(request.useLimit),
+            by: user,
+            created: now,
+            expires: now + .seconds(lifetime)
+        )
+        var trial = await replica.state
+        if case .user(let name, _) = grant, !request.isExistingUser, name == user || trial.knows(user: name, at: now) {
+            throw RPCFailure(
+                .conflict,
+                "user \(name) exists or has an open invitation, and whoever joins under that name owns its jobs and "
+                    + "secrets; choose another name, or add --existing if it is the same person"
+            )
+        }
+        if let refusal = trial.apply(.invitation(.createInvitation(invitation))).refusal { throw refusal }
+        invitation.authority = try await authority(for: invitation)
+        return invitation
+    }
+
+    private func grant(of request: WireInviteRequest) throws -> Invitation.Grant {
+        guard request.user.isEmpty else { return .user(name: UserID(rawValue: request.user), role: request.role) }
+        guard let role = NodeRole(rawValue: request.role) else {
+            throw RPCFailure(.invalid, "the role of a node is worker or gateway")
+        }
+        return .nodes(site: request.site.isEmpty ? certifier.facts.site : SiteID(rawValue: request.site), role: role)
+    }
+
+    /// Finds an issuer that can sign for an invitation, and returns the fingerprint of its root CA.
+    private func authority(for invitation: Invitation) async throws -> String {
+        // The ID stands in for the name of a node, which is not known yet.
+        let identity = try invitation.grant.identity(named: invitation.id.rawValue, in: invitation.cluster)
+        let probe = WireCertifyRequest.with {
+            ($0.probeIdentity, $0.probeUnit) = (identity.uri, identity.organizationalUnit)
+        }
+        do {
+            let root = try await certifier.ask(probe, near: invitation.grant.site).certificates
+            return try readAuthorities(pem: [UInt8](root), place: "the issuer's answer")[0].fingerprintDigits
+        } catch let failure as RPCFailure {
+            let remedy =
+                identity.node == nil
+                ? "only a root CA signs for users, so use `godwit ca issue --user`, or set an agent's `identity.issuer` "
+                    + "to the root CA's folder"
+                : "set an agent's `identity.issuer` to a folder from `godwit ca intermediate`, or use `godwit ca issue "
+                    + "--node`"
+            throw RPCFailure(.conflict, "\(failure.message); \(remedy)")
+        }
+    }
+
+    func list(_ request: WireInvitationListRequest, _ call: RPCCall) async throws -> WireInvitationListReply {
+        let state = await replica.state
+        return .with { $0.invitations = state.invitations.all.map { wire($0, state) } }
+    }
+
+    func revoke(_ request: WireInvitationRevokeRequest, _ call: RPCCall) async throws -> WireInvitationListReply {
+        let (id, user) = (InvitationID(rawValue: request.id), UserID(rawValue: call.peer.commonName))
+        try await certifier.commitIfNew(.invitation(.revokeInvitation(id: id, by: user, time: certifier.now()))) {
+            $0.invitations[id]?.isRevoked == true
+        }
+        let state = await replica.state
+        return .with { $0.invitations = state.invitations[id].map { [wire($0, state)] } ?? [] }
+    }
+
+    private func wire(_ invitation: Invitation, _ state: ClusterState) -> WireInvitation {
+        .with { wire in
+            switch invitation.grant {
+            case .nodes(let site, let role): (wire.site, wire.role) = (site.rawValue, role.rawValue)
+            case .user(let name, let role): (wire.user, wire.role) = (name.rawValue, role)
+            }
+            (wire.id, wire.createdBy) = (invitation.id.rawValue, invitation.by.rawValue)
+            (wire.useLimit, wire.usedBy) = (UInt32(invitation.useLimit), invitation.uses.map(\.name))
+            wire.state = state.condition(of: invitation, at: certifier.now()).rawValue
+            (wire.createdUnixSeconds, wire.expiresUnixSeconds) = (
+                invitation.created.seconds, invitation.expires.seconds
+            )
+        }
+    }
+}

@@ -1,0 +1,160 @@
+import ClusterState
+import Foundation
+import JobModel
+import Testing
+
+/// An invitation grants what it was made for, and no more.
+struct InvitationTests {
+    private static let north = SiteID(rawValue: "north")
+    private static let workers = Invitation.Grant.nodes(site: north, role: .worker)
+    private static let bo = Invitation.Grant.user(name: UserID(rawValue: "bo"), role: "submit")
+    private var bench = Bench()
+
+    init() { bench.register(1) }
+
+    private static func invitation(_ number: Int, _ grant: Invitation.Grant, uses: Int, at start: Double) -> Invitation
+    {
+        Invitation(
+            keyHash: String(String(repeating: "\(number)f", count: 32).prefix(64)),
+            cluster: ClusterID(rawValue: "flock"),
+            authority: "ab",
+            grant: grant,
+            useLimit: uses,
+            by: Bench.user,
+            created: Bench.at(start),
+            expires: Bench.at(start + 3600)
+        )
+    }
+
+    private mutating func invite(
+        _ grant: Invitation.Grant = workers,
+        uses: Int = 1,
+        at start: Double = 0
+    )
+        -> InvitationID
+    {
+        let invitation = Self.invitation(bench.state.invitations.all.count, grant, uses: uses, at: start)
+        bench.apply(.invitation(.createInvitation(invitation)))
+        return invitation.id
+    }
+
+    private func redeem(_ id: InvitationID, _ name: String, key: String = "k", at seconds: Double = 10) -> Command {
+        .invitation(.redeemInvitation(id: id, use: .init(name: name, key: key, address: "", time: Bench.at(seconds))))
+    }
+
+    private mutating func refuses(_ command: Command, _ words: String, location: SourceLocation = #_sourceLocation) {
+        let message = bench.refusal(command, location: location)?.message ?? ""
+        #expect(message.contains(words), "\(message)", sourceLocation: location)
+    }
+
+    private mutating func revoke(_ path: String, at seconds: Double) {
+        let subject = Revocation.Subject.identity("spiffe://flock/\(path)")
+        bench.apply(.trust(.revoke(Revocation(subject, by: Bench.user, time: Bench.at(seconds)))))
+    }
+
+    @Test mutating func `Uses are counted, and a repeated request costs none`() {
+        let id = invite(uses: 2)
+        for command in [redeem(id, "a"), redeem(id, "a"), redeem(id, "b"), redeem(id, "a", at: 4000)] {
+            bench.apply(command)
+        }
+        refuses(redeem(id, "c"), "used up")
+        #expect(bench.state.invitations[id]?.uses.map(\.name) == ["a", "b"])
+        #expect(
+            bench.state.audit.filter { $0.what.contains("invitation \(id)") }.map(\.by) == ["ada", "node:a", "node:b"]
+        )
+    }
+
+    @Test mutating func `It expires, and is forgotten a day later`() {
+        let id = invite()
+        refuses(redeem(id, "a", at: 3600), "expired")
+        bench.apply(.job(.prune(time: Bench.at(3600 + 86_399))))
+        #expect(bench.state.invitations[id] != nil)
+        bench.apply(.job(.prune(time: Bench.at(3600 + 86_400))))
+        refuses(redeem(id, "a"), "not known")
+    }
+
+    @Test mutating func `A revoked one answers no repeated request either`() {
+        let id = invite(uses: 2)
+        bench.apply(redeem(id, "a"))
+        bench.apply(.invitation(.revokeInvitation(id: id, by: Bench.user, time: Bench.at(11))))
+        refuses(redeem(id, "a"), "revoked")
+        refuses(redeem(id, "b"), "revoked")
+    }
+
+    @Test mutating func `A repeated request does not outlive the revocation of its certificate`() {
+        let id = invite()
+        bench.apply(redeem(id, "a"))
+        revoke("site/north/node/a", at: 20)
+        refuses(redeem(id, "a", at: 30), "has been revoked")
+    }
+
+    @Test(arguments: ["ada", "bo"])
+    mutating func `Revoking its creator or its user revokes it, but not a later one`(user: String) {
+        let id = invite(Self.bo)
+        revoke("user/\(user)", at: 5)
+        refuses(redeem(id, "bo"), "revoked")
+        let later = invite(Self.bo, at: 6)
+        bench.apply(redeem(later, "bo"))
+    }
+
+    @Test mutating func `The name of a node is taken until that has left`() {
+        let id = invite(uses: 3)
+        bench.register(2)
+        refuses(redeem(id, "n2"), "has a node n2 already")
+        bench.lose(2, at: 1)
+        refuses(redeem(id, "n2"), "has a node n2 already")
+        bench.apply(.node(.nodeLeft(NodeDeparture(node: Bench.nodeID(2), by: Bench.user, time: Bench.at(2)))))
+        bench.apply(redeem(id, "n2"))
+        refuses(redeem(id, "N 3"), "DNS label")
+    }
+
+    @Test mutating func `Two machines cannot take one name before either has started`() {
+        let (first, second) = (invite(uses: 2), invite())
+        bench.apply(redeem(first, "a"))
+        for id in [first, second] { refuses(redeem(id, "a", key: "other"), "invite revoke \(first)") }
+        bench.apply(.invitation(.revokeInvitation(id: first, by: Bench.user, time: Bench.at(11))))
+        bench.apply(redeem(second, "a", key: "other"))
+    }
+
+    @Test mutating func `The invitation of a user is for that name, once`() {
+        let name = UserID(rawValue: "bo")
+        #expect(!bench.state.knows(user: name, at: Bench.at(0)))
+        let id = invite(Self.bo)
+        #expect(bench.state.knows(user: name, at: Bench.at(1)) && !bench.state.knows(user: name, at: Bench.at(4000)))
+        refuses(redeem(id, "ada"), "is for user bo")
+        bench.apply(redeem(id, "bo"))
+        refuses(redeem(id, "bo", key: "other"), "used up")
+        #expect(bench.state.knows(user: name, at: Bench.at(4000)))
+    }
+
+    @Test mutating func `Its bounds are checked`() {
+        var long = Self.invitation(0, Self.workers, uses: 1, at: 0)
+        long.expires = Bench.at(31 * 86_400)
+        refuses(.invitation(.createInvitation(long)), "30d")
+        for (grant, uses) in [(Self.workers, 0), (Self.workers, 1025), (Self.bo, 2)] {
+            refuses(.invitation(.createInvitation(Self.invitation(0, grant, uses: uses, at: 0))), "use")
+        }
+    }
+
+    @Test mutating func `A token names the agents of its site, or the gateways of others`() {
+        let (west, east) = (SiteID(rawValue: "west"), SiteID(rawValue: "east"))
+        let new = Invitation.Grant.nodes(site: east, role: .gateway)
+        bench.apply(.node(.registerNode(Bench.registration(1) { $0.isReady = true })))
+        #expect(bench.state.addresses(for: new, home: Self.north) == ["10.0.0.1:7420"])
+        for (number, role) in [(2, NodeRole.worker), (3, .gateway)] {
+            let registration = Bench.registration(number) { ($0.site, $0.role, $0.isReady) = (west, role, true) }
+            bench.apply(.node(.registerNode(registration)))
+        }
+        let worker = Invitation.Grant.nodes(site: west, role: .worker)
+        #expect(bench.state.addresses(for: worker, home: Self.north) == ["10.0.0.3:7420", "10.0.0.2:7420"])
+        #expect(bench.state.addresses(for: new, home: Self.north) == ["10.0.0.3:7420"])
+    }
+
+    @Test mutating func `Invitations are stored, and only a leader writes their uses`() throws {
+        let id = invite()
+        let use = redeem(id, "a")
+        bench.apply(use)
+        #expect(try JSONDecoder().decode(ClusterState.self, from: JSONEncoder().encode(bench.state)) == bench.state)
+        #expect(!use.mayCome(from: NodeID(rawValue: "a")) && use.requiredVersion == 10)
+    }
+}
