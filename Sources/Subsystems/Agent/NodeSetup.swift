@@ -20,7 +20,7 @@ package struct SetupOptions: Sendable {
     }
 }
 
-/// The files of a new node. All that can be checked is checked before anything is written or a token is spent.
+/// The files of a new node, which are checked before anything is written or a token is spent.
 struct NodeSetup {
     private typealias Failure = AgentProgram.Failure
 
@@ -85,7 +85,7 @@ struct NodeSetup {
         }
     }
 
-    /// Runs the steps that write files. If one fails, the folders that were made for them are removed again.
+    /// Runs the steps that write files, and removes the folders that were made for them if one fails.
     func withFolders<Result>(_ body: () async throws -> Result) async throws -> Result {
         var made: [String] = []
         do {
