@@ -59,6 +59,9 @@ package enum LegacyMessages {
         return Reason(message.hasPrefix("Job '") ? .jobProblem : .agentProblem)
     }
 
+    /// The reason of a job's message, if that only says that the job runs.
+    package static func reason(ofState message: String) -> Reason? { message == "Runs." ? Reason(.running) : nil }
+
     /// Whether the message of a waiting job says that no node can restore its checkpoint.
     package static func awaitsCompatibleNode(_ message: String) -> Bool {
         message.hasPrefix("Waits for a node that can go on from checkpoint ")
