@@ -54,6 +54,8 @@ package struct JobSpecification: Sendable, Codable, Equatable {
     var givenExtraKeys: [String: ExtraKey]?
     /// Nil tells nobody of its end.
     @Rare package var notify: Notify?
+    /// Set for a service, its versions and its instances; version 10.
+    @Rare package var service: ServiceSettings?
     /// The address of the container's own; nil means that it uses the node's network, as any process of the node does.
     @Rare package var network: Network?
 
@@ -65,7 +67,7 @@ package struct JobSpecification: Sendable, Codable, Equatable {
         case givenConstraints = "constraints"
         case givenSpread = "spread"
         case givenTerms = "terms"
-        case array, schedule, after, ifNever, notify
+        case array, schedule, after, ifNever, notify, service
         case givenArguments = "arguments"
         case givenContainer = "container"
         case givenFiles = "files"

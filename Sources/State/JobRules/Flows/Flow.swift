@@ -27,6 +27,10 @@ package struct Flow: Sendable, Codable, Equatable {
     package var isTemplate: Bool?
     /// Set when it did not run because the condition of a dependency did not hold.
     var isSkipped: Bool?
+    /// Of a service.
+    package var service: ServiceStatus?
+    /// Of an instance of a service.
+    package var instance: InstanceStatus?
 
     /// Ties to nothing.
     package init() {}

@@ -1,0 +1,51 @@
+/// What one node has seen of services since its last report; the leader keeps these in memory only.
+package struct ServiceReport: Sendable, Codable, Equatable {
+    /// The time that the counts cover.
+    package var period = Duration.zero
+    /// What the node's proxy has seen, by service; nil on a node without ingress.
+    package var proxy: [JobID: ProxyTraffic]?
+    /// What the node's own instances use, by instance.
+    package var usage: [JobID: InstanceUsage] = [:]
+
+    /// Reports nothing.
+    package init() {}
+}
+
+/// The traffic of one service in one proxy.
+package struct ProxyTraffic: Sendable, Codable, Equatable {
+    /// The traffic of one instance.
+    package struct Server: Sendable, Codable, Equatable {
+        /// Whether the proxy sends it new requests.
+        package var isEnabled = true
+        /// Requests and TCP connections that are open now, in the old processes of a reload too.
+        package var inFlight = 0
+        package var requests = 0
+        /// Requests that got a status from 500, or no answer.
+        package var errors = 0
+
+        /// Enabled and idle.
+        package init() {}
+    }
+
+    /// By instance; a retiring instance stays here until it has stopped.
+    package var servers: [JobID: Server] = [:]
+    /// Requests that wait in the proxy for an instance.
+    package var waiting = 0
+    /// How many requests took how many milliseconds, rounded up to two significant digits.
+    package var latencies: [Int: Int] = [:]
+
+    /// No traffic.
+    package init() {}
+}
+
+/// The CPU use of one instance.
+package struct InstanceUsage: Sendable, Codable, Equatable {
+    package var used = VCPUCount.zero
+    /// The fraction of the time in which it waited for a CPU.
+    package var pressure = 0.0
+    /// What its busiest thread used; nil when that was not measured.
+    package var busiestThread: VCPUCount?
+
+    /// Idle.
+    package init() {}
+}

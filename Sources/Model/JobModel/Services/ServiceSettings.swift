@@ -1,0 +1,116 @@
+/// What a service has beyond the keys of a job.
+package struct ServiceSettings: Sendable, Codable, Equatable {
+    /// How many instances run.
+    package enum Instances: Sendable, Codable, Equatable {
+        /// Scaled between the bounds, which are equal for a fixed number; with a minimum of 0 an idle service sleeps.
+        case range(minimum: Int, maximum: Int)
+        /// One on each node that meets the constraints.
+        case everyNode
+    }
+
+    /// The port that the program listens on; nil for a service that takes no connections.
+    package var port: Int?
+    package var instances = Instances.range(minimum: 1, maximum: 1)
+    /// Decides whether an instance gets traffic.
+    ///
+    /// Without one, an instance is ready when its port accepts connections, or as soon as it runs if it has no port.
+    package var readiness: HealthCheck?
+    /// Decides whether an instance is restarted; without one, only an exit restarts it.
+    package var liveness: HealthCheck?
+    package var routes: [ServiceRoute] = []
+    package var update = UpdatePolicy()
+    /// What the CPU and the number of instances follow; nil follows CPU use.
+    package var target: ScalingTarget?
+    package var sleep = SleepPolicy()
+
+    /// One instance, without a port.
+    package init() {}
+}
+
+/// A readiness or liveness check, which the instance's node runs.
+package struct HealthCheck: Sendable, Codable, Equatable {
+    /// What is tried.
+    package enum Probe: Sendable, Codable, Equatable {
+        /// Passes with a status from 200 to 399.
+        case http(path: String)
+        /// Passes when the port accepts a connection.
+        case tcp
+        /// Runs in the container, and passes with exit code 0.
+        case command([String])
+    }
+
+    package var probe: Probe
+    /// Nil is the service's port.
+    package var port: Int?
+    package var interval = Duration.seconds(2)
+    package var timeout = Duration.seconds(2)
+    /// Consecutive failures after which the check has failed.
+    package var failures = 3
+    /// How long after a start failures do not count, unless the check has passed once.
+    package var startPeriod = Duration.seconds(300)
+
+    /// With the default timing.
+    package init(_ probe: Probe) { self.probe = probe }
+}
+
+/// How clients outside the cluster reach a service through the ingress nodes.
+package enum ServiceRoute: Sendable, Codable, Equatable {
+    /// Where the certificate of a host name comes from.
+    package enum Certificate: Sendable, Codable, Equatable {
+        /// A stored secret of the service's owner, with the chain and the key in PEM.
+        case secret(String)
+        /// Issued by the cluster's CA.
+        case cluster
+    }
+
+    /// Requests for a host name whose path is, or is below, `path`; without a certificate there is no HTTPS.
+    case http(host: String, path: String, certificate: Certificate?)
+    /// Connections to a port of the ingress nodes; the PROXY protocol tells the instance the client's address.
+    case tcp(port: Int, sendsProxyProtocol: Bool)
+}
+
+/// How a new version replaces the one that runs.
+package struct UpdatePolicy: Sendable, Codable, Equatable {
+    /// Instances that may exist beyond the desired number.
+    package var surge = 1
+    /// Instances that may be missing from the desired number; this and ``surge`` are not both 0.
+    package var unavailable = 0
+    /// Instances of the new version that serve beside the old ones until it is promoted; 0 is a rolling update.
+    package var canaries = 0
+    /// How long the canaries must be ready before they are promoted; nil waits for `service promote`.
+    package var promoteAfter: Duration?
+    /// How long a new instance must be ready before it counts.
+    package var readyFor = Duration.seconds(1)
+    /// How long an update may make no progress before it has failed.
+    package var progressTimeout = Duration.seconds(300)
+    /// How long an instance may take to finish its requests before it is signalled.
+    package var drainTimeout = Duration.seconds(30)
+    /// Whether a failed update is rolled back; otherwise it is paused.
+    package var rollsBack = true
+    /// Whether a change of one of its secrets starts an update.
+    package var followsSecrets = false
+
+    /// A rolling update, one instance at a time.
+    package init() {}
+}
+
+/// The measure that a service is scaled by.
+package enum ScalingTarget: Sendable, Codable, Equatable {
+    /// `percentile` per cent of the requests are answered within `limit`.
+    case latency(limit: Duration, percentile: Double)
+    /// Each instance uses this fraction of its `resources.cpus`.
+    case cpuUse(Double)
+    /// Each instance has this many requests in flight.
+    case requestsInFlight(Double)
+}
+
+/// What a service with a minimum of 0 instances does when it is idle.
+package struct SleepPolicy: Sendable, Codable, Equatable {
+    /// The time without a request after which the last instance is checkpointed and stopped.
+    package var after = Duration.seconds(300)
+    /// Whether further instances start from that checkpoint; such clones share their random state.
+    package var clones = false
+
+    /// Sleeps after five minutes, without clones.
+    package init() {}
+}

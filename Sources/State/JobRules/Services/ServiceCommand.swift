@@ -1,0 +1,83 @@
+package import JobModel
+import StateCore
+
+/// What users, the leader and the instances' nodes do to services.
+package enum ServiceCommand: SubsystemCommand {
+    /// What a node has found out about an instance.
+    package enum Health: Sendable, Codable, Equatable {
+        case ready
+        case notReady(String)
+        /// Its node stops the container, and the exit that follows restarts the instance.
+        case notAlive(String)
+    }
+
+    /// Why the leader changes the CPU or the number of instances.
+    package enum ScalingCause: Sendable, Codable, Equatable {
+        /// The value of the service's target: seconds of latency, CPU use, or requests in flight.
+        case measured(Double)
+        case idle
+        case request
+    }
+
+    // Users.
+
+    /// Creates the service of the submission's name, or adds a version to it; the submission becomes the template.
+    indirect case applyService(Submission)
+    /// Adds a copy of the target version; the leader does so when `secret` has changed.
+    case restartService(service: JobID, secret: String?, by: UserID, time: Timestamp)
+    /// Makes an earlier version the target; nil is the stable one, or the one before it.
+    case rollBackService(service: JobID, to: Int?, by: UserID, time: Timestamp)
+    /// Ends the canary phase; the leader does so, as nil, after `promoteAfter`.
+    case promoteService(service: JobID, version: Int, by: UserID?, time: Timestamp)
+    /// Replaces the bounds of the file.
+    case boundService(service: JobID, instances: ServiceSettings.Instances, by: UserID, time: Timestamp)
+
+    // The leader.
+
+    /// Sets the desired number of instances and the CPU guarantee of each.
+    case scaleService(
+        service: JobID,
+        desired: Int,
+        guarantee: VCPUCount,
+        limit: ScalingLimit?,
+        cause: ScalingCause,
+        time: Timestamp
+    )
+    /// Queues an instance; stale unless `index` is the next one. `node` binds it to a node, for `everyNode`.
+    case addInstance(service: JobID, index: Int, version: Int, node: NodeID?, time: Timestamp)
+    /// Takes an instance out of the proxies; nil puts it back.
+    case retireInstance(job: JobID, purpose: InstanceStatus.Retirement.Purpose?, time: Timestamp)
+    /// Stops a retired instance, with a checkpoint if it is to sleep.
+    case stopInstance(job: JobID, time: Timestamp)
+    /// Restores a sleeping instance, or starts it cold if that fails.
+    case wakeInstance(job: JobID, time: Timestamp)
+    /// Makes the target stable.
+    case finishUpdate(service: JobID, version: Int, time: Timestamp)
+    /// Rolls the update back, or pauses it.
+    case failUpdate(service: JobID, version: Int, failure: UpdateFailure, time: Timestamp)
+
+    // An instance's node.
+
+    /// The result of a check has changed.
+    case reportHealth(job: JobID, incarnation: Incarnation, health: Health, time: Timestamp)
+
+    /// The names in the stored form.
+    package enum CodingKeys: String, CodingKey, CaseIterable {
+        case applyService, restartService, rollBackService, promoteService, boundService, scaleService, addInstance
+        case retireInstance, stopInstance, wakeInstance, finishUpdate, failUpdate, reportHealth
+    }
+
+    package var requiredVersion: Int { 10 }
+
+    package var time: Timestamp? {
+        switch self {
+        case .applyService(let submission): submission.time
+        case .restartService(_, _, _, let time), .rollBackService(_, _, _, let time),
+            .promoteService(_, _, _, let time), .boundService(_, _, _, let time),
+            .scaleService(_, _, _, _, _, let time), .addInstance(_, _, _, _, let time),
+            .retireInstance(_, _, let time), .stopInstance(_, let time), .wakeInstance(_, let time),
+            .finishUpdate(_, _, let time), .failUpdate(_, _, _, let time), .reportHealth(_, _, _, let time):
+            time
+        }
+    }
+}

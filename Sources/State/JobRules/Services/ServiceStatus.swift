@@ -1,0 +1,138 @@
+package import JobModel
+
+/// The versions of a service and its update; part of the service's parent record.
+package struct ServiceStatus: Sendable, Codable, Equatable {
+    /// One numbered specification, which never changes.
+    package struct Version: Sendable, Codable, Equatable {
+        /// Why a version was made.
+        package enum Cause: Sendable, Codable, Equatable {
+            case applied
+            case restarted
+            case secretChanged(String)
+        }
+
+        /// From 1.
+        package var number: Int
+        /// The record that has its specification, files and encrypted environment, and never runs.
+        package var template: JobID
+        package var cause: Cause
+        package var by: UserID
+        package var created: Timestamp
+        /// Why its update failed; nil unless it did.
+        package var failure: UpdateFailure?
+    }
+
+    /// The replacement of other versions' instances by those of ``ServiceStatus/target``.
+    package struct Update: Sendable, Codable, Equatable {
+        /// How far an update has come.
+        package enum Phase: String, Sendable, Codable {
+            /// Canaries serve beside the old instances until the version is promoted.
+            case canary
+            case rolling
+            /// It has failed and is not rolled back.
+            case paused
+        }
+
+        package var phase: Phase
+        package var began: Timestamp
+        /// When an instance of the target last became ready for the first time, or the phase changed.
+        package var progressed: Timestamp
+        /// A rollback is not rolled back again.
+        package var isRollback: Bool
+    }
+
+    /// Versions that are kept, beside those that have instances or are stable.
+    package static let versionLimit = 10
+
+    /// Oldest first.
+    package var versions: [Version] = []
+    /// The version that new instances get. The parent's specification is that of this version.
+    package var target = 0
+    /// The last version whose update has finished; nil before the first has.
+    package var stable: Int?
+    package var update: Update?
+    /// The number of instances that should be ready; 0 while it sleeps. Not used with `everyNode`.
+    package var desired = 0
+    /// Set by `service scale`: replaces the file's bounds until an `apply` changes those.
+    package var scaledTo: ServiceSettings.Instances?
+    /// The CPU that each instance is guaranteed beside jobs without a deadline.
+    package var guarantee = VCPUCount.zero
+    /// Why its objective is not met although it is scaled as far as it helps.
+    package var limit: ScalingLimit?
+    /// The index of the newest instance.
+    package var lastInstance = 0
+
+    /// Has no version yet.
+    package init() {}
+}
+
+/// Why the update to a version failed.
+package enum UpdateFailure: Sendable, Codable, Equatable {
+    /// No further instance became ready; `cause` is the message of one that did not.
+    case noProgress(after: Duration, cause: String)
+    /// An instance was restarted again and again.
+    case restarts(Int, cause: String)
+    /// The fractions of failed requests.
+    case errors(new: Double, old: Double)
+}
+
+/// Why more CPU or more instances do not bring a service within its objective.
+package enum ScalingLimit: String, Sendable, Codable {
+    /// One thread uses a whole CPU.
+    case singleThread
+    /// The instances wait for something else than CPU, such as a database.
+    case notCPUBound
+    case maximumInstances
+    /// The nodes have no CPU left beside the admitted deadlines.
+    case noCapacity
+}
+
+/// What an instance of a service has beyond the record of a job.
+package struct InstanceStatus: Sendable, Codable, Equatable {
+    /// An instance gets no new requests, and is stopped when it has finished the others.
+    package struct Retirement: Sendable, Codable, Equatable {
+        /// What follows when its requests have finished.
+        package enum Purpose: String, Sendable, Codable { case stop, sleep }
+
+        package var purpose: Purpose
+        package var since: Timestamp
+    }
+
+    package var version: Int
+    /// Since when its readiness check passes; a migration keeps this, and any other new container resets it.
+    package var readySince: Timestamp?
+    /// Whether it has ever been ready.
+    package var wasReady = false
+    package var retirement: Retirement?
+    /// Restarts after an exit or a failed liveness check.
+    package var restarts = 0
+    /// The last failure of a check or of its program.
+    package var lastFailure: String?
+
+    /// An instance that has not started.
+    package init(version: Int) { self.version = version }
+}
+
+/// A service with its instances, as policies and front ends read it.
+package struct ServiceView: Sendable, Equatable {
+    /// The parent record: name, owner, and the specification of the target version.
+    package var record: JobRecord
+    package var settings: ServiceSettings
+    package var status: ServiceStatus
+    /// Those that have not ended, oldest first.
+    package var instances: [JobRecord]
+
+    /// The bounds that hold now.
+    package var bounds: ServiceSettings.Instances { status.scaledTo ?? settings.instances }
+}
+
+extension JobRecord {
+    /// Set in the parent record of a service.
+    package var service: ServiceStatus? { flow?.service }
+    /// Set for an instance of a service.
+    package var instance: InstanceStatus? { flow?.instance }
+    /// Whether it is an instance that should get requests.
+    package var isServing: Bool { instance?.readySince != nil && instance?.retirement == nil }
+    /// Whether it is an instance that waits with a checkpoint for the next request.
+    package var isAsleep: Bool { instance != nil && state == .suspended }
+}
