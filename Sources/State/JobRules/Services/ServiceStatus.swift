@@ -46,12 +46,12 @@ package struct ServiceStatus: Sendable, Codable, Equatable {
 
     /// Oldest first.
     package var versions: [Version] = []
-    /// The version that new instances get. The parent's specification is that of this version.
+    /// The version that new instances get; the parent has its specification.
     package var target = 0
     /// The last version whose update has finished; nil before the first has.
     package var stable: Int?
     package var update: Update?
-    /// The number of instances that should be ready; 0 while it sleeps. Not used with `everyNode`.
+    /// The number of instances that should be ready; 0 while it sleeps, and unused with `everyNode`.
     package var desired = 0
     /// Set by `service scale`: replaces the file's bounds until an `apply` changes those.
     package var scaledTo: ServiceSettings.Instances?
