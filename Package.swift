@@ -150,7 +150,8 @@ let layers: [[Target]] = [
         "Runtime",
         shared: ["ClusterModel"],
         [
-            module("Telemetry", [http, lifecycle, logging, metrics, nio]),
+            module("HTTPServer", ["TLS", http, lifecycle, nio]),
+            module("Telemetry", [logging, metrics]),
             module(
                 "Replication",
                 ["JobModel", "ClusterState", "Raft", "Storage", "Transport", "Telemetry", logging, metrics]
@@ -189,6 +190,7 @@ let layers: [[Target]] = [
             module("Certificates", ["Digests"]),
             module("Ports", ["Containers"]),
             module("Scaling", ["Placement", "Providers", "Jobs", "Certificates"]),
+            module("Monitoring", ["HTTPServer", http]),
             module("Notifications", ["HTTPClient"]),
             module("Files", ["Placement", "Digests", "Containers", "HTTPClient", "Secrets", "Jobs"]),
             module(
@@ -202,8 +204,9 @@ let layers: [[Target]] = [
                 "Agent",
                 [
                     "ResourceSamples", "QoS", "Placement", "YAML", "Storage", "Containers", "ImageStore", "Tunnels",
-                    "Providers", "GPU", "Joining", "Gossip", "Secrets", "Sites", "Network", "Copies", "Jobs", "Cluster",
-                    "Certificates", "Ports", "Scaling", "Notifications", "Files", "Control", unixSignals,
+                    "Providers", "GPU", "Joining", "HTTPServer", "Gossip", "Secrets", "Sites", "Network", "Copies",
+                    "Jobs", "Cluster", "Certificates", "Ports", "Scaling", "Monitoring", "Notifications", "Files",
+                    "Control", unixSignals,
                 ]
             ),
         ]
@@ -276,7 +279,7 @@ let layers: [[Target]] = [
             path: "integration",
             data: [
                 "Benchmarks", "workloads", "LateTasks", "ThreadSanitizer", "late-tasks", "library", "providers",
-                "machines", "sites", "slurm", "test", "traces", "tutorials", "README.md",
+                "machines", "monitoring", "sites", "slurm", "test", "traces", "tutorials", "README.md",
             ]
         ),
         tests("ClusterModelTests", ["JobFile"]),
@@ -306,7 +309,7 @@ let layers: [[Target]] = [
         tests("JobsTests", ["AgentTestSupport", logging]),
         tests("SubsystemsTests", ["AgentTestSupport", logging, nio, protobuf]),
         tests("ControlTests", ["AgentTestSupport", nio, protobuf]),
-        tests("AgentTests", ["AgentTestSupport", logging, nio, protobuf]),
+        tests("AgentTests", ["AgentTestSupport", http, logging, nio, protobuf]),
         tests(
             "GodwitTests",
             ["AgentConfiguration", "ControlAPI", "godwitd", "godwit", argumentParser, protobuf],

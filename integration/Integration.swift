@@ -19,7 +19,8 @@ let scenarios: [any Scenario.Type] = [
     CheckpointOutlivesNode.self, Migration.self, NetworkedContainers.self, DeadlinesAreSaved.self,
     MigrationUnderFaults.self, KillNine.self, Partitions.self,
     QueueOrder.self, QueueTraces.self, MachinesComeAndGo.self, ProvidersFail.self,
-    EverythingAtOnce.self, LeastRights.self, RulesNamesGuests.self, OtherSystemsFiles.self, DayCommands.self,
+    EverythingAtOnce.self, LeastRights.self, Scrape.self, RulesNamesGuests.self, OtherSystemsFiles.self,
+    DayCommands.self,
     FilesInAndOut.self, RegistryRequests.self, MachineShutdown.self, LeaseLoss.self,
     BackupAndRestore.self, LogsAcrossRestart.self, GatewayInterfaces.self,
 ]

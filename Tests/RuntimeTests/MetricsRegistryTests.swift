@@ -21,6 +21,7 @@ struct MetricsRegistryTests {
                 # HELP b_total What was counted.
                 # TYPE b_total counter
                 b_total 3.0
+                # HELP godwit_metrics_dropped_total Series that exceeded the limit.
                 # TYPE godwit_metrics_dropped_total counter
                 godwit_metrics_dropped_total 0
 

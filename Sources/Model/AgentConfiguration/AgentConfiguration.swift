@@ -15,6 +15,7 @@ package struct AgentConfiguration: Sendable, Equatable {
     package var network = NetworkConfiguration()
     package var programs = ProgramConfiguration()
     package var metrics = MetricsConfiguration()
+    package var https = HTTPSConfiguration()
     package var sampling = SamplingConfiguration()
     package var qos = AllocationConfiguration()
     package var checkpoints = CheckpointConfiguration()
@@ -136,6 +137,14 @@ package struct MetricsConfiguration: Sendable, Equatable {
     package var address = "127.0.0.1"
     /// TCP port; 0 takes a free one and prints it.
     package var port = 7421
+}
+
+/// The HTTPS port, at which Prometheus scrapes the whole cluster.
+package struct HTTPSConfiguration: Sendable, Equatable {
+    /// An IP address of this node.
+    package var address = "0.0.0.0"
+    /// TCP port; 0 turns HTTPS off.
+    package var port = 0
 }
 
 /// How often cgroups and devices are read.

@@ -274,6 +274,8 @@ extension ConfigurationField {
             "TCP port",
             "The port to serve metrics on; 0 picks a free one and logs it."
         ),
+        .address(.https, "address", \.https.address, "The address to listen on; \"::\" is all of IPv4 and IPv6."),
+        .integer(.https, "port", \.https.port, 0...65535, "TCP port", "The port, such as 7443; 0 turns HTTPS off."),
     ]
 }
 

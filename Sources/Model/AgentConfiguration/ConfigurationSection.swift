@@ -1,6 +1,7 @@
 /// A section of the configuration, in the order of the file.
 package enum ConfigurationSection: String, Sendable, CaseIterable {
-    case identity, listen, cluster, gossip, folders, cgroup, network, programs, metrics, sampling, qos, checkpoints,
+    case identity, listen, cluster, gossip, folders, cgroup, network, programs, metrics, https, sampling, qos,
+        checkpoints,
         images,
         containerLogs, log
     case machines, notify, shutdown, limits
@@ -20,6 +21,7 @@ package enum ConfigurationSection: String, Sendable, CaseIterable {
         case .network: "The bridge network for containers that request their own address (`network` in a job file)."
         case .programs: "Programs that the agent runs. A name without / is looked up in PATH."
         case .metrics: "Prometheus metrics. They are not protected: keep them on a loopback address."
+        case .https: "Metrics of the whole cluster over HTTPS, for Prometheus with a user's certificate."
         case .sampling: "How often CPU time, memory and devices are sampled."
         case .qos: "How CPU is allocated to jobs."
         case .checkpoints: "Checkpoints that are kept on this node."

@@ -57,7 +57,7 @@ package enum Health: String, Sendable {
     }
 }
 
-// `agents/docs/operating/monitoring.md` lists these codes.
+// `agents/docs/reference/reason-codes.md` lists these codes.
 extension Reason.Code {
     // MARK: Problems that follow from the cluster's health figures
 

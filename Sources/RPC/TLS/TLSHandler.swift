@@ -59,13 +59,13 @@ package final class TLSHandler: ChannelDuplexHandler {
     private var forCiphertext = ReusedBuffer()
     private var flushCount = 0
 
-    /// Makes a handler for a new connection.
-    package init(context: TLSContext, handshakeTimeout: TimeAmount) throws {
+    /// Makes a handler for a new connection; a server can show another certificate than that of its context.
+    package init(context: TLSContext, handshakeTimeout: TimeAmount, showing other: ServerCertificate? = nil) throws {
         LibSSL.enter()
         let ssl = unsafe try context.makeConnection()
         let window = UnsafeMutablePointer<godwit_window>.allocate(capacity: 1)
         unsafe window.initialize(to: godwit_window())
-        guard let bio = unsafe godwit_window_bio(window) else {
+        guard unsafe other?.install(in: ssl) != false, let bio = unsafe godwit_window_bio(window) else {
             unsafe window.deallocate()
             unsafe SSL_free(ssl)
             throw TLSError.library("making a TLS connection")

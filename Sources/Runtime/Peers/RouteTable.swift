@@ -1,9 +1,10 @@
+import SwiftProtobuf
 package import ClusterModel
 import ControlMessages
 import CoreMetrics
 package import Methods
 package import NIO
-import TLS
+package import TLS
 package import Telemetry
 package import Transport
 
@@ -58,6 +59,22 @@ package struct RouteTable: RPCHandler {
             if isOfUser { metrics.requestsRefused.increment() }
             throw failure
         }
+    }
+
+    /// Answers a request here, wherever the method is usually answered, for a user whom another listener let in.
+    package func answer<Request, Reply>(
+        _ method: Method<Request, Reply>,
+        _ request: Request,
+        for user: PeerIdentity
+    ) async throws -> Reply {
+        precondition(
+            method.facts.effect == .view && method.facts.flow == .once,
+            "only a plain view bypasses the router"
+        )
+        let held = HeldReply()
+        let request = RPCRequest(method: method.facts.number, payload: ByteBuffer(message: request), peer: user)
+        try await handle(RPCCall(request: request, deadline: nil, sink: held))
+        return try method.reply(held.bytes ?? ByteBuffer())
     }
 
     /// Refuses a caller without the right that a method declares.

@@ -43,6 +43,12 @@ package final class MetricsRegistry: MetricsFactory, Sendable {
         return Meter(label: name, dimensions: [], factory: self)
     }
 
+    /// Declares a gauge with labels and sets it, in a registry that is filled once and then rendered.
+    package func setGauge(_ name: String, _ sentence: String, labels: [(String, String)], to value: Double) {
+        describe(name, sentence)
+        series(name, labels, .gauge).set(value)
+    }
+
     package func makeCounter(label: String, dimensions: [(String, String)]) -> any CounterHandler {
         series(label, dimensions, .counter)
     }
@@ -73,7 +79,7 @@ package final class MetricsRegistry: MetricsFactory, Sendable {
     package func destroyTimer(_ handler: any TimerHandler) { remove(handler) }
 
     /// The text that a Prometheus server scrapes, sorted by name and labels.
-    func render() -> String {
+    package func render() -> String {
         let (series, help, dropped) = state.withLock { ($0.series, $0.help, $0.droppedCount) }
         var text = ""
         var lastName = ""
@@ -85,6 +91,7 @@ package final class MetricsRegistry: MetricsFactory, Sendable {
             }
             text += one.render(name: key.name, labels: key.labels)
         }
+        text += "# HELP godwit_metrics_dropped_total Series that exceeded the limit.\n"
         text += "# TYPE godwit_metrics_dropped_total counter\ngodwit_metrics_dropped_total \(dropped)\n"
         return text
     }

@@ -1,3 +1,5 @@
+import HTTPServer
+import Monitoring
 import AgentConfiguration
 import SubsystemCore
 import Certificates
@@ -33,6 +35,8 @@ struct SystemAgent: Sendable {
     private let peers: PeerConnections
     private let assembly: Assembly
     private let server: RPCServer
+    /// Nil while the HTTPS port is off.
+    private let https: HTTPListener.Security?
 
     init(
         _ configuration: AgentConfiguration,
@@ -43,6 +47,10 @@ struct SystemAgent: Sendable {
     ) async throws {
         (self.configuration, self.base, self.group) = (configuration, base, group)
         let tls = try ReloadableTLSContext(path: configuration.identity.bundle)
+        https =
+            configuration.https.port == 0
+            ? nil
+            : (tls.server, try ServerCertificate(folder: configuration.folders.state, node: base.node, now: base.now()))
         relay = Relay(
             try AgentProgram.relaySettings(configuration),
             tls: (tls.server, tls.client),
@@ -218,14 +226,23 @@ struct SystemAgent: Sendable {
             ControlServerService(server: server, grace: configuration.shutdown.grace, replica: base.replica)
         )
         services.append(LeadershipService(replica: base.replica))
-        guard configuration.metrics.isEnabled else { return services }
-        let metrics = MetricsService(
-            host: configuration.metrics.address,
-            port: configuration.metrics.port,
-            group: group,
-            registry: base.registry,
-            problems: { await assembly.problems.all().map(\.message) }
-        )
-        return services + [metrics]
+        if configuration.metrics.isEnabled {
+            let endpoint = LocalEndpoint(registry: base.registry) { await assembly.problems.all() }
+            let (address, port) = (configuration.metrics.address, configuration.metrics.port)
+            services.append(HTTPListener(host: address, port: port, group: group, respond: endpoint.respond))
+        }
+        if let https {
+            let (address, port) = (configuration.https.address, configuration.https.port)
+            services.append(
+                HTTPListener(
+                    host: address,
+                    port: port,
+                    group: group,
+                    security: https,
+                    respond: assembly.monitoring.respond
+                )
+            )
+        }
+        return services
     }
 }

@@ -1,3 +1,4 @@
+import Monitoring
 import SubsystemCore
 import Certificates
 import Cluster
@@ -33,6 +34,7 @@ struct Assembly: Sendable {
     let network: NetworkService
     let trust: TrustService?
     let problems: AgentProblems
+    let monitoring: ClusterEndpoint
 
     /// Makes the parts; none of their services runs yet.
     ///
@@ -94,6 +96,7 @@ struct Assembly: Sendable {
                 group: dependencies.group,
                 containers: dependencies.containers
             ),
+            .monitoring(base.registry),
             .nodeLogs(base.recentLines, of: base.node, replica: base.replica),
         ]
         let others = listed.compactMap(\.self) + networking.subsystems
@@ -121,6 +124,13 @@ struct Assembly: Sendable {
             directory: base.directory,
             gate: gate,
             metrics: base.metrics
+        )
+        monitoring = ClusterEndpoint(
+            on: settings.facts,
+            replica: base.replica,
+            registry: base.registry,
+            routes: routes,
+            link: dependencies.link
         )
         handler = RoutingHandler(
             node: base.node,

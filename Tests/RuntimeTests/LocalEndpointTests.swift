@@ -1,19 +1,24 @@
+import ClusterModel
+import Monitoring
+import Telemetry
 import NIOCore
 import NIOPosix
 import Testing
 
-@testable import Telemetry
+@testable import HTTPServer
 
 /// What Prometheus and a load balancer's check are answered.
-struct MetricsServiceTests {
+struct LocalEndpointTests {
     /// The whole answer to one request, after which the connection is closed.
     private func answer(to request: String, problems: [String] = []) async throws -> String {
-        let service = MetricsService(
+        let endpoint = LocalEndpoint(registry: MetricsRegistry()) {
+            problems.map { Problem(Reason(.storageFailed), message: $0) }
+        }
+        let service = HTTPListener(
             host: "127.0.0.1",
             port: 0,
             group: MultiThreadedEventLoopGroup.singleton,
-            registry: MetricsRegistry(),
-            problems: { problems }
+            respond: endpoint.respond
         )
         let listener = try await service.listen()
         let address = try #require(listener.localAddress)

@@ -1,0 +1,106 @@
+import ClusterModel
+import ClusterState
+import ControlMessages
+import FoundationEssentials
+package import HTTPServer
+import Methods
+import NIOHTTP1
+package import Peers
+package import Replication
+package import SubsystemCore
+import SwiftProtobuf
+import TLS
+package import Telemetry
+import Transport
+
+/// Serves the metrics of the cluster and of each of its nodes to the cluster's users.
+package struct ClusterEndpoint: Sendable {
+    /// Below Prometheus's default scrape timeout, so that it logs our reason.
+    private static let nodeTimeout = Duration.seconds(5)
+
+    private let own: OwnNode
+    private let replica: Replica
+    private let registry: MetricsRegistry
+    private let routes: RouteTable
+    private let link: any PeerLink
+
+    package init(on own: OwnNode, replica: Replica, registry: MetricsRegistry, routes: RouteTable, link: any PeerLink) {
+        (self.own, self.replica, self.registry, self.routes, self.link) = (own, replica, registry, routes, link)
+    }
+
+    /// Answers one request.
+    package func respond(to request: HTTPListener.Request) async -> HTTPListener.Response {
+        guard let user = request.client, case .user(own.cluster, _, _) = user else {
+            return .init(
+                .forbidden,
+                "This port needs the certificate of a user of cluster \(own.cluster): "
+                    + "godwit ca issue --user prometheus --role read\n"
+            )
+        }
+        let path = request.path
+        do {
+            if path == ["metrics"] { return .metrics(try await clusterMetrics(for: user)) }
+            if path == ["targets"] { return try await targets(at: request.host) }
+            if path.count == 3, path[0] == "nodes", path[2] == "metrics" {
+                return try await metrics(of: NodeID(rawValue: path[1]))
+            }
+            return .init(.notFound, "This port serves /targets, /metrics and /nodes/NAME/metrics.\n")
+        } catch {
+            return .init(.serviceUnavailable, "\(error)\n")
+        }
+    }
+
+    private func clusterMetrics(for user: PeerIdentity) async throws -> String {
+        // Concurrently, so that a silent node costs only one timeout.
+        async let status = routes.answer(.status, WireStatusRequest(), for: user)
+        async let nodes = routes.answer(.nodeList, WireNodeListRequest(), for: user)
+        let scale = try await routes.answer(.scaleShow, WireScaleShowRequest(), for: user)
+        let shares = try await routes.answer(.sharesShow, WireSharesShowRequest(), for: user)
+        return try await ClusterMetrics(status: status, nodes: nodes.nodes, scale: scale, shares: shares).text
+    }
+
+    private func metrics(of node: NodeID) async throws -> HTTPListener.Response {
+        if node == own.node { return .metrics(registry.render()) }
+        guard let record = await replica.state.node(node), record.state != .left else {
+            return .init(.notFound, "The cluster has no such node; /targets lists its nodes.\n")
+        }
+        return .metrics(try await link.call(.nodeMetrics, .init(), on: node, timeout: Self.nodeTimeout).text)
+    }
+
+    /// One group of Prometheus's HTTP service discovery.
+    private struct TargetGroup: Encodable {
+        var targets: [String]
+        var labels: [String: String]
+    }
+
+    /// The cluster and each node, all at the address by which the client has reached this agent.
+    private func targets(at host: String?) async throws -> HTTPListener.Response {
+        guard let host, (1...300).contains(host.utf8.count) else {
+            return .init(.badRequest, "The request needs a Host header with this agent's address.\n")
+        }
+        let (state, cluster) = (await replica.state, own.cluster.rawValue)
+        var groups = [TargetGroup(targets: [host], labels: ["cluster": cluster, "instance": cluster])]
+        for record in state.nodes where record.state != .left && !state.isMeantToBeAway(record.node) {
+            let name = record.node.rawValue
+            let labels = [
+                "__metrics_path__": "/nodes/\(name)/metrics", "cluster": cluster, "instance": name, "node": name,
+                "site": record.site.rawValue,
+            ]
+            groups.append(TargetGroup(targets: [host], labels: labels))
+        }
+        let json = String(decoding: try JSONEncoder().encode(groups), as: UTF8.self)
+        return .init(.ok, json + "\n", type: "application/json")
+    }
+}
+
+extension Subsystem {
+    /// Gives this agent's metrics to the agent that Prometheus scrapes.
+    package static func monitoring(_ registry: MetricsRegistry) -> Subsystem {
+        Subsystem("monitoring", routes: [Route(.nodeMetrics) { _, _ in .with { $0.text = registry.render() } }])
+    }
+}
+
+extension Method<WireNodeMetricsRequest, WireNodeMetricsReply> {
+    /// Asks an agent for its own metrics.
+    static let nodeMetrics = Self(.nodeMetrics, place: .here, right: .node, on: .node)
+}

@@ -1,0 +1,122 @@
+import ClusterModel
+import ControlMessages
+import Methods
+import Telemetry
+
+/// The metrics of a whole cluster, derived from the replies that the CLI shows.
+struct ClusterMetrics {
+    private let registry = MetricsRegistry(seriesLimit: 200_000)
+
+    init(status: WireStatusReply, nodes: [WireNode], scale: WireScaleReply, shares: WireSharesReply) {
+        addHealth(status)
+        addJobs(status, shares)
+        nodes.forEach(addNode)
+        addMachines(scale)
+    }
+
+    /// In Prometheus's text format.
+    var text: String { registry.render() }
+
+    private typealias Labels = [(String, String)]
+
+    private func set(_ name: String, _ value: Double, _ labels: Labels = [], _ help: String) {
+        registry.setGauge("godwit_" + name, help, labels: labels, to: value)
+    }
+
+    private func set(_ name: String, _ value: some BinaryInteger, _ labels: Labels = [], _ help: String) {
+        set(name, Double(value), labels, help)
+    }
+
+    private func addHealth(_ status: WireStatusReply) {
+        let problems = status.problemDetails.map(Problem.init)
+        set("cluster_health", Health(of: problems).level, [], "0: healthy, 1: degraded, 2: critical.")
+        var counts: [[String]: Int] = [:]
+        for problem in problems {
+            for node in problem.nodes.isEmpty ? [""] : problem.nodes.map(\.rawValue) {
+                counts[[problem.reason.code.rawValue, problem.severity.rawValue, node], default: 0] += 1
+            }
+        }
+        for (key, count) in counts {
+            let labels = Array(zip(["code", "severity", "node"], key))
+            set("cluster_problems", count, labels, "Problems that godwit status lists.")
+        }
+        set("cluster_has_leader", status.leader.isEmpty ? 0 : 1, [], "1 if the agent knows a leader.")
+        set("cluster_term", status.term, [], "The Raft term; it grows with each election.")
+        // A single agent reports no health figures.
+        let (voters, answering) = status.hasHealth ? (status.health.voterCount, status.health.votersAnswering) : (1, 1)
+        set("cluster_voters", voters, [], "Nodes that vote.")
+        set("cluster_voters_answering", answering, [], "Voters that answer.")
+        set("cluster_capacity_vcpus", status.capacityVcpus, [], "vCPUs of all live nodes.")
+        set("cluster_allocated_vcpus", status.allocatedVcpus, [], "vCPUs that are allocated to jobs.")
+    }
+
+    private func addJobs(_ status: WireStatusReply, _ shares: WireSharesReply) {
+        let states = [
+            ("running", status.jobsRunning), ("queued", status.jobsQueued), ("suspended", status.jobsSuspended),
+            ("unknown", status.jobsUnknown),
+        ]
+        for (state, count) in states { set("cluster_jobs", count, [("state", state)], "Jobs that have not ended.") }
+        set("cluster_jobs_at_risk", status.jobsAtRisk, [], "Jobs that are expected to miss their deadline.")
+        for queue in shares.queues {
+            for (state, count) in [("running", queue.runningJobs), ("queued", queue.waitingJobs)] {
+                set("queue_jobs", count, [("queue", queue.name), ("state", state)], "Jobs of a queue.")
+            }
+        }
+        for account in shares.accounts {
+            let labels = [("account", account.name)]
+            set("account_queued_jobs", account.waitingJobs, labels, "Jobs of an account that wait.")
+            set("account_held_vcpus", account.held.vcpus, labels, "vCPUs that an account's jobs hold.")
+            set("account_held_gpus", account.held.gpus, labels, "GPUs that an account's jobs hold.")
+            set("account_share_ratio", account.share, labels, "An account's part of all fair-share weights.")
+            set("account_usage_ratio", account.usage, labels, "An account's part of all recent usage.")
+        }
+    }
+
+    private func addNode(_ node: WireNode) {
+        let labels = [("node", node.name), ("site", node.site)]
+        let facts = [("role", node.role), ("state", node.state), ("version", node.version)]
+        set("node_info", 1, labels + facts, "1 for each node, with its role, state and release.")
+        set("node_capacity_vcpus", node.capacityVcpus, labels, "vCPUs that a node offers to jobs.")
+        // What a silent node reported last would pass for a measurement.
+        guard !["joining", "suspect", "lost"].contains(node.state) else { return }
+        set("node_allocated_vcpus", node.allocatedVcpus, labels, "vCPUs that are allocated to a node's jobs.")
+        set("node_used_vcpus", node.usedVcpus, labels, "vCPUs that a node's jobs use.")
+        set("node_memory_bytes", node.memoryBytes, labels, "Memory of a node.")
+        set("node_memory_used_bytes", node.memoryUsedBytes, labels, "Memory in use on a node.")
+        set("node_running_jobs", node.runningJobs, labels, "Jobs that run on a node.")
+        for gpu in node.gpus {
+            let labels = labels + [("gpu", "\(gpu.index)"), ("model", gpu.name)]
+            set("gpu_memory_bytes", gpu.memoryBytes, labels, "Memory of a GPU.")
+            set("gpu_memory_used_bytes", gpu.memoryUsedBytes, labels, "Memory in use on a GPU.")
+            // Drivers do not report all of these.
+            if gpu.utilization >= 0 { set("gpu_utilization_ratio", gpu.utilization, labels, "Load of a GPU, 0 to 1.") }
+            if gpu.temperatureCelsius > 0 {
+                set("gpu_temperature_celsius", gpu.temperatureCelsius, labels, "Temperature of a GPU.")
+            }
+            if gpu.powerWatts > 0 { set("gpu_power_watts", gpu.powerWatts, labels, "Power draw of a GPU.") }
+        }
+    }
+
+    private func addMachines(_ scale: WireScaleReply) {
+        let machines = Dictionary(grouping: scale.machines, by: \.className)
+        for pool in scale.classes {
+            let labels = [("class", pool.name)]
+            for power in ["booting", "on", "draining", "stopping", "suspended"] {
+                let count = machines[pool.name]?.count { $0.power == power } ?? 0
+                set("class_machines", count, labels + [("power", power)], "Machines of a class, by power state.")
+            }
+            set("class_maximum_machines", pool.maximum, labels, "The most machines that a class may have.")
+            let money = labels + [("currency", pool.currency)]
+            set("class_machine_price", pool.price, money, "What one machine of a class costs per hour.")
+            let periods = [
+                ("day", pool.spentToday, pool.hasDayBudget ? pool.dayBudget : nil),
+                ("month", pool.spentThisMonth, pool.hasMonthBudget ? pool.monthBudget : nil),
+            ]
+            for (period, spent, budget) in periods {
+                let labels = money + [("period", period)]
+                set("class_spent", spent, labels, "What a class has cost in this day or month (UTC).")
+                if let budget { set("class_budget", budget, labels, "What a class may cost in a day or month.") }
+            }
+        }
+    }
+}
