@@ -13,7 +13,7 @@ package struct HTTPListener: Service {
         package var path: [String]
         /// The `Host` header, if there is one.
         package var host: String?
-        /// Who the client's certificate says it is; nil without TLS. Its CA was verified, its cluster was not.
+        /// The identity in the client's certificate, whose CA but not cluster was verified; nil without TLS.
         package var client: PeerIdentity?
 
         package init(path: [String], host: String? = nil, client: PeerIdentity? = nil) {
