@@ -87,6 +87,7 @@ let layers: [[Target]] = [
             module("Queueing"),
             module("Elasticity", ["MachineRules", "Queueing"]),
             module("Placement", ["JobModel", "ClusterState", "QoS", "Queueing", "Elasticity"]),
+            module("ServicePlanning", ["JobModel"]),
         ]
     ),
     pureLayer(
@@ -191,6 +192,7 @@ let layers: [[Target]] = [
             module("Ports", ["Containers"]),
             module("Scaling", ["Placement", "Providers", "Jobs", "Certificates"]),
             module("Monitoring", ["HTTPServer", http]),
+            module("Services", ["ServicePlanning"]),
             module("Notifications", ["HTTPClient"]),
             module("Files", ["Placement", "Digests", "Containers", "HTTPClient", "Secrets", "Jobs"]),
             module(
@@ -205,8 +207,8 @@ let layers: [[Target]] = [
                 [
                     "ResourceSamples", "QoS", "Placement", "YAML", "Storage", "Containers", "ImageStore", "Tunnels",
                     "Providers", "GPU", "Joining", "HTTPServer", "Gossip", "Secrets", "Sites", "Network", "Copies",
-                    "Jobs", "Cluster", "Certificates", "Ports", "Scaling", "Monitoring", "Notifications", "Files",
-                    "Control", unixSignals,
+                    "Jobs", "Cluster", "Certificates", "Ports", "Scaling", "Monitoring", "Services", "Notifications",
+                    "Files", "Control", unixSignals,
                 ]
             ),
         ]

@@ -102,6 +102,9 @@ package actor Leadership {
         condemned = []
     }
 
+    /// Runs the controllers at once, instead of at their next tick.
+    package nonisolated func urge() { urgings.continuation.yield() }
+
     // MARK: Asked by the loop
 
     /// Begins or ends the term as the replica has; gives the term that this member leads, or nil.
@@ -185,7 +188,7 @@ package actor Leadership {
                 shutOut[member] = nil
                 return false
             }
-            urgings.continuation.yield()
+            urge()
             try? await Task.sleep(for: .milliseconds(20))
         }
         return true

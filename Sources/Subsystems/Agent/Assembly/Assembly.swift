@@ -14,6 +14,7 @@ import Peers
 import Ports
 import Secrets
 import ServiceLifecycle
+import Services
 import Sites
 
 /// An agent, put together from its subsystems: `godwitd run` and the clusters of the tests both get theirs here.
@@ -53,6 +54,7 @@ struct Assembly: Sendable {
         controller = parts.controller(keeper, endpoint, fence)
         let gossip = parts.gossip(controller)
         let leadership = parts.leadership(gossip)
+        let serviceLoads = ServiceLoads(replica: base.replica, leadership: leadership, now: base.now)
         cluster = parts.cluster(leadership, fence, gossip, keeper)
         departure = parts.departure()
         sites = parts.sites()
@@ -63,6 +65,8 @@ struct Assembly: Sendable {
         await trust?.reconcile()
 
         let listed: [Subsystem?] = [
+            // Before placement, which then finds a woken instance in the same pass.
+            .services(loads: serviceLoads),
             .jobs(controller: controller),
             .migrations(endpoint: endpoint),
             .secrets(parts.secrets, store: base.store, logger: base.logger, now: base.now),

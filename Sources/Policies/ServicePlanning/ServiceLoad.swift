@@ -1,0 +1,171 @@
+package import JobModel
+
+/// The recent reports of all nodes about all services, as one leader has received them.
+package struct ServiceLoad: Sendable {
+    /// The requests of one service in some period, summed over all proxies.
+    package struct Traffic: Sendable, Equatable {
+        /// The length of the period; shorter than asked for while the leader is new.
+        package var seconds = 0.0
+        /// The requests and errors of each instance that had any.
+        package var byInstance: [JobID: Counts] = [:]
+        /// How many requests took how many milliseconds.
+        package var latencies: [Int: Int] = [:]
+        /// Requests that were in flight or waiting, times the seconds for which they were.
+        var busySeconds = 0.0
+
+        /// Requests that were answered, or have failed.
+        package var requests: Int { byInstance.values.reduce(0) { $0 + $1.requests } }
+        /// Requests that have failed.
+        package var errors: Int { byInstance.values.reduce(0) { $0 + $1.errors } }
+        /// Requests in flight or waiting, on average.
+        package var meanInFlight: Double { seconds > 0 ? busySeconds / seconds : 0 }
+
+        /// The seconds within which `percentile` per cent of the requests were answered; nil without requests.
+        package func latency(percentile: Double) -> Double? {
+            var rank = (Double(latencies.values.reduce(0, +)) * percentile / 100).rounded(.up)
+            for (milliseconds, count) in latencies.sorted(by: { $0.key < $1.key }) where count > 0 {
+                rank -= Double(count)
+                if rank <= 0 { return Double(milliseconds) / 1000 }
+            }
+            return nil
+        }
+
+        fileprivate mutating func add(_ other: Traffic) {
+            byInstance.merge(other.byInstance, uniquingKeysWith: +)
+            latencies.merge(other.latencies, uniquingKeysWith: +)
+            busySeconds += other.busySeconds
+        }
+    }
+
+    /// Requests, and how many of them have failed.
+    package struct Counts: Sendable, Equatable {
+        package var requests = 0
+        package var errors = 0
+
+        static func + (left: Counts, right: Counts) -> Counts {
+            Counts(requests: left.requests + right.requests, errors: left.errors + right.errors)
+        }
+    }
+
+    /// How long reports are kept.
+    package static let retention = Duration.seconds(60)
+    /// Reports that arrive within this time are merged, which bounds the history whatever the number of nodes.
+    private static let resolution = Duration.milliseconds(100)
+    /// A proxy that has not reported for this long counts as having nothing in flight.
+    private static let staleAfter = Duration.seconds(10)
+
+    /// When this leader began to collect; nothing is known of the time before.
+    package let since: Timestamp
+    private var proxies: [NodeID: (time: Timestamp, services: [JobID: ProxyTraffic])] = [:]
+    private var history: [JobID: [(time: Timestamp, traffic: Traffic)]] = [:]
+    private var usages: [JobID: [(time: Timestamp, usage: InstanceUsage)]] = [:]
+    private var activity: [JobID: Timestamp] = [:]
+
+    /// Knows nothing yet.
+    package init(since: Timestamp) { self.since = since }
+
+    /// Takes a report; true if a request has begun to wait or a server has drained, which should be acted on at once.
+    @discardableResult
+    package mutating func receive(_ report: ServiceReport, from node: NodeID, now: Timestamp) -> Bool {
+        for (instance, usage) in report.usage {
+            if let last = usages[instance]?.last, now - last.time < Self.resolution { usages[instance]?.removeLast() }
+            usages[instance, default: []].append((now, usage))
+        }
+        let before = proxies[node]?.services
+        proxies[node] = report.proxy.map { (now, $0) }
+        var isUrgent = false
+        for (service, proxy) in report.proxy ?? [:] {
+            record(proxy, of: service, period: report.period, now: now)
+            let old = before?[service]
+            isUrgent =
+                isUrgent || proxy.waiting > 0 && old?.waiting ?? 0 == 0
+                || proxy.servers.contains { $0.value.isDrained && old?.servers[$0.key]?.isDrained != true }
+        }
+        return isUrgent
+    }
+
+    private mutating func record(_ proxy: ProxyTraffic, of service: JobID, period: Duration, now: Timestamp) {
+        // Another node wrote these numbers, and sums of them must not overflow.
+        func bounded(_ count: Int) -> Int { min(max(0, count), 1 << 30) }
+        var traffic = Traffic(latencies: proxy.latencies.mapValues(bounded))
+        for (instance, server) in proxy.servers where server.requests > 0 {
+            traffic.byInstance[instance] = Counts(requests: bounded(server.requests), errors: bounded(server.errors))
+        }
+        let busy = proxy.servers.values.reduce(bounded(proxy.waiting)) { $0 + bounded($1.inFlight) }
+        // The first report after an idle time covers all of that time, and its gauges do not.
+        traffic.busySeconds = Double(busy) * min(max(0, period.inSeconds), 2)
+        guard busy > 0 || !traffic.byInstance.isEmpty || !traffic.latencies.isEmpty else { return }
+        activity[service] = now
+        if let last = history[service]?.indices.last, let time = history[service]?[last].time,
+            now - time < Self.resolution
+        {
+            history[service]?[last].traffic.add(traffic)
+        } else {
+            history[service, default: []].append((now, traffic))
+        }
+    }
+
+    /// Drops what is too old to count, and what is known of services other than these.
+    package mutating func prune(keeping services: Set<JobID>, now: Timestamp) {
+        func recent<Entry>(_ entries: [Entry], _ time: (Entry) -> Timestamp) -> [Entry]? {
+            guard let first = entries.firstIndex(where: { now - time($0) <= Self.retention }) else { return nil }
+            return first == 0 ? entries : Array(entries[first...])
+        }
+        history = history.filter { services.contains($0.key) }.compactMapValues { recent($0, \.time) }
+        usages = usages.compactMapValues { recent($0, \.time) }
+        activity = activity.filter { services.contains($0.key) }
+        proxies = proxies.filter { now - $0.value.time <= Self.staleAfter }
+    }
+
+    // MARK: Questions
+
+    /// The traffic of a service in the last `window`, which is at most ``retention``.
+    package func traffic(of service: JobID, within window: Duration, now: Timestamp) -> Traffic {
+        var sum = Traffic(seconds: max(.zero, min(window, Self.retention, now - since)).inSeconds)
+        for entry in (history[service] ?? []).reversed() {
+            guard now - entry.time < window else { break }
+            sum.add(entry.traffic)
+        }
+        return sum
+    }
+
+    /// Requests and connections that the instances of a service have open now.
+    package func inFlight(of service: JobID) -> Int {
+        proxies.values.flatMap { Array(($0.services[service]?.servers ?? [:]).values) }
+            .reduce(0) { $0 + min(max(0, $1.inFlight), 1 << 30) }
+    }
+
+    /// Requests that wait in the proxies for an instance now.
+    package func waiting(for service: JobID) -> Int {
+        proxies.values.reduce(0) { $0 + min(max(0, $1.services[service]?.waiting ?? 0), 1 << 30) }
+    }
+
+    /// When a service last had a request; ``since`` if this leader has seen none.
+    package func lastActivity(of service: JobID) -> Timestamp { activity[service] ?? since }
+
+    /// The mean use of an instance in the last `window`; nil if its node has reported none.
+    package func usage(of instance: JobID, within window: Duration, now: Timestamp) -> InstanceUsage? {
+        let samples = (usages[instance] ?? []).reversed().prefix { now - $0.time < window }.map(\.usage)
+        func mean(_ values: [Double]) -> Double? {
+            let finite = values.filter(\.isFinite)
+            return finite.isEmpty ? nil : finite.reduce(0, +) / Double(finite.count)
+        }
+        guard let used = mean(samples.map(\.used.rawValue)) else { return nil }
+        var usage = InstanceUsage()
+        (usage.used, usage.pressure) = (VCPUCount(used), mean(samples.map(\.pressure)) ?? 0)
+        usage.busiestThread = mean(samples.compactMap(\.busiestThread?.rawValue)).map { VCPUCount($0) }
+        return usage
+    }
+
+    /// Whether each of these proxies has said, at `moment` or later, that an instance has and gets no requests.
+    package func isDrained(_ instance: JobID, of service: JobID, on nodes: [NodeID], since moment: Timestamp) -> Bool {
+        nodes.allSatisfy { node in
+            guard let proxy = proxies[node], proxy.time >= moment else { return false }
+            return proxy.services[service]?.servers[instance]?.isDrained == true
+        }
+    }
+}
+
+extension ProxyTraffic.Server {
+    fileprivate var isDrained: Bool { !isEnabled && inFlight == 0 }
+}

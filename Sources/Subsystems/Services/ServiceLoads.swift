@@ -1,0 +1,43 @@
+package import JobModel
+import ClusterState
+import Raft
+package import Replication
+package import ServicePlanning
+package import SubsystemCore
+import Synchronization
+import Transport
+
+/// The nodes' reports about services, while this member leads.
+package final class ServiceLoads: Sendable {
+    let replica: Replica
+    let now: @Sendable () -> Timestamp
+    private let leadership: Leadership
+    private let held = Mutex<(term: Term, load: ServiceLoad)?>(nil)
+
+    package init(replica: Replica, leadership: Leadership, now: @escaping @Sendable () -> Timestamp) {
+        (self.replica, self.leadership, self.now) = (replica, leadership, now)
+    }
+
+    /// Takes a node's report; throws unless this member leads.
+    package func receive(_ report: ServiceReport, from node: NodeID) async throws {
+        guard let term = await replica.leadingTerm else {
+            throw RPCFailure(.unavailable, "only the leader takes reports about services", wasNotBegun: true)
+        }
+        if with(term, { $0.receive(report, from: node, now: now()) }) == true { leadership.urge() }
+    }
+
+    /// What is known now; nil unless this member leads.
+    package var current: ServiceLoad? {
+        get async { await replica.leadingTerm.flatMap { with($0) { $0 } } }
+    }
+
+    /// Works on the load of a term; each term begins with none, and a past term has none.
+    func with<Result: Sendable>(_ term: Term, _ body: (inout ServiceLoad) -> Result) -> Result? {
+        held.withLock { held in
+            if let known = held?.term, known > term { return nil }
+            var load = held.take().flatMap { $0.term == term ? $0.load : nil } ?? ServiceLoad(since: now())
+            defer { held = (term, load) }
+            return body(&load)
+        }
+    }
+}
