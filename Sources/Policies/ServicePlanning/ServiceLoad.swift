@@ -154,6 +154,7 @@ package struct ServiceLoad: Sendable {
         var usage = InstanceUsage()
         (usage.used, usage.pressure) = (VCPUCount(used), mean(samples.map(\.pressure)) ?? 0)
         usage.busiestThread = mean(samples.compactMap(\.busiestThread?.rawValue)).map { VCPUCount($0) }
+        usage.allocation = samples.first?.allocation
         return usage
     }
 

@@ -45,6 +45,8 @@ package struct InstanceUsage: Sendable, Codable, Equatable {
     package var pressure = 0.0
     /// What its busiest thread used; nil when that was not measured.
     package var busiestThread: VCPUCount?
+    /// What its node allocates to it, which admitted deadlines may keep below its guarantee.
+    package var allocation: VCPUCount?
 
     /// Idle.
     package init() {}

@@ -1,0 +1,144 @@
+import ClusterState
+import JobModel
+
+/// The recent load of one service; instances that are still starting do not count.
+struct ServiceReading {
+    /// Fewer requests than these give no percentile, so a longer period is read.
+    private static let leastRequests = 5
+
+    let desired: Int
+    let guarantee: Double
+    /// The vCPUs that one instance may be guaranteed.
+    let width: Double
+    let serving: Int
+    let lastReady: Timestamp?
+    let usages: [InstanceUsage]
+    let traffic: ServiceLoad.Traffic
+
+    init(_ service: ServiceView, load: ServiceLoad, now: Timestamp) {
+        let (id, resources) = (service.record.id, service.record.specification.resources)
+        (desired, guarantee) = (service.status.desired, service.status.guarantee.rawValue)
+        width = min(resources.cpus, resources.cpuLimit ?? resources.cpus).rawValue
+        let instances = service.instances.filter(\.isServing)
+        serving = instances.count
+        lastReady = instances.compactMap(\.instance?.readySince).max()
+        usages = instances.compactMap { record in
+            let age = now - (record.instance?.readySince ?? now)
+            return load.usage(of: record.id, within: min(age, .seconds(1)), now: now)
+                ?? load.usage(of: record.id, within: min(age, .seconds(5)), now: now)
+        }
+        let recent = load.traffic(of: id, within: .seconds(1), now: now)
+        traffic = recent.requests >= Self.leastRequests ? recent : load.traffic(of: id, within: .seconds(10), now: now)
+    }
+
+    /// The vCPUs that the busiest instance uses.
+    var peak: Double { usages.map(bounded).max() ?? 0 }
+    /// The vCPUs that all instances use.
+    var used: Double { usages.map(bounded).reduce(0, +) }
+
+    /// The CPU seconds that a request takes; nil with too few requests.
+    var cost: Double? {
+        guard traffic.requests >= Self.leastRequests, traffic.seconds >= 1, !usages.isEmpty else { return nil }
+        return used * traffic.seconds / Double(traffic.requests)
+    }
+
+    /// Whether an instance uses what its node gives it, and that is less than its guarantee.
+    var isStarved: Bool {
+        usages.contains { usage in
+            usage.allocation.map { $0.rawValue < 0.8 * guarantee && bounded(usage) >= 0.8 * $0.rawValue } ?? false
+        }
+    }
+
+    /// Other nodes wrote these numbers.
+    private func bounded(_ usage: InstanceUsage) -> Double { min(max(0, usage.used.rawValue), 4096) }
+}
+
+/// What has been learned about a service with a latency objective.
+struct LatencyModel {
+    /// The CPU seconds that a request takes.
+    var cost = 0.0
+    /// The vCPUs that an instance used when it was too slow, which may be far below its width (a global lock).
+    var ceiling = Double.infinity
+}
+
+/// What a service's load asks for at one moment, before delays and bounds.
+struct ServiceDemand {
+    /// The CPU use that a service without a target is scaled to.
+    private static let defaultCPUUse = 0.7
+    /// A target may be exceeded by this factor before instances are added.
+    private static let tolerance = 1.1
+
+    /// The measured value of the target.
+    private(set) var value = 0.0
+    private(set) var guarantee: Double
+    private(set) var instances = 1
+    /// Whether the target is missed.
+    private(set) var isShort = false
+    /// Why it is missed, whatever the bounds are.
+    private(set) var limit: ScalingLimit?
+    /// Why it is missed if no instance may be added.
+    private(set) var limitAtMaximum = ScalingLimit.maximumInstances
+
+    init(_ reading: ServiceReading, target: ScalingTarget?, model: inout LatencyModel) {
+        guarantee = 1.5 * reading.peak
+        switch target ?? .cpuUse(Self.defaultCPUUse) {
+        case .cpuUse(let fraction): follow(reading.used / reading.width, target: fraction, reading)
+        case .requestsInFlight(let count): follow(reading.traffic.meanInFlight, target: count, reading)
+        case .latency(let limit, let percentile): keep(limit.inSeconds, percentile: percentile, reading, &model)
+        }
+    }
+
+    private static func count(_ instances: Double) -> Int { Int(min(max(1, instances.rounded(.up)), 1e6)) }
+
+    /// Divides a total among as many instances as keep each at the target.
+    private mutating func follow(_ total: Double, target: Double, _ reading: ServiceReading) {
+        let present = max(1, reading.serving)
+        value = total / Double(present)
+        instances = Self.count(total / target)
+        isShort = value > Self.tolerance * target
+        guard reading.isStarved else { return }
+        (isShort, limit, instances) = (true, .noCapacity, max(instances, present + 1))
+    }
+
+    private mutating func keep(
+        _ objective: Double,
+        percentile: Double,
+        _ reading: ServiceReading,
+        _ model: inout LatencyModel
+    ) {
+        value = reading.traffic.latency(percentile: percentile) ?? 0
+        // A request cannot have used more CPU than its duration allows; the rest is background work.
+        if let cost = reading.cost { model.cost = min(cost, value * reading.width) }
+        // In an M/M/1 queue, a percentile of the response time is -ln(1 - p) * cost / (CPU given - CPU used).
+        let headroom = Self.tailFactor(percentile) * model.cost / objective
+        guarantee += headroom
+        let useful = min(0.6 * reading.width, max(0.25 * reading.width, reading.width - headroom))
+        instances = Self.count(reading.used / min(useful, 0.7 * model.ceiling))
+
+        let slow = reading.traffic.latencies.reduce(0) { Double($1.key) > objective * 1000 ? $0 + $1.value : $0 }
+        isShort = value > objective && slow >= 2 && reading.serving > 0
+        guard isShort else { return }
+        guarantee = reading.width
+        let busiest = reading.usages.compactMap(\.busiestThread?.rawValue).max() ?? 0
+        let isBusy = reading.peak >= 0.5 * min(1, reading.width) || reading.usages.contains { $0.pressure > 0.2 }
+        if reading.isStarved {
+            limit = .noCapacity
+        } else if model.cost >= objective, reading.peak < 0.85 || busiest >= 0.85 && reading.traffic.meanInFlight < 2 {
+            // Each request alone takes too long, and none waits for another.
+            limit = .singleThread
+        } else if !isBusy {
+            limit = .notCPUBound
+        } else if reading.guarantee >= reading.width {
+            model.ceiling = max(reading.peak, 0.5 * min(1, reading.width))
+            if busiest >= 0.85, reading.width > 1.1 { limitAtMaximum = .singleThread }
+        }
+        let helps = limit == nil || limit == .noCapacity
+        instances = helps ? max(instances, max(reading.desired, 1) + 1) : reading.desired
+    }
+
+    /// Approximates -ln(1 - p) from above, since pure modules have no C library.
+    private static func tailFactor(_ percentile: Double) -> Double {
+        let odds = 1 / max(1e-6, 1 - percentile / 100)
+        return 0.7 * (Double(odds.exponent) + odds.significand - 0.9)
+    }
+}

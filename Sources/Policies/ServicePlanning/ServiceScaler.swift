@@ -1,0 +1,141 @@
+package import ClusterState
+package import JobModel
+
+/// Decides how many instances a service should have, and how much CPU each is guaranteed.
+///
+/// CPU comes first, because raising a weight costs nothing and takes effect at once. Both go up quickly and down
+/// slowly. A new scaler remembers nothing, so after a change of leader every step down waits its full time again.
+package struct ServiceScaler: Sendable {
+    /// How long instances must be too few before more are added.
+    static let upDelay = Duration.seconds(2)
+    /// How long a guarantee must be too large before it is lowered.
+    static let guaranteeDelay = Duration.seconds(30)
+    /// How long instances must be too many before some are removed.
+    static let instanceDelay = Duration.seconds(60)
+    /// The least time for which a ``ScalingLimit`` is shown, so that it does not flood the history.
+    private static let limitDelay = Duration.seconds(10)
+    /// The least guarantee; with less, a single request waits long beside busy jobs.
+    private static let leastGuarantee = 0.1
+
+    private struct Memory {
+        var seen: Timestamp
+        var model = LatencyModel()
+        var shortSince: Timestamp?
+        var guarantee = Surplus()
+        var instances = Surplus()
+        var limitChanged: Timestamp
+    }
+
+    /// Tracks for how long less has been needed than there is.
+    private struct Surplus {
+        private var since: Timestamp?
+        private var peak = 0.0
+
+        /// The most that was needed during `delay`, once there has been a surplus for that long.
+        mutating func settled(need: Double, isSurplus: Bool, for delay: Duration, now: Timestamp) -> Double? {
+            guard isSurplus else {
+                since = nil
+                return nil
+            }
+            if since == nil { (since, peak) = (now, need) }
+            peak = max(peak, need)
+            guard let start = since, now - start >= delay else { return nil }
+            since = nil
+            return peak
+        }
+    }
+
+    private var memories: [JobID: Memory] = [:]
+
+    /// Remembers nothing.
+    package init() {}
+
+    /// The `scaleService` command for a service; nil while nothing is to change.
+    package mutating func command(for service: ServiceView, load: ServiceLoad, now: Timestamp) -> ServiceCommand? {
+        let (id, status) = (service.record.id, service.status)
+        if memories[id] == nil { memories = memories.filter { now - $0.value.seen < Self.instanceDelay } }
+        var memory = memories[id] ?? Memory(seen: now, limitChanged: now)
+        memory.seen = now
+        defer { memories[id] = memory }
+
+        let reading = ServiceReading(service, load: load, now: now)
+        let demand = ServiceDemand(reading, target: service.settings.target, model: &memory.model)
+        let guarantee = Self.guarantee(for: demand, reading, &memory, now: now)
+        var (desired, limit) = Self.instances(of: service, demand, reading, &memory, now: now)
+        var cause = ServiceCommand.ScalingCause.measured(demand.value)
+        if case .range(0, let maximum) = service.bounds {
+            if status.desired == 0 {
+                desired = min(maximum, load.waiting(for: id) > 0 ? 1 : 0)
+                if desired > 0 { cause = .request }
+            } else if Self.isIdle(service, load: load, now: now) {
+                (desired, limit, cause) = (0, nil, .idle)
+            }
+        }
+        guard desired != status.desired || guarantee != reading.guarantee || limit != status.limit else { return nil }
+        if limit != status.limit { memory.limitChanged = now }
+        if desired != status.desired { memory.shortSince = nil }
+        return .scaleService(
+            service: id,
+            desired: desired,
+            guarantee: VCPUCount(guarantee),
+            limit: limit,
+            cause: cause,
+            time: now
+        )
+    }
+
+    private static func guarantee(
+        for demand: ServiceDemand,
+        _ reading: ServiceReading,
+        _ memory: inout Memory,
+        now: Timestamp
+    ) -> Double {
+        func bounded(_ vcpus: Double) -> Double {
+            min(reading.width, max(leastGuarantee, (vcpus * 20).rounded(.up) / 20))
+        }
+        let (present, need) = (reading.guarantee, bounded(demand.guarantee))
+        let lower = memory.guarantee.settled(need: need, isSurplus: need < 0.7 * present, for: guaranteeDelay, now: now)
+        // A margin on the way up saves a write for each small rise.
+        if need > present { return bounded(1.2 * demand.guarantee) }
+        return min(reading.width, lower ?? present)
+    }
+
+    private static func instances(
+        of service: ServiceView,
+        _ demand: ServiceDemand,
+        _ reading: ServiceReading,
+        _ memory: inout Memory,
+        now: Timestamp
+    ) -> (desired: Int, limit: ScalingLimit?) {
+        let status = service.status
+        var (least, most) = (status.desired, status.desired)
+        if case .range(let minimum, let maximum) = service.bounds { (least, most) = (max(1, minimum), maximum) }
+        var desired = min(most, max(least, status.desired))
+        guard least < most || service.settings.target != nil else { return (desired, nil) }
+
+        memory.shortSince = demand.isShort ? memory.shortSince ?? now : nil
+        let isSurplus = !demand.isShort && reading.serving > 0 && demand.instances < desired && status.update == nil
+        let need = Double(demand.instances)
+        if let peak = memory.instances.settled(need: need, isSurplus: isSurplus, for: instanceDelay, now: now) {
+            desired = max(least, Int(peak), (desired + 1) / 2)
+        }
+        let mayChangeLimit = status.limit == nil || now - memory.limitChanged >= limitDelay
+        guard let since = memory.shortSince else { return (desired, mayChangeLimit ? nil : status.limit) }
+        // Instances that were just added must first show what they change.
+        guard reading.serving >= max(1, status.desired), now - max(since, reading.lastReady ?? since) >= upDelay else {
+            return (desired, status.limit)
+        }
+        let wanted = max(desired, min(demand.instances, 2 * desired))
+        let limit = demand.limit ?? (wanted > most && desired == most ? demand.limitAtMaximum : nil)
+        return (min(most, wanted), mayChangeLimit ? limit : status.limit)
+    }
+
+    /// Whether a service has had no request for its `sleep.after`; one that is starting or updating is not idle.
+    private static func isIdle(_ service: ServiceView, load: ServiceLoad, now: Timestamp) -> Bool {
+        let id = service.record.id
+        guard service.status.update == nil, load.inFlight(of: id) == 0, load.waiting(for: id) == 0,
+            let ready = service.instances.compactMap(\.instance?.readySince).max()
+        else { return false }
+        return now - max(ready, load.lastActivity(of: id)) >= service.settings.sleep.after
+    }
+}
