@@ -5,6 +5,12 @@ extension NodeRecord {
     /// Of an agent that signs certificates.
     package static let issuerLabel = Label(key: "godwit-issuer", value: "yes")
 
+    /// Of an agent that runs a proxy for the routes of services.
+    package static let ingressLabel = Label(key: "godwit-ingress", value: "yes")
+
+    /// Whether its agent runs a proxy for the routes of services.
+    package var isIngress: Bool { labels.contains(Self.ingressLabel) }
+
     /// Of an agent with output of jobs that could not be stored.
     package static let keptOutputLabel = Label(key: "godwit-output", value: "kept")
     /// The version of the state from which the leader takes that output off a machine that is to stop.
