@@ -192,7 +192,7 @@ let layers: [[Target]] = [
             module("Ports", ["Containers"]),
             module("Scaling", ["Placement", "Providers", "Jobs", "Certificates"]),
             module("Monitoring", ["HTTPServer", http]),
-            module("Services", ["ServicePlanning"]),
+            module("Services", ["ServicePlanning", "Storage"]),
             module("Notifications", ["HTTPClient"]),
             module("Files", ["Placement", "Digests", "Containers", "HTTPClient", "Secrets", "Jobs"]),
             module(

@@ -84,9 +84,14 @@ extension JobRecord {
     /// Where packets for that address go: from the hand-over of a move on, to its destination.
     package var placedAddress: PlacedAddress? {
         guard let routedAddress, let node else { return nil }
-        var placed = PlacedAddress(address: routedAddress, node: node, job: id, name: specification.name)
+        var placed = PlacedAddress(address: routedAddress, node: node, job: id, name: networkName)
         placed.isArriving = migration?.phase == .handedOver
         placed.owner = submitter
         return placed
+    }
+
+    /// Its name in DNS and in firewall rules; the instances of a service share the service's.
+    package var networkName: String {
+        instance == nil ? specification.name : String(specification.name.prefix { $0 != "[" })
     }
 }

@@ -3,6 +3,8 @@ import JobModel
 // Rules, guests and names of the cluster's network.
 extension ClusterState {
     /// The names below `godwit` as a file of hosts(5); a job without an address of its own has that of its node.
+    ///
+    /// The name of a service has the addresses of its ready instances.
     package func hosts(in plan: NetworkPlan) -> String {
         var text = ""
         func add(_ labels: [String], _ address: IPv4Address?, isRouted: Bool = true) {
@@ -15,9 +17,9 @@ extension ClusterState {
             nodes[member.node] = member.address
             add([member.node.rawValue, member.site.rawValue], member.address)
         }
-        for job in activeJobs {
+        for job in activeJobs where job.instance == nil || job.isServing {
             add(
-                [job.specification.name],
+                [job.networkName],
                 job.address?.address ?? nodes[job.node],
                 isRouted: job.address?.isRouted ?? true
             )

@@ -64,9 +64,19 @@ struct Assembly: Sendable {
         // Before any port opens.
         await trust?.reconcile()
 
+        let serviceReporter = ServiceReporter(
+            node: base.node,
+            loads: serviceLoads,
+            hub: base.hub,
+            directory: base.directory,
+            link: dependencies.link,
+            proxy: nil,
+            logger: base.logger,
+            usage: { [controller] in await controller.takeInstanceUsage() }
+        )
         let listed: [Subsystem?] = [
             // Before placement, which then finds a woken instance in the same pass.
-            .services(loads: serviceLoads),
+            .services(loads: serviceLoads, reporter: serviceReporter),
             .jobs(controller: controller),
             .migrations(endpoint: endpoint),
             .secrets(parts.secrets, store: base.store, logger: base.logger, now: base.now),

@@ -1,10 +1,13 @@
 import JobModel
 import ClusterState
 
-/// Decrypts the job's environment, and adds the variables of its array, schedule or workflow.
+/// Decrypts the job's environment, and adds the variables of its array, schedule, workflow or service.
 struct SecretsHook: JobHook {
     func prestart(_ plan: inout ContainerPlan, of record: JobRecord, in runner: JobRunner) async throws {
-        let environment = try await runner.controller.unsealed(record).environment
+        var environment = try await runner.controller.unsealed(record).environment
+        if let port = record.specification.service?.port, !environment.contains(where: { $0.name == "PORT" }) {
+            environment.append(JobSpecification.EnvironmentVariable(name: "PORT", value: "\(port)"))
+        }
         try plan.specification.start(with: environment + (record.flow?.variables ?? []))
     }
 }

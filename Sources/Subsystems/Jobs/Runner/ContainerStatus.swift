@@ -36,6 +36,9 @@ struct ContainerStatus {
     var memoryKillsToldAt = Timestamp.epoch
     /// Tells what is wrong with a limit, and takes a refused one back.
     var telling: Task<Void, Never>?
+    /// Whether its health checks have begun.
+    var isChecked = false
+    var usageMark: UsageMark?
     var exit: ContainerExit?
     var watch: Task<Void, Never>?
     /// Stops storing its output, which the node then keeps.

@@ -1,0 +1,47 @@
+import JobModel
+
+/// Turns the results of one health check of one container into a verdict, and says when to check next.
+struct CheckProgress {
+    /// What the results so far amount to.
+    enum Verdict: Equatable {
+        case undecided
+        case passing
+        case failing(String)
+    }
+
+    /// What a check decides.
+    enum Purpose { case readiness, liveness }
+
+    let check: HealthCheck
+    let purpose: Purpose
+    private(set) var verdict: Verdict
+    private var hasPassed: Bool
+    private var failureCount = 0
+
+    /// `hasPassed`: the container was ready before it was adopted or migrated.
+    init(_ check: HealthCheck, for purpose: Purpose, hasPassed: Bool) {
+        (self.check, self.purpose, self.hasPassed) = (check, purpose, hasPassed)
+        verdict = hasPassed ? .passing : .undecided
+    }
+
+    /// Takes the failure, or nil for a pass, of a check that ended `age` after the container's start.
+    mutating func take(_ failure: String?, age: Duration) {
+        guard let failure else { return (verdict, hasPassed, failureCount) = (.passing, true, 0) }
+        if !hasPassed, purpose == .readiness {
+            // It is not ready in any case. The verdict only tells users why, once a start is no longer quick.
+            if age >= check.interval * (check.failures - 1) { verdict = .failing(failure) }
+            return
+        }
+        guard hasPassed || age >= check.startPeriod else { return }
+        failureCount += 1
+        if failureCount >= check.failures { verdict = .failing(failure) }
+    }
+
+    /// The time until the next check; waiting for the first pass adds about a twentieth to a start.
+    func pause(age: Duration) -> Duration {
+        guard purpose == .readiness, !hasPassed else { return check.interval }
+        // Each command costs a run of the container runtime.
+        let shortest: Duration = if case .command = check.probe { .milliseconds(100) } else { .milliseconds(4) }
+        return min(check.interval, max(shortest, age / 20))
+    }
+}

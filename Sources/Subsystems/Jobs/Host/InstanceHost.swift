@@ -1,0 +1,9 @@
+package import JobModel
+
+/// A host that can look into the instances of services; on any other, every health check passes.
+package protocol InstanceHost: ContainerHost {
+    /// Runs a check once against the container's own address and `port`; returns why it failed, or nil.
+    func run(_ check: HealthCheck, port: Int?, at address: IPv4Address?, in key: ContainerKey) async -> String?
+    /// The CPU time of the container's threads, by thread ID; empty if the kernel does not tell.
+    func threadTimes(of key: ContainerKey) -> [Int32: Duration]
+}

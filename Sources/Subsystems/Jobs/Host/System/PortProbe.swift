@@ -1,0 +1,86 @@
+import Glibc
+import JobModel
+import LinuxSystem
+
+/// One TCP or HTTP health check; it blocks its thread for at most `timeout`.
+struct PortProbe: Sendable {
+    /// The response is read up to this length, since a server whose client leaves early logs an error.
+    private static let responseByteLimit = 1 << 20
+
+    var address: IPv4Address
+    var port: Int
+    /// Nil only connects.
+    var path: String?
+    var timeout: Duration
+
+    /// Why the check failed; nil if it passed.
+    func run() -> String? {
+        let deadline = ContinuousClock.now + timeout
+        let number = socket(AF_INET, Int32(SOCK_STREAM.rawValue | SOCK_CLOEXEC.rawValue | SOCK_NONBLOCK.rawValue), 0)
+        guard number >= 0 else { return "\(SystemError.last("open", "a socket"))" }
+        defer { close(number) }
+        if let code = connect(number, until: deadline) {
+            return code == ECONNREFUSED
+                ? "nothing listens on port \(port) of the instance's address; the program must listen on 0.0.0.0, not only on localhost"
+                : "port \(port) accepts no connection: \(unsafe String(cString: strerror(code)))"
+        }
+        guard let path else { return nil }
+        let request =
+            "GET \(path) HTTP/1.1\r\nHost: \(address):\(port)\r\nUser-Agent: godwit-health\r\nConnection: close\r\n\r\n"
+        let bytes = Array(request.utf8)
+        guard unsafe send(number, bytes, bytes.count, Int32(MSG_NOSIGNAL)) == bytes.count else {
+            return "GET \(path): the connection was closed"
+        }
+        guard let status = Self.status(of: response(number, until: deadline)) else {
+            return "GET \(path) got no HTTP response" + (.now >= deadline ? " within \(timeout.text)" : "")
+        }
+        return (200..<400).contains(status) ? nil : "GET \(path) returned status \(status)"
+    }
+
+    /// The status code in the first bytes of a response.
+    static func status(of head: [UInt8]) -> Int? {
+        let words = String(decoding: head, as: UTF8.self).split(whereSeparator: \.isWhitespace)
+        return words.count > 1 && words[0].hasPrefix("HTTP/1.") && words[1].count == 3 ? Int(words[1]) : nil
+    }
+
+    /// The error number, if it fails.
+    private func connect(_ descriptor: Int32, until deadline: ContinuousClock.Instant) -> Int32? {
+        var target = sockaddr_in()
+        target.sin_family = sa_family_t(AF_INET)
+        (target.sin_port, target.sin_addr.s_addr) = (UInt16(clamping: port).bigEndian, address.rawValue.bigEndian)
+        let result = unsafe withUnsafePointer(to: &target) { pointer in
+            unsafe pointer.withMemoryRebound(to: sockaddr.self, capacity: 1) {
+                unsafe Glibc.connect(descriptor, $0, socklen_t(MemoryLayout<sockaddr_in>.size))
+            }
+        }
+        if result == 0 { return nil }
+        guard errno == EINPROGRESS else { return errno }
+        guard Self.wait(descriptor, for: POLLOUT, until: deadline) else { return ETIMEDOUT }
+        var (code, length) = (Int32(0), socklen_t(MemoryLayout<Int32>.size))
+        guard unsafe getsockopt(descriptor, SOL_SOCKET, SO_ERROR, &code, &length) == 0 else { return errno }
+        return code == 0 ? nil : code
+    }
+
+    /// The first bytes of the response.
+    private func response(_ descriptor: Int32, until timeout: ContinuousClock.Instant) -> [UInt8] {
+        var (head, total, deadline) = ([UInt8](), 0, timeout)
+        var buffer = [UInt8](repeating: 0, count: 16 << 10)
+        while total < Self.responseByteLimit, Self.wait(descriptor, for: POLLIN, until: deadline) {
+            let count = unsafe recv(descriptor, &buffer, buffer.count, 0)
+            guard count > 0 else { break }
+            head += buffer.prefix(min(count, 32 - head.count))
+            total += count
+            // A server that keeps the connection open must not delay the verdict.
+            if Self.status(of: head) != nil { deadline = min(deadline, .now + .milliseconds(50)) }
+        }
+        return head
+    }
+
+    private static func wait(_ descriptor: Int32, for event: Int32, until deadline: ContinuousClock.Instant) -> Bool {
+        var watched = pollfd(fd: descriptor, events: Int16(event), revents: 0)
+        while case let left = ContinuousClock.now.duration(to: deadline), left > .zero {
+            if unsafe poll(&watched, 1, Int32(clamping: left.nanoseconds / 1_000_000 + 1)) > 0 { return true }
+        }
+        return false
+    }
+}

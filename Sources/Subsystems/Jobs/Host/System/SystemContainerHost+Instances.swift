@@ -1,0 +1,62 @@
+import Containers
+package import JobModel
+import LinuxSystem
+import Synchronization
+
+extension SystemContainerHost: InstanceHost {
+    /// Threads that are read for one measurement.
+    private static let threadLimit = 512
+
+    package func run(_ check: HealthCheck, port: Int?, at address: IPv4Address?, in key: ContainerKey) async -> String?
+    {
+        do {
+            var path: String?
+            switch check.probe {
+            case .command(let words): return try await run(words, in: key, timeout: check.timeout)
+            case .http(let target): path = target
+            case .tcp: break
+            }
+            guard let address, let port else { return "the instance has no address or port to check" }
+            guard let process = processes(of: key.job).min() else { return "the container has no process" }
+            let probe = PortProbe(address: address, port: port, path: path, timeout: check.timeout)
+            // From inside, so that no firewall rule can make an instance fail its checks.
+            return try await NetworkNamespace.run(at: "/proc/\(process)/ns/net") { probe.run() }
+        } catch { return "the check could not be run: \(error)" }
+    }
+
+    private func run(_ words: [String], in key: ContainerKey, timeout: Duration) async throws -> String? {
+        let command = try runtime.run(words, in: id(key), terminal: nil)
+        defer { command.end() }
+        command.program.closeInput()
+        // Its output may hold secrets and is dropped, but a full pipe would block it.
+        for case let stream? in [command.program.output, command.program.errors] {
+            Task(name: "health.output") { while await stream.read() != nil {} }
+        }
+        let limit = Task(name: "health.timeout") {
+            try await Task.sleep(for: timeout)
+            command.end()
+        }
+        let status = await command.status()
+        limit.cancel()
+        if status == 0 { return nil }
+        if case .success = await limit.result { return "the command did not end within \(timeout.text)" }
+        return status == 255
+            ? "the command could not be started, or exited with 255" : "the command exited with \(status)"
+    }
+
+    package func threadTimes(of key: ContainerKey) -> [Int32: Duration] {
+        var times: [Int32: Duration] = [:]
+        for process in processes(of: key.job) {
+            for name in (try? FileSystem.list("/proc/\(process)/task")) ?? [] {
+                // Too many to measure: a part of them would miss the busiest.
+                guard times.count < Self.threadLimit else { return [:] }
+                guard let thread = Int32(name),
+                    let line = try? FileSystem.readLine("/proc/\(process)/task/\(name)/schedstat"),
+                    let nanoseconds = Int64(line.prefix { $0 != " " })
+                else { continue }
+                times[thread] = .nanoseconds(nanoseconds)
+            }
+        }
+        return times
+    }
+}

@@ -1,0 +1,58 @@
+import ClusterState
+package import JobModel
+import ResourceSamples
+
+/// The counters of an instance when its use was last reported.
+struct UsageMark {
+    /// A shorter period says little about the use.
+    static let shortestPeriod = Duration.milliseconds(100)
+
+    var sample: CgroupSample
+    /// Read only while the instance is busy.
+    var threads: [Int32: Duration] = [:]
+
+    /// What was used from this mark to a later one.
+    func usage(until next: UsageMark) -> InstanceUsage {
+        let seconds = (next.sample.time - sample.time).inSeconds
+        var usage = InstanceUsage()
+        usage.used = next.sample.usage(since: sample) ?? .zero
+        if let before = sample.cpuPressure, let after = next.sample.cpuPressure {
+            usage.pressure = min(1, max(0, (after.some.total - before.some.total).inSeconds / seconds))
+        }
+        let busiest = next.threads.compactMap { thread, time in threads[thread].map { time - $0 } }.max()
+        usage.busiestThread = busiest.map { VCPUCount(max(0, $0.inSeconds) / seconds) }
+        return usage
+    }
+}
+
+extension NodeController {
+    /// What the ready instances here have used since the last call; nil if no instance runs here.
+    ///
+    /// The CPU that a program needs to start is not load, so it is left out.
+    package func takeInstanceUsage() async -> [JobID: InstanceUsage]? {
+        let state = await newestState
+        var found: [JobID: InstanceUsage]?
+        for (job, runner) in runners {
+            guard let status = runner.container, status.exit == nil, let instance = state.job(job)?.instance else {
+                continue
+            }
+            found = found ?? [:]
+            guard instance.readySince != nil, let sample = host.sample(status.key) else {
+                runner.container?.usageMark = nil
+                continue
+            }
+            var mark = UsageMark(sample: sample)
+            if let last = status.usageMark, sample.time >= last.sample.time {
+                guard sample.time - last.sample.time >= UsageMark.shortestPeriod else { continue }
+                if sample.usage(since: last.sample) ?? .zero > 0.5 {
+                    mark.threads = (host as? any InstanceHost)?.threadTimes(of: status.key) ?? [:]
+                }
+                var usage = last.usage(until: mark)
+                usage.allocation = status.allocation
+                found?[job] = usage
+            }
+            runner.container?.usageMark = mark
+        }
+        return found
+    }
+}

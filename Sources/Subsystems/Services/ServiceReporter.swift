@@ -1,0 +1,158 @@
+import ClusterState
+import ControlMessages
+import FoundationEssentials
+package import JobModel
+package import Logging
+import Methods
+package import Peers
+import Raft
+package import Replication
+import ServiceLifecycle
+import Storage
+import SwiftProtobuf
+import Transport
+
+/// This node's proxy, as ``ServiceReporter`` reads it.
+package protocol ProxyTrafficSource: Sendable {
+    /// The counts since the last call and the gauges of now, by service; nil on a node without ingress.
+    func takeTraffic() async -> [JobID: ProxyTraffic]?
+
+    /// Yields when a report should not wait, and not for every request.
+    ///
+    /// That is when a request begins to wait, when a server is disabled or has drained, and for the first request
+    /// after a ``takeTraffic()`` that had none.
+    var news: AsyncStream<Void> { get }
+}
+
+/// Tells the leader what this node's proxy has seen and what its instances use.
+package struct ServiceReporter: Service {
+    /// The shortest time between two reports.
+    private static let gap = Duration.milliseconds(5)
+
+    private let node: NodeID
+    private let loads: ServiceLoads
+    private let hub: ChangeHub
+    private let directory: PeerDirectory
+    private let link: any PeerLink
+    private let proxy: (any ProxyTrafficSource)?
+    private let usage: @Sendable () async -> [JobID: InstanceUsage]?
+    private let logger: Logger
+
+    /// `usage` gives what the instances have used since it was last called; nil while the node has none.
+    package init(
+        node: NodeID,
+        loads: ServiceLoads,
+        hub: ChangeHub,
+        directory: PeerDirectory,
+        link: any PeerLink,
+        proxy: (any ProxyTrafficSource)?,
+        logger: Logger,
+        usage: @escaping @Sendable () async -> [JobID: InstanceUsage]?
+    ) {
+        (self.node, self.loads, self.hub, self.directory) = (node, loads, hub, directory)
+        (self.link, self.proxy, self.logger, self.usage) = (link, proxy, logger, usage)
+    }
+
+    package func run() async {
+        let (passes, wake) = AsyncStream<Void>.makeStream(bufferingPolicy: .bufferingNewest(1))
+        let subscription = hub.subscribe()
+        defer { subscription.end() }
+        await cancelWhenGracefulShutdown {
+            await withDiscardingTaskGroup { tasks in
+                tasks.addTask(name: "services.report") { await report(on: passes, wake) }
+                tasks.addTask(name: "services.changes") {
+                    for await _ in subscription.changes {
+                        let (changed, state) = (subscription.take(), await loads.replica.state)
+                        if changed.contains(where: { state.job($0)?.instance != nil }) { wake.yield() }
+                    }
+                }
+                guard let proxy else { return }
+                tasks.addTask(name: "services.proxy") { for await _ in proxy.news { wake.yield() } }
+            }
+        }
+    }
+
+    private func report(on passes: AsyncStream<Void>, _ wake: AsyncStream<Void>.Continuation) async {
+        var (schedule, last) = (ReportSchedule(), ContinuousClock.now)
+        var timer: Task<Void, any Error>?
+        defer { timer?.cancel() }
+        wake.yield()
+        for await _ in passes {
+            timer?.cancel()
+            var report = ServiceReport()
+            report.proxy = await traffic()
+            let used = await usage()
+            let moment = ContinuousClock.now
+            (report.usage, report.period) = (used ?? [:], moment - last)
+            last = moment
+            if schedule.isDue(report) { schedule.note(report, isDelivered: await send(report)) }
+            if let pause = schedule.pause(after: report, hasInstances: used != nil) {
+                timer = Task(name: "services.timer") {
+                    try await Task.sleep(until: moment + pause)
+                    wake.yield()
+                }
+            }
+            try? await Task.sleep(until: moment + Self.gap)
+        }
+    }
+
+    /// The proxy's traffic without the idle servers that nobody waits for, which would keep this node reporting.
+    private func traffic() async -> [JobID: ProxyTraffic]? {
+        guard let services = await proxy?.takeTraffic() else { return nil }
+        let state = await loads.replica.state
+        return services.mapValues { whole in
+            var traffic = whole
+            traffic.servers = whole.servers.filter { job, server in
+                server.inFlight > 0 || server.requests > 0
+                    || state.job(job).map { $0.instance?.retirement != nil && !$0.isAsleep && !$0.state.isFinal }
+                        == true
+            }
+            return traffic
+        }
+    }
+
+    /// False if no leader took it; its counts are then lost, and the next report has the gauges.
+    private func send(_ report: ServiceReport) async -> Bool {
+        guard let leader = await loads.replica.leader.flatMap(directory.node(of:)) else { return false }
+        do {
+            if leader == node {
+                try await loads.receive(report, from: node)
+            } else {
+                let request = try WireServiceReportRequest.with { $0.report = Data(try StateCoding.encode(report)) }
+                _ = try await link.call(.serviceReport, request, on: leader)
+            }
+            return true
+        } catch {
+            logger.debug("services.report.failed", metadata: ["error": "\(error)"])
+            return false
+        }
+    }
+
+    /// Takes the reports of other nodes, as far as they concern the caller's own instances and proxy.
+    var route: Route {
+        Route(.serviceReport) { request, call in
+            let caller = try call.request.callingNode()
+            guard var report = try? StateCoding.decode(ServiceReport.self, from: [UInt8](request.report)) else {
+                throw RPCFailure(.invalid, "the report of node \(caller) cannot be read; upgrade the older agent")
+            }
+            let state = await loads.replica.state
+            report.usage = report.usage.filter { state.job($0.key)?.node == caller }
+            if state.node(caller)?.isIngress != true { report.proxy = nil }
+            try await loads.receive(report, from: caller)
+            return WireServiceReportReply()
+        }
+    }
+}
+
+extension Method<WireServiceReportRequest, WireServiceReportReply> {
+    /// Tells the leader the caller's traffic and CPU use.
+    static let serviceReport = Self(
+        .serviceReport,
+        place: .here,
+        right: .node,
+        on: .caller,
+        lane: .cluster,
+        lineage: .field(\.lineage),
+        timeout: { _ in .seconds(1) }
+    )
+}
