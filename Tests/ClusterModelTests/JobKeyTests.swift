@@ -40,6 +40,16 @@ struct JobKeyTests {
         ],
         ["name": "a", "image": "/i", "files": [["text": "hunter2", "to": "/a"]]],
         ["name": "a", "image": "/i", "files": [["from": "https://example.org/a?hunter2", "to": "/a"]]],
+        ServiceFileTests.whole,
+        [
+            "service": "a", "image": "/i", "objective": ["cpu": 0.5], "health": ["command": ["true"]],
+            "liveness": ["tcp": true, "port": 1],
+        ],
+        [
+            "service": "a", "image": "/i", "port": 1, "route": [["tcp": 2]], "objective": ["requests": 4],
+            "health": ["tcp": true], "liveness": ["command": ["true"]], "instances": "everyNode",
+            "checkpoint": ["tcpEstablished": false, "recovery": "restore"],
+        ],
         ["name": "a", "image": "/i", "stdin": "/in"], ["name": "a", "image": "/i", "stdin": ["text": "hunter2"]],
         ["name": "a", "image": "/i", "stdin": ["from": "https://example.org/a?hunter2"]],
     ]

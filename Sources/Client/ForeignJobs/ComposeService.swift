@@ -1,6 +1,6 @@
 import JobModel
 
-/// Reads the first service of a compose file.
+/// Reads one service of a compose file: the first as a job, or any as a service.
 struct ComposeService {
     let draft: Draft
 
@@ -27,10 +27,12 @@ struct ComposeService {
     ]
 
     func read(_ root: Field) {
-        guard let services = root["services"]?.entries, let service = services.first else {
+        guard let services = root["services"]?.entries, let service = draft.isService ? draft.chooseService(among: services) : services.first else {
             return draft.refuse(root.place, "services", "the file has no service; add one")
         }
-        for other in services.dropFirst() { other.remark(.containers, Reason.containers) }
+        for other in services where other !== service {
+            if draft.isService { other.settle() } else { other.remark(.containers, Reason.containers) }
+        }
         draft.name = service.key
         for (key, path) in [("image", "image"), ("working_dir", "workingDirectory"), ("user", "user")] {
             if let field = service[key], let text = text(field) { draft.set(path, .text(text, at: field.place)) }
@@ -55,6 +57,13 @@ struct ComposeService {
             field.remark(word == "build" ? .files : nil, "the registry is asked at the first start of each job")
         }
         service["labels"]?.copyAsLabels()
+        if draft.isService { read(service: service) } else { read(job: service) }
+        readResources(service)
+        readContainer(service)
+        root.remarkOnRest(Self.omissions + (draft.isService ? Self.serviceOmissions : []))
+    }
+
+    private func read(job service: Field) {
         if let restart = service["restart"], let (policy, count) = text(restart)?.cut(at: ":") {
             if policy == "on-failure" {
                 draft.retry(count.flatMap(wholeNumber) ?? .max, at: restart.place.line)
@@ -66,9 +75,6 @@ struct ComposeService {
             if count > 1 { draft.set("array", .bare("\(count)", at: replicas.place)) }
             if count == 0 { replicas.remark(.start, "one container still runs") }
         }
-        readResources(service)
-        readContainer(service)
-        root.remarkOnRest(Self.omissions)
     }
 
     private func read(environment: Field) {

@@ -1,10 +1,7 @@
-import JobModel
+package import JobModel
 
 // Which system a file is of. A file of Godwit is never taken for another's, however wrong it is.
 extension Draft {
-    /// The most documents of one YAML file.
-    private static let documentLimit = 64
-
     /// Whose script a file is; nil when it is none.
     static func scriptKind(of lines: [String]) -> ForeignJob.Kind? {
         func begins(_ starts: String...) -> Bool { lines.contains { line in starts.contains { line.hasPrefix($0) } } }
@@ -26,6 +23,10 @@ extension Draft {
                 let (wrong, right) = kind == .pbs ? ("--sbatch", "--qsub") : ("--qsub", "--sbatch")
                 refuse(.nowhere, wrong, "this is a \(kind.rawValue); use \(right)")
             }
+            guard !isService else {
+                refuseAsJob("a \(kind.rawValue)")
+                return kind
+            }
             let script = BatchScript(lines, draft: self)
             if kind == .pbs { PBSScript(script).read() } else { SlurmScript(script).read() }
             return kind
@@ -37,7 +38,7 @@ extension Draft {
             NomadJob(draft: self).read(Field(try HCL.read(text), draft: self, ignoresSpelling: true))
             kind = .nomad
         } else if isManifest {
-            kind = translate(try documents(of: lines, reader: reader), isJSON: false)
+            kind = translate(try documents(of: text, reader: reader), isJSON: false)
         } else if text.first(where: { !$0.isWhitespace }) == "[",
             let jobs = (try? reader(text)).flatMap(ChronosWorkflow.jobs)
         {
@@ -47,6 +48,7 @@ extension Draft {
             let isJSON = text.first { !$0.isWhitespace } == "{"
             kind = (try? reader(text)).flatMap { translate([$0], isJSON: isJSON) }
         }
+        if kind == .chronos, isService { refuseAsJob("a Chronos job") }
         if kind != nil, !submitter.arguments.isEmpty {
             refuse(.nowhere, "", "only a script takes arguments; write them into the file")
         }
@@ -61,7 +63,12 @@ extension Draft {
         func has(_ keys: String) -> Bool { root.pairs.contains { keys.fields.contains($0.key.text) } }
         if has("image workflow") { return nil }
         if has("apiVersion") {
-            KubernetesJob(draft: self).read(documents.map { Field($0, draft: self) })
+            let fields = documents.map { Field($0, draft: self) }
+            if isService {
+                KubernetesService(draft: self, documents: fields).read()
+            } else {
+                KubernetesJob(draft: self).read(fields)
+            }
             return .kubernetes
         }
         for other in documents.dropFirst() { remark(other.place.line, "", .documents, "only the first one is read") }
@@ -84,19 +91,30 @@ extension Draft {
         return .chronos
     }
 
-    /// The documents between lines of `---`, each with the line numbers of the file.
-    private func documents(of lines: [String], reader: ForeignJob.Reader) throws(DocumentProblems) -> [DocumentNode] {
-        let starts = lines.indices.filter { $0 == 0 || lines[$0].hasPrefix("---") && lines[$0].fields.first == "---" }
-        guard starts.count <= Self.documentLimit else {
-            let message = "the file has more than \(Self.documentLimit) documents; give the job a file of its own"
-            throw DocumentProblems([DocumentProblem(place: .nowhere, path: "", message: message)])
-        }
+    private func documents(of text: String, reader: ForeignJob.Reader) throws(DocumentProblems) -> [DocumentNode] {
         var found: [DocumentNode] = []
-        for (start, end) in zip(starts, starts.dropFirst() + [lines.count]) {
-            let text = String(repeating: "\n", count: start) + lines[start..<end].joined(separator: "\n")
-            let document = try reader(end < lines.count ? text + "\n" : text)
+        for part in try ForeignJob.documentTexts(in: text) {
+            let document = try reader(part)
             if !document.isNull { found.append(document) }
         }
         return found
+    }
+}
+
+extension ForeignJob {
+    /// The most documents of one YAML file.
+    private static let documentLimit = 64
+
+    /// The YAML documents between lines of `---`, each padded so that it keeps the line numbers of the file.
+    package static func documentTexts(in text: String) throws(DocumentProblems) -> [String] {
+        let lines = text.parts(between: "\n")
+        let starts = lines.indices.filter { $0 == 0 || lines[$0].hasPrefix("---") && lines[$0].fields.first == "---" }
+        guard starts.count <= documentLimit else {
+            let message = "the file has more than \(documentLimit) documents; give the job a file of its own"
+            throw DocumentProblems([DocumentProblem(place: .nowhere, path: "", message: message)])
+        }
+        return zip(starts, starts.dropFirst() + [lines.count]).map { start, end in
+            String(repeating: "\n", count: start) + lines[start..<end].joined(separator: "\n") + (end < lines.count ? "\n" : "")
+        }
     }
 }

@@ -35,6 +35,11 @@ final class Draft {
     var holderCount = 0
     /// The whole document, where the file becomes several jobs.
     var workflow: DocumentNode?
+    /// Which of the file's services is read; nil reads a job.
+    var servicePosition: Int?
+    var serviceCount = 1
+    var routes: [(claim: String, node: DocumentNode)] = []
+    var awaitedServices: [String] = []
     private var values: [(path: String, node: DocumentNode)] = []
     private var expansionBytes = 0
     private var variablePositions: [String: Int] = [:]
@@ -42,7 +47,8 @@ final class Draft {
     /// What people look for first stands at the top, and the script, which is long, at the end.
     private static let order = JobKey.topLevelNames(
         startingWith: """
-            name image pull registryLogin user workingDirectory hostname capabilities mounts files secrets resources \
+            name service image port instances health liveness route objective update after \
+            pull registryLogin user workingDirectory hostname capabilities mounts files secrets resources \
             ulimits timeLimit stop logFile retries checkpoint array schedule notify constraints labels env \
             expandCommand command arguments
             """
@@ -136,14 +142,15 @@ final class Draft {
         }
         let written = name
         name = label(from: written)
-        set("name", .text(name), because: name == written ? nil : "a name has 1 to 63 of a-z, 0-9 and -")
+        set(isService ? "service" : "name", .text(name), because: name == written ? nil : "a name has 1 to 63 of a-z, 0-9 and -")
         finishFiles()
-        for unused in Set(submitter.volumes.keys).subtracting(usedVolumes).sorted() {
+        if isService { finishService() }
+        for unused in Set(submitter.volumes.keys).subtracting(usedVolumes).sorted() where serviceCount == 1 {
             remark(0, "--volume " + unused, nil, "the job mounts no volume of this name")
         }
         let isOnNode = runsOnNodeFiles
         chooseImage()
-        if !has("checkpoint.recovery") {
+        if !isService, !has("checkpoint.recovery") {
             let reason = "as in the original system, a lost job restarts; with restore it resumes from a checkpoint"
             set("checkpoint.recovery", .bare("restart"), because: reason)
         }

@@ -45,14 +45,16 @@ package struct ForeignJob: Sendable {
     /// - Throws: what is wrong with the file, or keeps it from becoming a job at all. When it lacks nothing but an
     ///   image, that is one problem with the path `image` and line 0.
     package init?(text: String, by submitter: Submitter, reader: Reader) throws(DocumentProblems) {
-        let draft = Draft(submitter)
+        try self.init(text: text, into: Draft(submitter), reader: reader)
+    }
+
+    init?(text: String, into draft: Draft, reader: Reader) throws(DocumentProblems) {
         guard let kind = try draft.translate(text, reader: reader) else { return nil }
         self.kind = kind
         document = try draft.finish()
         (name, reasons, needsSecretNames) = (draft.name, draft.reasons, draft.needsSecretNames)
         needsAllowedFolders = draft.needsAllowedFolders
-        func rank(_ remark: Remark) -> Int { remark.line == 0 ? .max : remark.line }
-        remarks = draft.remarks.sorted { rank($0) < rank($1) }
+        remarks = draft.remarks.sorted { $0.rank < $1.rank }
     }
 
     /// Whether the file is a script, which runs as its submitter.

@@ -4,7 +4,7 @@ import JobModel
 struct KubernetesJob {
     let draft: Draft
 
-    private static let omissions = [
+    static let omissions = [
         Omission(
             """
             annotations creationTimestamp uid resourceVersion generation selfLink managedFields ownerReferences \
@@ -45,10 +45,16 @@ struct KubernetesJob {
         Omission("sysctls", .limits, Reason.limits),
     ]
 
+    static let notesOnData = [
+        "Secret": "only its keys are read; no value gets into the job",
+        "PersistentVolumeClaim": "no volume is made, so its size and class are left out",
+    ]
+
     func read(_ documents: [Field]) {
         let kinds = documents.map { $0["kind"]?.text ?? "" }
         guard let position = kinds.firstIndex(where: { $0 == "Job" || $0 == "CronJob" }) else {
             let message = "of Kubernetes only a Job or a CronJob can run here, and this is '\(kinds[0].prefix(63))'"
+                + (kinds.contains("Deployment") || kinds.contains("DaemonSet") ? "; use 'godwit service apply'" : "")
             return draft.refuse(documents[0]["kind"]?.place ?? .nowhere, "kind", message)
         }
         let root = documents[position]
@@ -67,12 +73,7 @@ struct KubernetesJob {
         else { return draft.refuse(root.place, "spec", "the job has no container; add template.spec.containers") }
         for other in containers.dropFirst() { other.remark(.containers, Reason.containers) }
         read(job: job)
-        let data = KubernetesData(draft: draft, documents: documents)
-        readVariables(of: container, data: data, facts: facts(root: root, job: job))
-        read(container: container)
-        read(pod: pod, container: container)
-        let (mounts, volumes) = (container["volumeMounts"]?.elements ?? [], pod["volumes"]?.elements ?? [])
-        data.read(mounts: mounts, volumes: volumes, quantity: quantity)
+        let data = read(pod: pod, container: container, of: root, job: job, among: documents)
         for (other, kind) in zip(documents, kinds) where other !== root {
             if !data.used.contains(ObjectIdentifier(other)) {
                 draft.remark(
@@ -81,15 +82,24 @@ struct KubernetesJob {
                     .documents,
                     "only the first job and the data that it names are read"
                 )
-            } else if kind == "Secret" {
-                draft.remark(other.place.line, kind, nil, "only its keys are read; no value gets into the job")
-            } else if kind == "PersistentVolumeClaim" {
-                draft.remark(other.place.line, kind, nil, "no volume is made, so its size and class are left out")
+            } else if let note = Self.notesOnData[kind] {
+                draft.remark(other.place.line, kind, nil, note)
             }
         }
         draft.remarkOnVariables(beginningWith: ["KUBERNETES_"])
         draft.remark(0, "", nil, Reason.network + "; it knows no services of Kubernetes")
         root.remarkOnRest(Self.omissions)
+    }
+
+    /// Reads what a pod of a job and of a service have in common; `job` holds the pod's template.
+    func read(pod: Field, container: Field, of root: Field, job: Field, among documents: [Field]) -> KubernetesData {
+        let data = KubernetesData(draft: draft, documents: documents)
+        readVariables(of: container, data: data, facts: facts(root: root, job: job))
+        read(container: container)
+        read(pod: pod, container: container)
+        let (mounts, volumes) = (container["volumeMounts"]?.elements ?? [], pod["volumes"]?.elements ?? [])
+        data.read(mounts: mounts, volumes: volumes, quantity: quantity)
+        return data
     }
 
     private func schedule(_ turns: Field) {
@@ -198,7 +208,7 @@ struct KubernetesJob {
     private func read(container: Field) {
         container["name"]?.settle()
         // Kubernetes only lists a port that is not the host's.
-        for port in container["ports"]?.elements ?? [] {
+        for port in container["ports"]?.elements ?? [] where !draft.isService {
             port.remark(port["hostPort"] == nil ? nil : .ports, Reason.ports)
         }
         container["image"]?.copy(to: "image")
@@ -235,7 +245,7 @@ struct KubernetesJob {
     }
 
     private func read(pod: Field, container: Field) {
-        if let policy = pod["restartPolicy"], policy.text == "Always" { policy.remark(.service, Reason.service) }
+        if let policy = pod["restartPolicy"], policy.text == "Always", !draft.isService { policy.remark(.service, Reason.service) }
         if let field = pod["hostname"], let name = field.text { draft.setHostname(name, from: field) }
         if let field = pod["terminationGracePeriodSeconds"], let seconds = field.count {
             draft.setStopGrace(.seconds(seconds), from: field)

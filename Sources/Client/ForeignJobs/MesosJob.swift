@@ -36,10 +36,10 @@ struct MesosJob {
     func readMarathon(_ root: Field) {
         draft.name = root["id"]?.text ?? ""
         draft.setVariable("MARATHON_APP_ID", absolute(draft.name, from: "/"))
-        draft.remark(0, "", .service, Reason.service)
+        if !draft.isService { draft.remark(0, "", .service, Reason.service) }
         if let line = root["cmd"]?.text, !line.isEmpty { draft.command = ["/bin/sh", "-c", line] }
         if draft.command.isEmpty { draft.arguments = root["args"]?.texts ?? [] }
-        if let instances = root["instances"], let count = instances.count {
+        if !draft.isService, let instances = root["instances"], let count = instances.count {
             if count > 1 { draft.set("array", .bare("\(count)", at: instances.place)) }
             if count == 0 { instances.remark(.start, "one instance still runs") }
         }
@@ -53,6 +53,7 @@ struct MesosJob {
         }
         root["user"]?.copy(to: "user")
         root["labels"]?.copyAsLabels()
+        if draft.isService { readService(root) }
         readTask(root, isChronos: false)
     }
 
@@ -155,6 +156,6 @@ struct MesosJob {
         }
         if !draft.has("image") { draft.remarkOnSight(line: 0, subject: "") }
         draft.remarkOnVariables(beginningWith: ["MESOS_", "mesos_", "MARATHON_", "CHRONOS_", "PORT"])
-        root.remarkOnRest(Self.omissions + [Omission("args", .unknown, "they are left out; add them to cmd")])
+        root.remarkOnRest(Self.omissions + (draft.isService ? Self.serviceOmissions : []) + [Omission("args", .unknown, "they are left out; add them to cmd")])
     }
 }

@@ -46,25 +46,33 @@ struct NomadJob {
     func read(_ root: Field) {
         let job = root["job"] ?? root
         let groups = job["group", "task_groups"]?.elements ?? []
-        let group = groups.first ?? job
+        let group = (draft.isService ? draft.chooseService(among: groups) : groups.first) ?? job
         let tasks = group["task", "tasks"]?.elements ?? []
         // Those with a lifecycle only attend the main one.
         guard let task = tasks.first(where: { $0["lifecycle"] == nil }) ?? tasks.first else {
             return draft.refuse(job.place, job.path, "the job has no task; add a group with one")
         }
-        for other in groups.dropFirst() + tasks where other !== task { other.remark(.containers, Reason.containers) }
+        for other in groups where other !== group {
+            if draft.isService { other.settle() } else { other.remark(.containers, Reason.containers) }
+        }
+        for other in tasks where other !== task { other.remark(.containers, Reason.containers) }
         draft.name = (job["id"] ?? job["name"])?.text ?? ""
         let type = job["type"]?.text ?? "service"
         let line = job["type"]?.place.line ?? 0
-        if !type.hasSuffix("batch") { draft.remark(line, "type \(type)", .service, Reason.service) }
-        if type.hasPrefix("sys") { draft.remark(line, "type \(type)", .nodes, "it runs on one node, not on each") }
         let count = group["count"]?.count ?? 1
-        if count > 1 { draft.set("array", .bare("\(count)", at: group.place)) }
-        if count == 0 { group["count"]?.remark(.start, "one task still runs") }
+        if !draft.isService {
+            if !type.hasSuffix("batch") { draft.remark(line, "type \(type)", .service, Reason.service) }
+            if type.hasPrefix("sys") { draft.remark(line, "type \(type)", .nodes, "it runs on one node, not on each") }
+            if count > 1 { draft.set("array", .bare("\(count)", at: group.place)) }
+            if count == 0 { group["count"]?.remark(.start, "one task still runs") }
+        } else if type.hasSuffix("batch") {
+            return draft.refuseAsJob("a batch job", at: job.place)
+        }
         let names = [("JOB", job), ("GROUP", group), ("TASK", task)]
         for (level, field) in names { draft.setVariable("NOMAD_\(level)_NAME", field["name"]?.text ?? draft.name) }
         draft.setVariable("NOMAD_JOB_ID", draft.name)
-        draft.setVariable("NOMAD_ALLOC_INDEX", count > 1 ? Draft.index : "0")
+        // The instances of a service are not numbered from 0 without gaps.
+        if count <= 1 || !draft.isService { draft.setVariable("NOMAD_ALLOC_INDEX", count > 1 ? Draft.index : "0") }
         let files = NomadFiles(self, driver: task["driver"]?.text ?? "")
         for entry in [job, group, task].flatMap({ $0["meta"]?.elements.flatMap(\.entries) ?? [] }) {
             let (key, value) = (String(entry.key.map { $0.isOfName ? $0 : "_" }), pieces(entry).text)
@@ -75,8 +83,12 @@ struct NomadJob {
             // Every node runs Linux.
             if words == ["${attr.kernel.name}", "linux"] { constraint.settle() }
         }
-        if let periodic = job["periodic"] { read(periodic: periodic) }
-        readRetries(job: job, group: group, task: task)
+        if draft.isService {
+            readService(job: job, group: group, task: task, isSystem: type == "system")
+        } else {
+            if let periodic = job["periodic"] { read(periodic: periodic) }
+            readRetries(job: job, group: group, task: task)
+        }
         if let resources = task["resources"] { read(resources: resources) }
         // Older files ask for it among the resources.
         for case let field? in [task["resources"]?["disk", "disk_mb"], group["ephemeral_disk"]?["size", "size_mb"]] {
@@ -85,7 +97,7 @@ struct NomadJob {
         files.mountVolumes(of: group, in: task)
         read(task: task, files: files)
         draft.remarkOnVariables(beginningWith: ["NOMAD_"])
-        root.remarkOnRest(Self.omissions)
+        root.remarkOnRest(Self.omissions + (draft.isService ? Self.serviceOmissions : []))
     }
 
     private func read(periodic: Field) {
@@ -176,10 +188,7 @@ struct NomadJob {
 
     private func readContainer(task: Field, config: Field?) {
         task["kill_signal"]?.copy(to: "stop.signal")
-        if let field = task["kill_timeout"], let text = field.text {
-            // JSON has nanoseconds.
-            draft.setStopGrace(Int64(text).map { .nanoseconds($0) } ?? (try? Duration(text: text)), from: field)
-        }
+        if let field = task["kill_timeout"], let grace = time(field) { draft.setStopGrace(grace, from: field) }
         if let field = config?["hostname"] { draft.setHostname(text(field), from: field) }
         if let field = config?["shm_size"] { draft.setSharedMemory(field.text, from: field) }
         for limit in config?["ulimit"]?.elements.flatMap(\.entries) ?? [] {

@@ -9,6 +9,9 @@ package struct Remark: Sendable, Equatable {
     /// What happens instead, without a full stop.
     package var reason: String
 
+    /// Sorts those about the whole file last.
+    var rank: Int { line == 0 ? .max : line }
+
     /// Weight, subject and reason in one line, which may hold the file's control characters.
     package var text: String {
         let weight = difference.map { "differs (\($0.rawValue))" } ?? "note"
@@ -44,7 +47,7 @@ struct Omission: Sendable {
 /// Reasons that hold for several systems.
 enum Reason {
     static let unknown = "this is not known here, and is left out"
-    static let service = "the original system restarts it whenever it ends; here it runs once"
+    static let service = "the original system restarts it whenever it ends; here it runs once, unless you use 'godwit service apply'"
     static let ports = "no port is mapped or chosen; the program listens on the node's network"
     static let unseen = "the container does not see this path; convert the file and add a mount"
     static let volumes = "only folders of the node can be mounted; what is written there is lost with the container"

@@ -37,6 +37,11 @@ package struct Conversion: Sendable {
         try job(source, by: submitter, supply: ClusterSupply(), isExpected: true, isPrinted: true)
     }
 
+    /// The same for the services of a file.
+    package func printableServices(_ source: WireDocument, by submitter: SubmitterContext) throws -> [ForeignJob] {
+        try services(source, by: submitter, supply: ClusterSupply(), isExpected: true, isPrinted: true)
+    }
+
     /// Whether the file is a script of Slurm or PBS, which takes arguments.
     package func isScript(_ source: WireDocument, by submitter: SubmitterContext) throws -> Bool {
         try job(source, by: submitter, supply: ClusterSupply(image: .rootFolder("/")), isExpected: false)?.isScript
@@ -53,6 +58,34 @@ package struct Conversion: Sendable {
         isExpected: Bool,
         isPrinted: Bool = false
     ) throws -> ForeignJob? {
+        try translate(source, by: context, supply: supply, isExpected: isExpected, isPrinted: isPrinted) {
+            text, submitter throws(DocumentProblems) in
+            try ForeignJob(text: text, by: submitter, reader: Self.readYAML).map { [$0] }
+        }.first
+    }
+
+    /// The same for the services of a file; none when it is of no other system.
+    func services(
+        _ source: WireDocument,
+        by context: SubmitterContext,
+        supply: ClusterSupply,
+        isExpected: Bool,
+        isPrinted: Bool = false
+    ) throws -> [ForeignJob] {
+        try translate(source, by: context, supply: supply, isExpected: isExpected, isPrinted: isPrinted) {
+            text, submitter throws(DocumentProblems) in
+            try ForeignJob.services(text: text, by: submitter, reader: Self.readYAML)
+        }
+    }
+
+    private func translate(
+        _ source: WireDocument,
+        by context: SubmitterContext,
+        supply: ClusterSupply,
+        isExpected: Bool,
+        isPrinted: Bool,
+        _ read: (String, Submitter) throws(DocumentProblems) -> [ForeignJob]?
+    ) throws -> [ForeignJob] {
         let bytes = Array(source.content)
         do throws(DocumentProblems) {
             if let text = ForeignJob.text(ofScript: bytes) ?? (try? SavedText.read(bytes)) {
@@ -60,10 +93,10 @@ package struct Conversion: Sendable {
                 (submitter.defaultImage, submitter.openFolders) = (supply.image, supply.openFolders)
                 (submitter.secretNames, submitter.allowedFolders) = (supply.secretNames, supply.allowedFolders)
                 (submitter.bytes, submitter.isPrinted) = (bytes, isPrinted)
-                if let job = try ForeignJob(text: text, by: submitter, reader: Self.readYAML) { return job }
+                if let jobs = try read(text, submitter) { return jobs }
             }
             if isExpected { _ = try YAMLDocument.read(bytes) }
-            return nil
+            return []
         } catch {
             throw SubmissionFailure.invalidDocument(source, .local(error.description, problems: error.problems))
         }

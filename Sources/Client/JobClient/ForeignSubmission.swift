@@ -10,28 +10,31 @@ extension Submission {
     /// How often another submission may be quicker to take the next name.
     private static let attemptLimit = 100
 
-    /// The converted file, for which the cluster is asked only when necessary; nil when it is of no other system.
+    /// The converted file; nil when it is of no other system.
     func foreignJob() async throws -> ForeignJob? {
-        var supply = ClusterSupply()
-        func converted() throws -> ForeignJob? {
-            try conversion.job(source, by: submitter, supply: supply, isExpected: conversion.givenOption != nil)
-        }
-        var job: ForeignJob?
+        try await convert { supply in
+            try conversion.job(source, by: submitter, supply: supply, isExpected: conversion.givenOption != nil).map { [$0] } ?? []
+        }.first
+    }
+
+    /// Converts the file, and asks the cluster only for what the conversion turns out to need.
+    func convert(_ translate: (ClusterSupply) throws -> [ForeignJob]) async throws -> [ForeignJob] {
+        var (supply, jobs) = (ClusterSupply(), [ForeignJob]())
         var needsAccess = conversion.image == "/"
-        do { if !needsAccess { job = try converted() } } catch SubmissionFailure.invalidDocument(_, let failure)
+        do { if !needsAccess { jobs = try translate(supply) } } catch SubmissionFailure.invalidDocument(_, let failure)
             where conversion.image == nil
             && failure.problems.map({ $0.path == "image" && $0.place.line == 0 }) == [true]
         {
             needsAccess = true
         }
         // An older agent has neither a default image nor secrets, and a user who may only plan has no secrets.
-        if needsAccess || job?.needsAllowedFolders == true {
+        if needsAccess || jobs.contains(where: \.needsAllowedFolders) {
             supply = try await unlessRefused { ClusterSupply(try await $0.call(.accessShow), user: $0.user) } ?? supply
-            job = try converted()
+            jobs = try translate(supply)
         }
-        guard job?.needsSecretNames == true else { return job }
+        guard jobs.contains(where: \.needsSecretNames) else { return jobs }
         supply.secretNames = try await unlessRefused { try await $0.call(.secretList).secrets.map(\.name) } ?? []
-        return try converted()
+        return try translate(supply)
     }
 
     /// Reports the remarks and, if all differences are accepted, asks about the job under the first free name.

@@ -85,11 +85,7 @@ package struct Submission {
             try await question(attacher.attach(to: document))
         }
         if let job = try await foreignJob() { return try await ask(about: job, attempt) }
-        if let option = conversion.givenOption {
-            throw SubmissionFailure.usage(
-                "\(option) only for files of other systems, and \(source.name) is not one; set it in the job file"
-            )
-        }
+        try requireNoConversionOption()
         do {
             do { return try await attempt(source) } catch let failure as any AgentFailure {
                 let problems = failure.rpcFailure.problems
@@ -102,6 +98,14 @@ package struct Submission {
                 return try await attempt(document)
             }
         } catch let failure as any AgentFailure { throw failure.located(in: source) }
+    }
+
+    func requireNoConversionOption() throws {
+        if let option = conversion.givenOption {
+            throw SubmissionFailure.usage(
+                "\(option) only for files of other systems, and \(source.name) is not one; set it in the job file"
+            )
+        }
     }
 
     /// Sends the request, once more when the agent went away meanwhile: the key makes that harmless.

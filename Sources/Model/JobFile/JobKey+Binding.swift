@@ -91,18 +91,19 @@ extension JobKey {
     /// The order in which problems are reported; a reader may use the keys before it.
     static let readOrder = sections(
         """
-        name image command arguments env workingDirectory user mounts files secrets envFile expandCommand output pull \
+        service name image command arguments env workingDirectory user mounts files secrets envFile expandCommand output pull \
         registryLogin checkFiles hostname attended capabilities stop logFile ulimits resources network objective kind \
         policy maxOverprogress weight account queue reservation priority timeLimit retries array schedule after \
         ifNever checkAddress notify checkpoint checkpoint.otherSite labels constraints.site constraints.node \
-        constraints spread onPartition
+        constraints spread onPartition port instances health liveness route update sleep checkService
         """
     )
 
     static let writeOrder = sections(
         """
-        name kind image command arguments env workingDirectory user mounts hostname attended capabilities stop logFile \
-        ulimits files envFile expandCommand secrets output pull registryLogin resources network objective array \
+        name service kind image command arguments env workingDirectory user mounts hostname attended capabilities stop logFile \
+        ulimits files envFile expandCommand secrets output pull registryLogin resources network objective \
+        port instances health liveness route update sleep array \
         schedule after ifNever account queue reservation priority timeLimit notify policy maxOverprogress weight \
         retries checkpoint labels constraints spread onPartition
         """

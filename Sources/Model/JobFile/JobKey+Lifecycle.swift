@@ -1,7 +1,7 @@
 import JobModel
 
 extension JobSpecification {
-    fileprivate var hasCheckpointRules: Bool { checkpoint != CheckpointRules() }
+    fileprivate var hasCheckpointRules: Bool { checkpoint != CheckpointRules() || service != nil }
 }
 
 extension JobKey {
@@ -31,7 +31,7 @@ extension JobKey {
             .field(\.checkpoint.recovery, .choice, writtenIf: \.hasCheckpointRules),
         JobKey("checkpoint.tcpEstablished", "`true` or `false`", default: "`false`")
             .help("whether checkpoints preserve established TCP connections")
-            .field(\.checkpoint.tcpEstablished, .flag),
+            .field(\.checkpoint.tcpEstablished, .flag, writtenIf: { $0.service != nil }),
         JobKey("checkpoint.replicas", "0 to 8", default: "1")
             .help(
                 "how many other nodes store each checkpoint, if they have space; the job survives the loss of "
@@ -86,9 +86,9 @@ extension JobKey {
             .help("dependencies: jobs that must end before this one starts")
             .field(\.after, read: { $0.dependencies($1) }, write: { $0.map { .list($0.map(\.document)) } }),
         JobKey("after[].job", "a name or ID; `\"NAME[17]\"` for a task")
-            .help("an existing job, array, task or workflow"),
-        JobKey("after[].on", "`success`, `failure` or `end`", default: "`success`")
-            .help("the required outcome; cancellation counts as failure"),
+            .help("an existing job, array, task, workflow or service"),
+        JobKey("after[].on", "`success`, `failure`, `end` or `ready`", default: "`success`")
+            .help("the required outcome; cancellation counts as failure, and `ready` waits until a service is ready"),
         JobKey("ifNever", "`cancel` or `wait`", default: "`cancel`").since(9)
             .help("what the job does when a dependency ends with another outcome; `wait` waits for it to be restarted")
             .field(\.ifNever, read: { $0.ifNever($1) }, write: { $0.map { .text($0.rawValue) } }),

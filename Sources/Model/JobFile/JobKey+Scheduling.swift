@@ -62,7 +62,8 @@ extension JobKey {
     ]
 
     static let objective: [JobKey] = [
-        JobKey.mapping("objective").field(\.objective, read: { $0.objective($1) }, write: { $0?.document }),
+        JobKey.mapping("objective")
+            .custom(read: { $0.objective(in: $1) }, write: { $0.objective?.document ?? $0.service?.target?.document }),
         JobKey("objective.cpuTime", "duration; at most `cpus` (or the CPU limit) times the time to the deadline")
             .help("CPU time (user and system) that the job must get by its deadline"),
         JobKey("objective.iterations", "1 to 1000000").help("how many times the command runs"),
@@ -75,6 +76,14 @@ extension JobKey {
                 "when the CPU time or the iterations must be complete, at most 10 years ahead; a time without a "
                     + "zone is in the user's time zone"
             ),
+        JobKey("objective.latency", "duration, `1ms` to `10m`").since(10)
+            .help("for a service: the response time to keep, first with more CPU and then with more instances"),
+        JobKey("objective.percentile", "50 to 99.9", default: "95").since(10)
+            .help("the percentage of requests that must be answered within `latency`"),
+        JobKey("objective.cpu", "fraction, 0.05 to 1").since(10)
+            .help("for a service: scales so that each instance uses this fraction of its `resources.cpus`"),
+        JobKey("objective.requests", "0.1 to 100000").since(10)
+            .help("for a service: scales so that each instance has this many requests in flight"),
         JobKey("policy", "`deadline` or `paper`", default: "`deadline`").help(
             "the policy that sets the job's CPU allocation"
         )

@@ -15,6 +15,7 @@ package struct JobKey: Sendable {
         case failure = "Retries and checkpoints"
         case flow = "Arrays, schedules and dependencies"
         case notify = "Notifications"
+        case service = "Services"
 
         fileprivate var declarations: [JobKey] {
             switch self {
@@ -28,6 +29,7 @@ package struct JobKey: Sendable {
             case .failure: JobKey.failure
             case .flow: JobKey.flow
             case .notify: JobKey.notify
+            case .service: JobKey.service
             }
         }
 
@@ -43,6 +45,10 @@ package struct JobKey: Sendable {
             case .notify:
                 "Administrators configure the allowed destinations. An array notifies once, and a schedule "
                     + "after each run."
+            case .service:
+                "A file with `service: NAME` is a service, for `godwit service apply`. Its instances are jobs with the "
+                    + "file's other keys, each with its own address; `checkpoint.recovery` defaults to `restart` unless "
+                    + "`checkpoint.interval` is set, and `checkpoint.tcpEstablished` to `true`."
             case .terms: "`godwit account list` and `godwit queue list` show what administrators have set."
             case .network: "Without `network`, a container shares its node's network."
             case .objective:
@@ -133,7 +139,7 @@ package struct JobKey: Sendable {
     package static let otherWords = [
         "args": "arguments", "entrypoint": "command", "cmd": "command", "script": "command", "volumes": "mounts",
         "binds": "mounts", "workdir": "workingDirectory", "cwd": "workingDirectory", "ram": "resources.memory",
-        "cores": "resources.cpus", "threads": "resources.cpus", "ntasks": "resources.cpus",
+        "cpu": "resources.cpus", "cores": "resources.cpus", "threads": "resources.cpus", "ntasks": "resources.cpus",
         "pids": "resources.processes",
         "frame": "objective.deadline", "time": "timeLimit", "timeout": "timeLimit", "walltime": "timeLimit",
         "partition": "queue",
@@ -147,6 +153,7 @@ package struct JobKey: Sendable {
         "shmsize": "resources.sharedMemory", "shm_size": "resources.sharedMemory", "rlimits": "ulimits",
         "cap_add": "capabilities.add", "cap_drop": "capabilities.drop", "stop_signal": "stop.signal",
         "stop_grace_period": "stop.grace", "env_file": "envFile", "imagepullpolicy": "pull", "pull_policy": "pull",
+        "healthcheck": "health", "readinessprobe": "health", "livenessprobe": "liveness", "ingress": "route",
         "artifacts": "files", "fetch": "files", "uris": "files", "checksum": "files[].sha256",
     ]
 }

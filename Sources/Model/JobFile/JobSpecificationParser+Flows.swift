@@ -96,5 +96,5 @@ extension JobSpecificationParser {
 }
 
 extension DocumentNode {
-    fileprivate var oneOrSeveral: [DocumentNode] { if case .sequence(let all) = content { all } else { [self] } }
+    var oneOrSeveral: [DocumentNode] { if case .sequence(let all) = content { all } else { [self] } }
 }

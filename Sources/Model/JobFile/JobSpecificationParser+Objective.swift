@@ -2,9 +2,19 @@ import JobModel
 
 // What a job must reach, and by when.
 extension JobSpecificationParser {
-    mutating func objective(_ node: DocumentNode) -> JobSpecification.Objective? {
+    mutating func objective(in root: DocumentMapping) {
+        guard let node = root["objective"], let mapping = reader.mapping(node, path: "objective") else { return }
+        guard job.service == nil else {
+            let target = scalingTarget(mapping)
+            job.service?.target = target
+            return
+        }
+        refuse(mapping, keys: Self.targetKeys, "belongs to a service; a job has cpuTime and deadline")
+        job.objective = objective(node, mapping)
+    }
+
+    private mutating func objective(_ node: DocumentNode, _ mapping: DocumentMapping) -> JobSpecification.Objective? {
         let resources = faultyKeys.contains("resources") ? nil : job.resources
-        guard let mapping = reader.mapping(node, path: "objective") else { return nil }
         switch (mapping["cpuTime"], mapping["iterations"]) {
         case (let cpuTime?, nil):
             refuse(
@@ -55,7 +65,7 @@ extension JobSpecificationParser {
         return seconds >= 120 ? "\(Int((seconds / 60).rounded(.up)))m" : "\(Int(seconds.rounded(.up)))s"
     }
 
-    private mutating func refuse(_ mapping: DocumentMapping, keys: [String], _ why: String) {
+    mutating func refuse(_ mapping: DocumentMapping, keys: [String], _ why: String) {
         for key in keys {
             if let node = mapping[key] { reader.report(node.place, mapping.path(key), "\(key) \(why); remove it") }
         }

@@ -56,17 +56,18 @@ package struct JobSpecificationParser {
 
 extension JobSpecificationParser {
     mutating func name(_ root: DocumentMapping) {
-        guard let node = root["name"] else {
+        let key = job.service == nil ? "name" : "service"
+        guard let node = root[key] else {
             return reader.report(root.place, "name", "the job has no name; add name: my-job")
         }
-        guard let text = reader.text(node, path: "name") else { return }
+        guard let text = reader.text(node, path: key) else { return }
         guard !isLabel(text) else { return job.name = text }
         let repaired = String(text.lowercased().map { isLabel(String($0)) ? $0 : "-" }.prefix(63))
         let trimmed = String(repaired.drop { $0 == "-" }.reversed().drop { $0 == "-" }.reversed())
         let remedy = isLabel(trimmed) ? "; for example \(trimmed)" : ""
         reader.report(
             node.place,
-            "name",
+            key,
             "'\(text)' cannot be a name: use 1 to 63 of a-z, 0-9 and -, not - at either end\(remedy)"
         )
     }
@@ -221,7 +222,7 @@ extension JobSpecificationParser {
     }
 
     /// `before` is the word that the program gets before these.
-    private mutating func words(
+    mutating func words(
         _ node: DocumentNode,
         _ path: String,
         after before: String? = nil,

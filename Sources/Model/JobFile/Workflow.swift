@@ -46,6 +46,10 @@ package struct Workflow: Sendable, Equatable {
                 if positions.updateValue(position, forKey: "\(name).\(job.name)") != nil {
                     reader.report(node.place, "\(path).name", "two jobs are called '\(job.name)'; rename one")
                 }
+                if job.service != nil {
+                    let remedy = "apply it with `godwit service apply`, and wait for it with `after`"
+                    reader.report(node.place, "\(path).service", "a workflow cannot contain a service; \(remedy)")
+                }
                 jobs.append(job)
             } catch {
                 for problem in error.problems {

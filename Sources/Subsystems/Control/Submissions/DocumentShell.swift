@@ -38,7 +38,28 @@ struct DocumentShell: Sendable {
         return Work(jobs: [try JobSpecificationParser.parse(document, folder: folder, now: now)])
     }
 
+    /// Reads a job or a workflow, with what is attached to the document.
     func work(_ document: WireDocument) throws -> Work {
+        let work = try read(document)
+        if let service = work.jobs.first(where: { $0.service != nil }) {
+            throw RPCFailure(.invalid, "'\(service.name)' is a service; use `godwit service apply`")
+        }
+        return work
+    }
+
+    /// Reads a service, with what is attached to the document.
+    func service(_ document: WireDocument) throws -> JobSpecification {
+        let work = try read(document)
+        guard let service = work.jobs.first, service.service != nil else {
+            throw RPCFailure(
+                .invalid,
+                "the file describes a job; use `godwit job submit`, or write `service` instead of `name`"
+            )
+        }
+        return service
+    }
+
+    private func read(_ document: WireDocument) throws -> Work {
         do {
             var work = try self.work([UInt8](document.content), baseFolder: document.workingDirectory)
             if !document.enclosures.isEmpty {

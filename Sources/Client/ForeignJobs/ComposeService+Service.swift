@@ -1,0 +1,94 @@
+import JobModel
+
+// Ports, checks and dependencies, for a compose service that becomes a service.
+extension ComposeService {
+    static let serviceOmissions = [
+        Omission("networks links", nil, "all services share the cluster's network, and find each other by name"),
+        Omission("network_mode aliases ipv4_address ipv6_address", .network, Reason.ownAddress),
+        Omission("container_name", nil, "other services find it by the name of the service"),
+        Omission("restart_policy", nil, Reason.restarts),
+        Omission("update_config rollback_config", nil, Reason.updates),
+        Omission("start_interval app_protocol ports.name ports.mode depends_on.required", nil, Reason.bookkeeping),
+        Omission("profiles", .start, "the service runs regardless of its profiles"),
+    ]
+
+    func read(service: Field) {
+        if label(from: service.key) != service.key.lowercased() {
+            draft.remark(service.line, service.path, .network, "other services must call it \(label(from: service.key))")
+        }
+        draft.setInstances(service["deploy"]?["replicas"] ?? service["scale"])
+        if service["deploy"]?["mode"]?.text == "global" { draft.set("instances", .bare("everyNode")) }
+        if let restart = service["restart"], !["always", "unless-stopped"].contains(text(restart)) {
+            restart.remark(.service, Reason.restarts)
+        }
+        for port in service["ports"]?.elements ?? [] { read(port: port) }
+        for field in service["expose"]?.elements ?? [] {
+            if let port = text(field).flatMap(wholeNumber) { draft.claimPort(port, at: field.place) }
+        }
+        if let check = service["healthcheck"] { read(check: check) }
+        if let others = service["depends_on"] { read(dependencies: others) }
+        for link in service["links"]?.elements ?? [] where link.text?.contains(":") == true {
+            link.remark(.network, "a service has no alias; use its own name")
+        }
+        if let networks = service["networks"], networks.node.pairs.contains(where: { !$0.value.pairs.isEmpty }) {
+            networks.remark(.network, Reason.ownAddress + ", and no alias")
+        }
+    }
+
+    private func read(port field: Field) {
+        var (parts, kind) = ([String](), String?.none)
+        if field.node.scalar == nil {
+            parts = [field["host_ip"], field["published"], field["target"]].compactMap { $0.flatMap(text) }
+            kind = field["protocol"]?.text
+        } else if let written = text(field)?.cut(at: "/") {
+            (parts, kind) = (written.head.parts(between: ":"), written.tail)
+        }
+        guard kind ?? "tcp" == "tcp", let target = parts.popLast().flatMap(wholeNumber) else {
+            return field.remark(.ports, "only single TCP ports have routes; this one is left out")
+        }
+        let isFirst = draft.claimPort(target, at: field.place)
+        guard let published = parts.popLast().flatMap(wholeNumber), published > 0 else {
+            return field.remark(nil, "no port is published; convert the file and add a route")
+        }
+        // A port that was published on one address, usually the loopback, must not become public.
+        guard parts.isEmpty || parts == ["0.0.0.0"] else {
+            return field.remark(.ports, "a route would listen on all addresses, so none is added; use 'godwit forward'")
+        }
+        if isFirst { draft.route(tcp: published, for: field) } else { field.remark(.ports, Reason.onePort) }
+    }
+
+    private func read(check: Field) {
+        guard check["disable"]?.flag != true, let test = check["test"] else {
+            return check.remark(nil, "the image's own check is not run")
+        }
+        // Checks are stored in the open, unlike the environment.
+        var words = test.elements.compactMap(text)
+        let form = test.isList && !words.isEmpty ? words.removeFirst() : "CMD-SHELL"
+        guard form != "NONE", !words.isEmpty else { return check.remark(nil, Reason.health) }
+        let command = form == "CMD" ? words : ["/bin/sh", "-c", words.joined(separator: " ")]
+        guard draft.setProbe("health", .command(command), for: test) else { return }
+        func time(_ key: String) -> Duration? {
+            check[key].flatMap { field in text(field).flatMap { try? Duration(text: $0) } ?? field.wrong("a duration") }
+        }
+        draft.setTiming(
+            "health",
+            interval: time("interval") ?? .seconds(30),
+            timeout: time("timeout") ?? .seconds(30),
+            failures: check["retries"]?.count,
+            startPeriod: time("start_period")
+        )
+    }
+
+    private func read(dependencies: Field) {
+        for other in dependencies.isList ? dependencies.elements : dependencies.entries {
+            if dependencies.isList {
+                if let name = other.text { draft.waitForService(name) }
+            } else if other.node.isNull || other["condition"]?.text != "service_completed_successfully" {
+                draft.waitForService(other.key)
+                other.settle()
+            } else {
+                other.remark(.dependency, "a service never completes, so it is not awaited; run it as a job, and add after")
+            }
+        }
+    }
+}

@@ -1,0 +1,127 @@
+import JobModel
+
+// What several systems say about a service.
+extension Draft {
+    /// Whether the file is read as a service rather than as a job.
+    var isService: Bool { servicePosition != nil }
+
+    /// The port of a program that takes whichever it is given.
+    static let chosenPort = 8080
+
+    /// Chooses the part of the file that this draft reads; other drafts read the rest.
+    func chooseService(among all: [Field]) -> Field? {
+        serviceCount = all.count
+        guard let position = servicePosition, all.indices.contains(position) else { return nil }
+        return all[position]
+    }
+
+    func refuseAsJob(_ what: String, at place: DocumentPlace = .nowhere) {
+        refuse(place, "", "\(what) runs to an end, so it is not a service; use 'godwit job submit'")
+    }
+
+    func setInstances(_ field: Field?) {
+        if let field, let count = field.count, count != 1 { set("instances", .bare("\(count)", at: field.place)) }
+    }
+
+    /// Makes the first port the service's; false for any other, which no route can reach.
+    @discardableResult
+    func claimPort(_ port: Int, at place: DocumentPlace = .nowhere) -> Bool {
+        if !has("port") { set("port", .bare("\(port)", at: place)) }
+        return text(of: "port") == "\(port)"
+    }
+
+    func waitForService(_ name: String) {
+        if !awaitedServices.contains(label(from: name)) { awaitedServices.append(label(from: name)) }
+    }
+
+    // MARK: Routes
+
+    func route(host: String, path: String = "/", certificate secret: String? = nil, for field: Field) {
+        let (host, path) = (host.lowercased(), path.count > 1 && path.hasSuffix("/") ? String(path.dropLast()) : path)
+        guard ServiceRoute.isHost(host), ServiceRoute.isPath(path) else {
+            return differ(field, .ports, "there is no route: it needs a plain host name and path, without patterns")
+        }
+        var pairs: [(String, DocumentNode)] = [("host", .text(host))]
+        if path != "/" { pairs.append(("path", .text(path))) }
+        if let secret { pairs.append(("tls", .mapping([("secret", .text(secret))]))) }
+        addRoute(host + path, .mapping(pairs, at: field.place), for: field)
+    }
+
+    func route(tcp port: Int, for field: Field) {
+        remark(field.line, field.path, nil, "port \(port) is opened on the ingress nodes, not on the instance's node")
+        addRoute("\(port)", .mapping([("tcp", .bare("\(port)", at: field.place))], at: field.place), for: field)
+    }
+
+    private func addRoute(_ claim: String, _ node: DocumentNode, for field: Field) {
+        guard !routes.contains(where: { $0.claim == claim }) else { return }
+        guard has("port") else { return differ(field, .ports, "there is no route, because the file names no port") }
+        guard routes.count < ServiceRoute.countLimit else {
+            return differ(field, .ports, "a service has at most \(ServiceRoute.countLimit) routes; this one is left out")
+        }
+        routes.append((claim, node))
+    }
+
+    /// Remarks on a field that may hold further keys to remark on.
+    private func differ(_ field: Field, _ difference: Difference, _ reason: String) {
+        remark(field.line, field.path, difference, reason)
+    }
+
+    // MARK: Checks
+
+    /// Sets what `health` or `liveness` tries; false, with a remark, when there is no port to try.
+    func setProbe(_ key: String, _ probe: HealthCheck.Probe, port: Int? = nil, for field: Field) -> Bool {
+        if case .command(let words) = probe {
+            set("\(key).command", .list(words.map { .text($0) }, at: field.place))
+            return true
+        }
+        guard port != nil || has("port") else {
+            field.remark(.health, "the check is left out, because its port is not known")
+            return false
+        }
+        if case .http(let path) = probe {
+            set("\(key).http", .text(path.hasPrefix("/") ? path : "/" + path, at: field.place))
+        } else {
+            set("\(key).tcp", .bare("true"))
+        }
+        if let port, text(of: "port") != "\(port)" { set("\(key).port", .bare("\(port)", at: field.place)) }
+        return true
+    }
+
+    /// Sets the timing of a check, as closely as its ranges allow; nil keeps the default.
+    func setTiming(_ key: String, interval: Duration?, timeout: Duration?, failures: Int?, startPeriod: Duration?) {
+        for case let (name, time?) in [("interval", interval), ("timeout", timeout)] {
+            set("\(key).\(name)", .bare(min(max(time, .milliseconds(100)), .seconds(3600)).documentText))
+        }
+        if let failures { set("\(key).failures", .bare("\(min(max(failures, 1), 100))")) }
+        // A shorter period would only restart slow starters that the default lets live.
+        if let startPeriod, startPeriod > HealthCheck(.tcp).startPeriod {
+            set("\(key).startPeriod", .bare(min(startPeriod, .seconds(86400)).documentText))
+        }
+    }
+
+    // MARK: Updates
+
+    func setUpdate(surge: Int, unavailable: Int, because reason: String? = nil) {
+        set("update.surge", .bare("\(min(surge, 1000))"), because: reason)
+        set("update.unavailable", .bare("\(surge == 0 ? min(max(1, unavailable), 1000) : min(unavailable, 1000))"))
+    }
+
+    func finishService() {
+        if !routes.isEmpty { set("route", .list(routes.map(\.node))) }
+        if !awaitedServices.isEmpty {
+            set("after", .list(awaitedServices.map { .mapping([("job", .text($0)), ("on", .bare("ready"))]) }))
+        }
+        if !has("update.surge"), mounts.contains(where: { !$0.isReadOnly }) {
+            setUpdate(surge: 0, unavailable: 1, because: "the old instance stops first, since both would write to a mount")
+        }
+    }
+}
+
+extension Reason {
+    static let onePort = "only the service's first port has routes; inside the cluster all its ports are reachable"
+    static let restarts = "an instance is always restarted, with Godwit's backoff"
+    static let updates = "updates follow Godwit's rules; convert the file and change update"
+    static let oneCheck = "a service has one check of each kind; this one is left out"
+    static let probes = "only plain HTTP, TCP and commands can be checked; this check is left out"
+    static let ownAddress = "each instance has its own address in the cluster's network"
+}

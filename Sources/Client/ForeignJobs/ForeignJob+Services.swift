@@ -1,0 +1,53 @@
+package import JobModel
+
+extension ForeignJob {
+    /// The most services of one file.
+    private static let serviceLimit = 64
+
+    /// Translates a file into services, each after those that it waits for; nil when it is of no other system.
+    ///
+    /// - Throws: as ``init(text:by:reader:)`` does, also for a file that describes a job.
+    package static func services(text: String, by submitter: Submitter, reader: Reader) throws(DocumentProblems) -> [ForeignJob]? {
+        func problem(_ message: String) -> DocumentProblems {
+            DocumentProblems([DocumentProblem(place: .nowhere, path: "", message: message)])
+        }
+        var (rest, count) = ([(service: ForeignJob, awaited: [String])](), 1)
+        while rest.count < count {
+            let draft = Draft(submitter)
+            draft.servicePosition = rest.count
+            guard let service = try ForeignJob(text: text, into: draft, reader: reader) else { return nil }
+            count = draft.serviceCount
+            guard count <= serviceLimit else { throw problem("the file has more than \(serviceLimit) services; split it") }
+            guard count == 1 || submitter.image == nil else {
+                throw problem("--image is for a file with one service; write each image into the file")
+            }
+            guard !rest.contains(where: { $0.service.name == service.name }) else {
+                throw problem("two services would be named '\(service.name)'; rename one")
+            }
+            rest.append((service, draft.awaitedServices))
+        }
+        var ordered: [ForeignJob] = []
+        while !rest.isEmpty {
+            let names = rest.map(\.service.name)
+            guard let next = rest.firstIndex(where: { !$0.awaited.contains(where: names.contains) }) else {
+                throw problem("services wait for each other in a cycle (\(names.joined(separator: ", "))); remove a dependency")
+            }
+            ordered.append(rest.remove(at: next).service)
+        }
+        return ordered
+    }
+}
+
+extension [ForeignJob] {
+    /// The remarks on all services of a file, each once, in the order of the file.
+    package var remarks: [Remark] {
+        var found: [Remark] = []
+        for remark in flatMap(\.remarks) where !found.contains(remark) { found.append(remark) }
+        return found.sorted { $0.rank < $1.rank }
+    }
+
+    /// What would change the result of any of them and is not among `accepted`, each once.
+    package func differences(beyond accepted: [Difference]) -> [Difference] {
+        reduce([]) { $0 + $1.differences(beyond: accepted + $0) }
+    }
+}

@@ -1,0 +1,255 @@
+import JobModel
+
+/// Reads a `Deployment` or `DaemonSet` of Kubernetes with its `Service`, `Ingress` and `HorizontalPodAutoscaler`.
+struct KubernetesService {
+    private let draft: Draft
+    private let documents: [Field]
+
+    private static let omissions =
+        KubernetesJob.omissions + [
+            Omission("revisionHistoryLimit labels ingressClassName successThreshold", nil, Reason.bookkeeping),
+            Omission("ipFamilies ipFamilyPolicy clusterIP clusterIPs behavior", nil, Reason.foreignName),
+            Omission("dnsPolicy enableServiceLinks externalTrafficPolicy internalTrafficPolicy", nil, Reason.ownAddress),
+            Omission("hostNetwork externalIPs loadBalancerIP loadBalancerSourceRanges", .network, Reason.ownAddress),
+            Omission("paused", .start, "the update is not paused"),
+            Omission("preStop", .containers, "it does not run; an instance is signalled once its requests have finished"),
+        ]
+
+    init(draft: Draft, documents: [Field]) { (self.draft, self.documents) = (draft, documents) }
+
+    private func all(_ kinds: String...) -> [Field] { documents.filter { kinds.contains($0["kind"]?.text ?? "") } }
+    private func name(of document: Field) -> String { document["metadata"]?["name"]?.text ?? "" }
+
+    func read() {
+        let workloads = all("Deployment", "DaemonSet")
+        guard let root = draft.chooseService(among: workloads) else {
+            if let job = all("Job", "CronJob").first { return draft.refuseAsJob("a Job or CronJob", at: job.place) }
+            return draft.refuse(documents[0].place, "kind", "the file has no Deployment or DaemonSet; add one")
+        }
+        guard let spec = root["spec"], let pod = spec["template"]?["spec"], let containers = pod["containers"]?.elements,
+            let container = containers.first
+        else { return draft.refuse(root.place, "spec", "there is no container; add template.spec.containers") }
+        for other in containers.dropFirst() { other.remark(.containers, Reason.containers) }
+        root["apiVersion"]?.settle()
+        draft.name = name(of: root)
+        root["metadata"]?["labels"]?.copyAsLabels()
+        draft.setInstances(spec["replicas"])
+        if root["kind"]?.text == "DaemonSet" { draft.set("instances", .bare("everyNode")) }
+        _ = KubernetesJob(draft: draft).read(pod: pod, container: container, of: root, job: spec, among: documents)
+
+        let services = all("Service").filter { service in workloads.first { selects(service, $0) } === root }
+        if let service = services.first { read(service: service, container: container) }
+        for other in services.dropFirst() { other.remark(.network, "the instances have one name; this Service is left out") }
+        for port in container["ports"]?.elements ?? [] { read(containerPort: port) }
+        readProbes(of: container)
+        readUpdates(spec)
+        let served = all("Service").filter { service in workloads.contains { selects(service, $0) } }
+        for ingress in all("Ingress") { read(ingress: ingress, own: services.first, among: served) }
+        let scalers = all("HorizontalPodAutoscaler").filter { scaler in workloads.contains { scales(scaler, $0) } }
+        if let scaler = scalers.first(where: { scales($0, root) }) { read(scaler: scaler) }
+        remarkOnDocuments(beside: workloads + served + all("Ingress") + scalers)
+        draft.remarkOnVariables(beginningWith: ["KUBERNETES_"])
+        root.remarkOnRest(Self.omissions)
+    }
+
+    private func remarkOnDocuments(beside read: [Field]) {
+        for document in documents where !read.contains(where: { $0 === document }) {
+            let kind = document["kind"]?.text ?? ""
+            if let note = KubernetesJob.notesOnData[kind] {
+                draft.remark(document.place.line, kind, nil, note)
+            } else if kind != "ConfigMap" {
+                let difference: Difference? = kind == "Namespace" ? nil : .documents
+                draft.remark(document.place.line, kind, difference, "it is not part of a service here, and is left out")
+            }
+        }
+    }
+
+    private func finish(_ document: Field) {
+        document["apiVersion"]?.settle()
+        _ = name(of: document)
+        document.remarkOnRest(Self.omissions)
+    }
+
+    // MARK: Ports
+
+    private func selects(_ service: Field, _ workload: Field) -> Bool {
+        let labels = workload.node["spec"]?["template"]?["metadata"]?["labels"]
+        let wanted = service.node["spec"]?["selector"]?.pairs ?? []
+        return !wanted.isEmpty && wanted.allSatisfy { labels?[$0.key.text]?.scalar == $0.value.scalar }
+    }
+
+    /// A port is a number, or the name of one of the container's.
+    private func port(_ field: Field?, of container: Field) -> Int? {
+        guard let text = field?.text else { return nil }
+        let named = container["ports"]?.elements.first { $0.node["name"]?.scalar == text }
+        return wholeNumber(text) ?? named?.node["containerPort"]?.scalar.flatMap(wholeNumber)
+    }
+
+    private func backends(of ingress: Field) -> [Field] {
+        (ingress["spec"]?["rules"]?.elements ?? []).flatMap { $0["http"]?["paths"]?.elements ?? [] }
+            .compactMap { $0["backend"]?["service"] }
+    }
+
+    private func isTarget(_ entry: Field, of backend: Field) -> Bool {
+        let wanted = backend.node["port"]
+        return wanted?["number"].map { $0.scalar == entry.node["port"]?.scalar }
+            ?? (wanted?["name"]?.scalar == entry.node["name"]?.scalar)
+    }
+
+    private func read(service: Field, container: Field) {
+        // Other programs know the instances by the name of the Service.
+        draft.name = name(of: service)
+        let type = service["spec"]?["type"]?.text ?? "ClusterIP"
+        let users = all("Ingress").flatMap(backends).filter { $0.node["name"]?.scalar == draft.name }
+        let entries = service["spec"]?["ports"]?.elements ?? []
+        let routed = entries.filter { entry in users.contains { isTarget(entry, of: $0) } }
+        for entry in routed + entries.filter({ entry in !routed.contains { $0 === entry } }) {
+            guard entry["protocol"]?.text ?? "TCP" == "TCP", let outer = entry["port"]?.count,
+                let inner = port(entry["targetPort"] ?? entry["port"], of: container)
+            else {
+                entry.remark(.ports, "only TCP ports that the container has are routed; this one is left out")
+                continue
+            }
+            let (isFirst, isRouted) = (draft.claimPort(inner, at: entry.place), routed.contains { $0 === entry })
+            let published = type == "LoadBalancer" ? outer : entry["nodePort"]?.count
+            if !isFirst, isRouted || published != nil {
+                entry.remark(.ports, Reason.onePort)
+            } else if let published {
+                draft.route(tcp: published, for: entry)
+            } else if type == "NodePort" {
+                entry.remark(.ports, "no port is chosen; add nodePort")
+            }
+            if inner != outer {
+                let isInternal = !isRouted && published == nil
+                entry.remark(isInternal ? .ports : nil, "inside the cluster, connect to port \(inner) instead of \(outer)")
+            }
+            entry.settle()
+        }
+        if let affinity = service["spec"]?["sessionAffinity"], affinity.text != "None" {
+            affinity.remark(.network, "a client's connections may reach different instances")
+        }
+        finish(service)
+    }
+
+    private func read(containerPort entry: Field) {
+        defer { entry.settle() }
+        let isFirst = entry["protocol"]?.text ?? "TCP" == "TCP" && entry["containerPort"]?.count.map { draft.claimPort($0) } == true
+        guard let published = entry["hostPort"]?.count else { return }
+        if isFirst { draft.route(tcp: published, for: entry) } else { entry.remark(.ports, Reason.onePort) }
+    }
+
+    /// Every draft reads all of an Ingress, so that their remarks are the same, and routes its own part.
+    private func read(ingress: Field, own: Field?, among served: [Field]) {
+        for entry in ingress["metadata"]?["annotations"]?.entries ?? [] {
+            let isSetting = entry.key.contains("ingress.kubernetes.io/")
+            entry.remark(isSetting ? .ports : nil, isSetting ? "this setting of a proxy has no effect" : Reason.bookkeeping)
+        }
+        var secrets: [String: String] = [:]
+        for tls in ingress["spec"]?["tls"]?.elements ?? [] {
+            guard let name = tls["secretName"]?.text else {
+                tls.remark(.ports, "there is no HTTPS without secretName; convert the file and add tls: cluster")
+                continue
+            }
+            let secret = draft.secret(name, holding: "tls.crt and tls.key in one file", for: tls)
+            for host in tls["hosts"]?.texts ?? [] { secrets[host] = secret }
+        }
+        for rule in ingress["spec"]?["rules"]?.elements ?? [] {
+            let host = rule["host"]?.text ?? ""
+            for entry in rule["http"]?["paths"]?.elements ?? [] {
+                let backend = entry["backend"]?["service"]
+                let (target, path) = (backend?["name"]?.text, entry["path"]?.text ?? "/")
+                backend?.settle()
+                if let type = entry["pathType"], type.text == "Exact" { type.remark(.ports, "paths below it are routed too") }
+                guard let backend, let service = served.first(where: { name(of: $0) == target }) else {
+                    entry.remark(.ports, "its Service is not in this file, so it has no route")
+                    continue
+                }
+                guard service === own else { continue }
+                let entries = service["spec"]?["ports"]?.elements ?? []
+                let routed = entries.filter { entry in all("Ingress").flatMap(backends).contains { $0.node["name"]?.scalar == target && isTarget(entry, of: $0) } }
+                guard let first = routed.first, isTarget(first, of: backend) else {
+                    entry.remark(.ports, Reason.onePort)
+                    continue
+                }
+                draft.route(host: host, path: path, certificate: secrets[host], for: entry)
+            }
+        }
+        finish(ingress)
+    }
+
+    // MARK: Checks, updates and scaling
+
+    private func readProbes(of container: Field) {
+        var startPeriod = 0
+        if let startup = container["startupProbe"] {
+            startPeriod = (startup["initialDelaySeconds"]?.count ?? 0) + (startup["periodSeconds"]?.count ?? 10) * (startup["failureThreshold"]?.count ?? 3)
+            startup.remark(nil, "it is not run; failures of the other checks are ignored for at least as long")
+        }
+        for case let (key, field?) in [("health", container["readinessProbe"]), ("liveness", container["livenessProbe"])] {
+            let (probe, target): (HealthCheck.Probe, Field?)
+            if let http = field["httpGet"], http["scheme"]?.text ?? "HTTP" == "HTTP" {
+                (probe, target) = (.http(path: http["path"]?.text ?? "/"), http["port"])
+            } else if let socket = field["tcpSocket"] {
+                (probe, target) = (.tcp, socket["port"])
+            } else if let command = field["exec"]?["command"] {
+                (probe, target) = (.command(command.texts), nil)
+            } else {
+                field.remark(.health, Reason.probes)
+                continue
+            }
+            guard draft.setProbe(key, probe, port: port(target, of: container), for: field) else { continue }
+            draft.setTiming(
+                key,
+                interval: .seconds(field["periodSeconds"]?.count ?? 10),
+                timeout: field["timeoutSeconds"]?.count.map { .seconds($0) },
+                failures: field["failureThreshold"]?.count,
+                startPeriod: .seconds(min(86400, startPeriod + (field["initialDelaySeconds"]?.count ?? 0)))
+            )
+        }
+    }
+
+    private func readUpdates(_ spec: Field) {
+        for (key, path) in [("minReadySeconds", "readyFor"), ("progressDeadlineSeconds", "progressTimeout")] {
+            guard let field = spec[key], let count = field.count, count > 0 else { continue }
+            draft.set("update.\(path)", .seconds(min(count, 86400), at: field.place))
+        }
+        guard let strategy = spec["strategy", "updateStrategy"] else { return }
+        let replicas = spec["replicas"]?.count ?? 1
+        switch strategy["type"]?.text ?? "RollingUpdate" {
+        case "Recreate":
+            draft.setUpdate(surge: 0, unavailable: replicas)
+            if replicas > 1 { strategy.remark(.service, "a new instance may start before all old ones have stopped") }
+        case "RollingUpdate":
+            guard let rolling = strategy["rollingUpdate"] else { return }
+            func count(_ key: String, _ rule: FloatingPointRoundingRule) -> Int {
+                let text = rolling[key]?.text ?? "25%"
+                guard text.hasSuffix("%"), let part = wholeNumber(String(text.dropLast())) else { return rolling[key]?.count ?? 0 }
+                return Int((Double(replicas) * Double(part) / 100).rounded(rule))
+            }
+            draft.setUpdate(surge: count("maxSurge", .up), unavailable: count("maxUnavailable", .down))
+        default: strategy.remark(.service, Reason.updates)
+        }
+    }
+
+    private func scales(_ scaler: Field, _ workload: Field) -> Bool {
+        scaler.node["spec"]?["scaleTargetRef"]?["name"]?.scalar == name(of: workload)
+    }
+
+    private func read(scaler: Field) {
+        guard let spec = scaler["spec"] else { return }
+        spec["scaleTargetRef"]?.settle()
+        let bounds = [("min", spec["minReplicas"]), ("max", spec["maxReplicas"])]
+        draft.set("instances", .mapping(bounds.map { ($0, .bare("\($1?.count ?? 1)", at: ($1 ?? spec).place)) }))
+        var percent = spec["targetCPUUtilizationPercentage"]?.count
+        for metric in spec["metrics"]?.elements ?? [] {
+            if metric["resource"]?["name"]?.text == "cpu", let value = metric["resource"]?["target"]?["averageUtilization"] {
+                percent = value.count
+                metric.settle()
+            } else {
+                metric.remark(.limits, "only CPU utilization is followed")
+            }
+        }
+        draft.set("objective.cpu", .bare((Double(min(max(percent ?? 80, 5), 100)) / 100).documentText))
+        finish(scaler)
+    }
+}

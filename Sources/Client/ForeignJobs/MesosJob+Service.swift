@@ -1,0 +1,105 @@
+import JobModel
+
+// Ports, checks and updates, for a Marathon app that becomes a service.
+extension MesosJob {
+    static let serviceOmissions = [
+        Omission("network networks requirePorts", nil, Reason.ownAddress),
+        Omission("backoffSeconds backoffFactor maxLaunchDelaySeconds", nil, Reason.restarts),
+        Omission(
+            "ignoreHttp1xx delaySeconds ipProtocol portName preserveLastResponse httpStatusCodesForReady "
+                + "readinessChecks.name",
+            nil,
+            Reason.bookkeeping
+        ),
+    ]
+
+    func readService(_ root: Field) {
+        draft.setInstances(root["instances"])
+        readPorts(root)
+        for (index, check) in (root["healthChecks"]?.elements ?? []).enumerated() {
+            if index == 0 { read(health: check) } else { check.remark(.health, Reason.oneCheck) }
+        }
+        for (index, check) in (root["readinessChecks"]?.elements ?? []).enumerated() {
+            guard index == 0, check["protocol"]?.text ?? "HTTP" == "HTTP" else {
+                check.remark(.health, index == 0 ? Reason.probes : Reason.oneCheck)
+                continue
+            }
+            for key in ["tcp", "command"] { _ = draft.remove("health.\(key)") }
+            guard draft.setProbe("health", .http(path: check["path"]?.text ?? "/"), for: check) else { continue }
+            let (interval, timeout) = (seconds(check["intervalSeconds"]), seconds(check["timeoutSeconds"]))
+            draft.setTiming("health", interval: interval, timeout: timeout, failures: nil, startPeriod: nil)
+        }
+        if let strategy = root["upgradeStrategy"] {
+            let count = Double(root["instances"]?.count ?? 1)
+            let (healthy, over) = (strategy["minimumHealthCapacity"]?.number, strategy["maximumOverCapacity"]?.number)
+            let unavailable = Int(count - (count * min(healthy ?? 1, 1)).rounded(.up))
+            // With no room either way, Marathon starts one more instance.
+            draft.setUpdate(surge: max(Int(count * min(over ?? 1, 1)), unavailable == 0 ? 1 : 0), unavailable: unavailable)
+        }
+        let group = absolute("..", from: absolute(draft.name, from: "/"))
+        for name in root["dependencies"]?.texts ?? [] { draft.waitForService(absolute(name, from: group)) }
+    }
+
+    private func seconds(_ field: Field?) -> Duration? { field?.count.map { .seconds($0) } }
+
+    private func readPorts(_ root: Field) {
+        let container = root["container"]
+        let lists = [container?["portMappings"], container?["docker"]?["portMappings"], root["portDefinitions"], root["ports"]]
+        let ports = lists.compactMap { $0?.elements }.first { !$0.isEmpty } ?? []
+        for list in lists { list?.settle() }
+        for other in ports.dropFirst() { other.remark(.ports, "a service has one port; this one is not passed on or routed") }
+        // An app that names no ports still gets one.
+        let text = (draft.command + draft.arguments + draft.variables.map(\.value)).joined(separator: " ")
+        guard !ports.isEmpty || lists.allSatisfy({ $0 == nil }) && (text.contains("PORT") || root["healthChecks"] != nil)
+        else { return }
+        func number(_ key: String) -> Int? { ports.first?.node[key]?.scalar.flatMap(wholeNumber).flatMap { $0 > 0 ? $0 : nil } }
+        let listed = number("port") ?? ports.first?.node.scalar.flatMap(wholeNumber).flatMap { $0 > 0 ? $0 : nil }
+        let required = root["requirePorts"]?.flag == true ? listed : nil
+        let port = number("containerPort") ?? required ?? Draft.chosenPort
+        for name in ["PORT", "PORT0"] where draft.variable(name) == nil { draft.setVariable(name, "\(port)") }
+        if let first = ports.first, first.node["protocol"]?.scalar?.contains("udp") == true {
+            return first.remark(.ports, "only TCP ports have routes and checks")
+        }
+        draft.claimPort(port)
+        if let first = ports.first, let fixed = number("hostPort") ?? required { draft.route(tcp: fixed, for: first) }
+        readBalancerLabels(root["labels"]?.entries ?? [], servicePort: number("servicePort") ?? listed)
+    }
+
+    /// Reads the labels of marathon-lb.
+    private func readBalancerLabels(_ all: [Field], servicePort: Int?) {
+        let labels = all.filter { $0.key.hasPrefix("HAPROXY_") }
+        let known = ["GROUP", "0_VHOST", "0_PATH"].map { name in labels.first { $0.key == "HAPROXY_" + name } }
+        if let hosts = known[1] {
+            for host in hosts.text?.split(separator: ",") ?? [] {
+                draft.route(host: String(host), path: known[2]?.text ?? "/", for: hosts)
+            }
+        } else if let group = known[0], let servicePort {
+            draft.route(tcp: servicePort, for: group)
+        } else {
+            known[0]?.remark(.ports, "there is no route, because the app has no host name or fixed service port")
+        }
+        for label in labels where !known.contains(where: { $0 === label }) {
+            label.remark(.ports, "this setting of marathon-lb has no effect")
+        }
+    }
+
+    /// Marathon kills a task that fails its check, and its balancers send it no traffic.
+    private func read(health check: Field) {
+        let probe: HealthCheck.Probe
+        switch (check["protocol"]?.text ?? "HTTP").trimmingPrefix("MESOS_") {
+        case "HTTP": probe = .http(path: check["path"]?.text ?? "/")
+        case "TCP": probe = .tcp
+        case "COMMAND": probe = .command(["/bin/sh", "-c", check["command"]?["value"]?.text ?? ""])
+        default: return check.remark(.health, Reason.probes)
+        }
+        guard check["portIndex"]?.count ?? 0 == 0 else { return check.remark(.health, "only the first port is checked") }
+        check["path"]?.settle()
+        let (port, failures) = (check["port"]?.count, check["maxConsecutiveFailures"]?.count)
+        let (interval, grace) = (seconds(check["intervalSeconds"]) ?? .seconds(60), seconds(check["gracePeriodSeconds"]))
+        let timeout = seconds(check["timeoutSeconds"]) ?? .seconds(20)
+        for key in failures == 0 ? ["health"] : ["health", "liveness"] {
+            guard draft.setProbe(key, probe, port: port, for: check) else { return }
+            draft.setTiming(key, interval: interval, timeout: timeout, failures: failures == 0 ? nil : failures, startPeriod: grace)
+        }
+    }
+}

@@ -1,0 +1,115 @@
+import JobModel
+
+// Ports, checks and updates, for a group of a Nomad job that becomes a service.
+extension NomadJob {
+    static let serviceOmissions = [
+        Omission("restart restart_policy reschedule reschedule_policy", nil, Reason.restarts),
+        Omission("shutdown_delay", nil, "an instance is signalled once its requests have finished"),
+        Omission("network.mode networks.mode config.ports host_network address_mode", nil, Reason.ownAddress),
+        Omission("stagger health_check healthy_deadline", nil, Reason.updates),
+        Omission(
+            "provider mbits on_update check.name checks.name canary_tags service.meta services.meta",
+            nil,
+            Reason.bookkeeping
+        ),
+        Omission("connect", .network, "there is no service mesh; instances are reached directly"),
+    ]
+
+    func readService(job: Field, group: Field, task: Field, isSystem: Bool) {
+        if draft.serviceCount > 1, let name = group["name"]?.text { draft.name = name }
+        draft.setInstances(group["count"])
+        if isSystem { draft.set("instances", .bare("everyNode")) }
+        let services = [group, task].flatMap { $0["service", "services"]?.elements ?? [] }
+        let ports = readPorts(of: group, preferring: services.first?["port", "port_label"]?.text)
+        for other in services.dropFirst() { other.remark(.network, "the instances have one name; this one is left out") }
+        if let service = services.first { read(service: service, ports: ports) }
+        for case let update? in [job["update"], group["update"]] { read(update: update) }
+    }
+
+    /// Returns the ports inside the container by their labels.
+    private func readPorts(of group: Field, preferring main: String?) -> [String: Int] {
+        let fields = (group["network", "networks"]?.elements ?? []).flatMap { network in
+            ["port", "reserved_ports", "dynamic_ports"].flatMap { network[$0]?.elements ?? [] }
+        }
+        var found: [(label: String, port: Int, fixed: Int?, field: Field)] = []
+        for (index, field) in fields.enumerated() {
+            func number(_ field: Field?) -> Int? { field?.text.flatMap(wholeNumber).flatMap { $0 > 0 ? $0 : nil } }
+            let (label, fixed) = (field["name", "label"]?.text ?? "", number(field["static", "value"]))
+            let port = number(field["to"]) ?? fixed ?? Draft.chosenPort + index
+            draft.setVariable("NOMAD_PORT_" + String(label.map { $0.isOfName ? $0 : "_" }), "\(port)")
+            found.append((label, port, fixed, field))
+        }
+        if let port = found.first(where: { $0.label == main })?.port ?? main.flatMap(wholeNumber) ?? found.first?.port {
+            draft.claimPort(port)
+        }
+        for case let (_, port, fixed?, field) in found {
+            if draft.claimPort(port) { draft.route(tcp: fixed, for: field) } else { field.remark(.ports, Reason.onePort) }
+        }
+        return Dictionary(found.map { ($0.label, $0.port) }) { first, _ in first }
+    }
+
+    private func read(service: Field, ports: [String: Int]) {
+        if let name = service["name"]?.text, !name.isEmpty, !name.contains("$") { draft.name = name }
+        for tag in service["tags"]?.elements ?? [] { read(tag: tag) }
+        for (index, check) in (service["check", "checks"]?.elements ?? []).enumerated() {
+            guard index == 0 else {
+                check.remark(.health, Reason.oneCheck)
+                continue
+            }
+            let port = check["port", "port_label"]?.text.flatMap { ports[$0] ?? wholeNumber($0) }
+            read(check: check, port: port, restart: check["check_restart"] ?? service["check_restart"])
+        }
+    }
+
+    /// Reads the routes that Traefik and Fabio take from tags.
+    private func read(tag: Field) {
+        guard let text = tag.text, text != "traefik.enable=true" else { return }
+        let (key, rule) = text.cut(at: "=")
+        let words = rule?.filter { $0 != " " }.parts(between: "`") ?? []
+        let isRule = key.hasPrefix("traefik.http.routers.") && key.hasSuffix(".rule") && words.first == "Host("
+        if isRule, words.last == ")", words.count == 3 || words.count == 5 && words[2] == ")&&PathPrefix(" {
+            draft.route(host: words[1], path: words.count == 5 ? words[3] : "/", for: tag)
+        } else if text.hasPrefix("urlprefix-"), text.fields.count == 1 {
+            let (host, path) = String(text.dropFirst("urlprefix-".count)).cut(at: "/")
+            draft.route(host: host, path: "/" + (path ?? ""), for: tag)
+        } else if text.hasPrefix("traefik.") || text.hasPrefix("urlprefix-") {
+            tag.remark(.ports, "this setting of a proxy has no effect; convert the file and change route")
+        } else {
+            tag.remark(nil, Reason.bookkeeping)
+        }
+    }
+
+    private func read(check: Field, port: Int?, restart: Field?) {
+        let probe: HealthCheck.Probe
+        switch check["type"]?.text {
+        case "http" where check["protocol"]?.text != "https": probe = .http(path: check["path"]?.text ?? "/")
+        case "tcp": probe = .tcp
+        case "script": probe = .command(["command", "args"].flatMap { check[$0]?.elements.map(text) ?? [] })
+        default: return check.remark(.health, Reason.probes)
+        }
+        let limit = restart?["limit"]?.count ?? 0
+        let (interval, timeout, grace) = (time(check["interval"]), time(check["timeout"]), time(restart?["grace"]))
+        restart?.settle()
+        for key in limit > 0 ? ["health", "liveness"] : ["health"] {
+            guard draft.setProbe(key, probe, port: port, for: check) else { return }
+            draft.setTiming(key, interval: interval, timeout: timeout, failures: key == "health" ? nil : limit, startPeriod: grace)
+        }
+    }
+
+    private func read(update: Field) {
+        if let count = update["max_parallel"]?.count, count > 1 { draft.setUpdate(surge: 0, unavailable: count) }
+        if let count = update["canary"]?.count, count > 0 { draft.set("update.canaries", .bare("\(count)", at: update.place)) }
+        if update["auto_promote"]?.flag == true, draft.has("update.canaries") { draft.set("update.promoteAfter", .seconds(0)) }
+        if let reverts = update["auto_revert"]?.flag { draft.set("update.rollback", .bare("\(reverts)")) }
+        for (key, path) in [("min_healthy_time", "readyFor"), ("progress_deadline", "progressTimeout")] {
+            guard let field = update[key], let time = time(field), time > .zero else { continue }
+            draft.set("update.\(path)", .bare(time.documentText, at: field.place))
+        }
+    }
+
+    /// JSON has nanoseconds.
+    func time(_ field: Field?) -> Duration? {
+        guard let field, let text = field.text else { return nil }
+        return Int64(text).map { .nanoseconds($0) } ?? (try? Duration(text: text)) ?? field.wrong("a duration")
+    }
+}

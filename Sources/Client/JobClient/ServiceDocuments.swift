@@ -1,0 +1,52 @@
+import ClusterModel
+package import ControlMessages
+import ForeignJobs
+import FoundationEssentials
+import JobFile
+import Methods
+import YAML
+
+extension Submission {
+    /// The source as Godwit's own documents, one for each service, in the order in which they are to be applied.
+    ///
+    /// A file of another system is converted, and its remarks are reported. A file of Godwit is split at lines of
+    /// `---`. All parts are checked before any is applied.
+    package func serviceDocuments() async throws -> [WireDocument] {
+        let services = try await convert { supply in
+            try conversion.services(source, by: submitter, supply: supply, isExpected: conversion.givenOption != nil)
+        }
+        guard let first = services.first else {
+            try requireNoConversionOption()
+            return try ownDocuments()
+        }
+        report(.remarks(services.remarks))
+        let differences = services.differences(beyond: conversion.accepted)
+        guard differences.isEmpty else {
+            throw SubmissionFailure.differs(first.kind, accept: conversion.accepted + differences)
+        }
+        return services.map { service in
+            var document = source
+            document.name += services.count == 1 ? " (converted)" : " (\(service.name), converted)"
+            document.content = Data(service.text(named: service.name).utf8)
+            return document
+        }
+    }
+
+    private func ownDocuments() throws -> [WireDocument] {
+        guard let text = try? SavedText.read(Array(source.content)) else { return [source] }
+        do throws(DocumentProblems) {
+            var parts: [WireDocument] = []
+            let texts = try ForeignJob.documentTexts(in: text)
+            for part in texts.count > 1 ? texts : [] {
+                let node = try YAMLDocument.read(Array(part.utf8))
+                guard !node.isNull else { continue }
+                _ = try JobSpecificationParser.parse(node, folder: source.workingDirectory, now: Timestamp(seconds: now()))
+                parts.append(source)
+                parts[parts.count - 1].content = Data(part.utf8)
+            }
+            return parts.isEmpty ? [source] : parts
+        } catch {
+            throw SubmissionFailure.invalidDocument(source, .local(error.description, problems: error.problems))
+        }
+    }
+}

@@ -1,0 +1,121 @@
+import JobModel
+
+extension JobKey {
+    static let service: [JobKey] = identity + checks + routes + updates
+
+    private static let identity: [JobKey] = [
+        JobKey("service", "1 to 63 of `a-z`, `0-9` and `-`", default: "none: the file is a job").since(10)
+            .help("the service's name, instead of `name`; inside the cluster `NAME.godwit` reaches its ready instances")
+            .custom(read: { $0.service($1) }, write: { $0.service == nil ? nil : .text($0.name) }),
+        JobKey("port", "1 to 65535", default: "none")
+            .help("the port that the program listens on, on all addresses; it is passed in `PORT`")
+            .optionalSetting(\.port, .integer(Parser.ports)),
+        JobKey("instances", "0 to 1000, `everyNode`, or the keys below", default: "1")
+            .help("how many instances run; `everyNode` runs one on each node that meets the constraints")
+            .setting(\.instances, ValueFormat(read: { $0.instances($1, $2) }, write: { $0.document })),
+        JobKey("instances.min", "0 to 1000", default: "1")
+            .help("the minimum; with 0 an idle service sleeps, and a request on its route wakes it"),
+        JobKey("instances.max", "1 to 1000", default: "`min`, at least 1").help("the maximum"),
+        JobKey("sleep.after", "duration, `1s` to `365d`", default: "`5m`")
+            .help("with a minimum of 0, the idle time after which the last instance is checkpointed and stopped")
+            .setting(\.sleep.after, .duration(.seconds(1) ... .seconds(365 * 86400))),
+        JobKey("sleep.clones", "`true` or `false`", default: "`false`")
+            .help("starts further instances from that checkpoint; clones share their random state")
+            .setting(\.sleep.clones, .flag),
+    ]
+
+    private static let checks: [JobKey] =
+        check("health", \.readiness, default: "the port accepts connections", "an instance that fails it gets no traffic")
+        + check("liveness", \.liveness, default: "none", "an instance that fails it is restarted")
+
+    private static func check(
+        _ name: String,
+        _ field: any WritableKeyPath<ServiceSettings, HealthCheck?> & Sendable,
+        default standard: String,
+        _ effect: String
+    ) -> [JobKey] {
+        [
+            JobKey(name, "one of `http`, `tcp` and `command`, and the other keys below", default: standard)
+                .help("the \(name == "health" ? "readiness" : name) check: \(effect)")
+                .optionalSetting(field, ValueFormat(read: { $0.healthCheck($1, $2) }, write: { $0.document })),
+            JobKey("\(name).http", "a path: `/healthz`").help("passes if a GET returns a status from 200 to 399"),
+            JobKey("\(name).tcp", "`true`").help("passes if the port accepts a connection"),
+            JobKey("\(name).command", "a list of texts").help("runs in the container, and passes with exit code 0"),
+            JobKey("\(name).port", "1 to 65535", default: "`port`").help("the port to check"),
+            JobKey("\(name).interval", "duration, `100ms` to `1h`", default: "`2s`").help("the time between checks"),
+            JobKey("\(name).timeout", "duration, `100ms` to `1h`", default: "`2s`").help("the timeout of one check"),
+            JobKey("\(name).failures", "1 to 100", default: "3").help("consecutive failures that fail the check"),
+            JobKey("\(name).startPeriod", "duration, at most `1d`", default: "`5m`")
+                .help("how long after a start failures are ignored, until the check first passes"),
+        ]
+    }
+
+    private static let routes: [JobKey] = [
+        JobKey("route", "the keys below, or a list of at most 16 such routes", default: "none")
+            .help("how clients outside the cluster reach the service, through the ingress nodes")
+            .setting(\.routes, ValueFormat(read: { $0.routes($1, $2) }, write: { .list($0.map(\.document)) })),
+        JobKey("route[].host", "a host name: `shop.example.org`").help("routes HTTP requests for this host"),
+        JobKey("route[].path", "a path: `/api`", default: "`/`")
+            .help("only requests for this path and those below it; the path is passed on unchanged"),
+        JobKey("route[].tls", "`cluster`, or the key below", default: "no HTTPS")
+            .help("serves HTTPS; `cluster` uses a certificate from the cluster's CA"),
+        JobKey("route[].tls.secret", "the name of a secret").help("holds the certificate chain and its key in PEM"),
+        JobKey("route[].tcp", "1 to 65535").help("routes TCP connections to this port of the ingress nodes, instead of `host`"),
+        JobKey("route[].proxyProtocol", "`true` or `false`", default: "`false`")
+            .help("with `tcp`, sends the client's address in the PROXY protocol"),
+    ]
+
+    private static let updates: [JobKey] = [
+        JobKey("update.surge", "0 to 1000", default: "1")
+            .help("how many instances may run beyond the desired number during an update")
+            .setting(\.update.surge, .integer(Parser.instanceCounts)),
+        JobKey("update.unavailable", "0 to 1000", default: "0")
+            .help("how many instances may be missing from the desired number during an update")
+            .setting(\.update.unavailable, .integer(Parser.instanceCounts)),
+        JobKey("update.canaries", "0 to 1000", default: "0")
+            .help("instances of the new version that serve beside the old ones until it is promoted")
+            .setting(\.update.canaries, .integer(Parser.instanceCounts)),
+        JobKey("update.promoteAfter", "duration, at most `1d`", default: "only by `godwit service promote`")
+            .help("promotes the canaries once they have been ready this long")
+            .optionalSetting(\.update.promoteAfter, .duration(.zero ... .seconds(86400))),
+        JobKey("update.readyFor", "duration, at most `1h`", default: "`1s`")
+            .help("how long a new instance must be ready before the update continues")
+            .setting(\.update.readyFor, .duration(.zero ... .seconds(3600))),
+        JobKey("update.progressTimeout", "duration, `1s` to `1d`", default: "`5m`")
+            .help("how long an update may make no progress before it fails")
+            .setting(\.update.progressTimeout, .duration(.seconds(1) ... .seconds(86400))),
+        JobKey("update.drainTimeout", "duration, at most `1d`", default: "`30s`")
+            .help("how long an instance may take to finish its requests before it is signalled")
+            .setting(\.update.drainTimeout, .duration(.zero ... .seconds(86400))),
+        JobKey("update.rollback", "`true` or `false`", default: "`true`")
+            .help("whether a failed update is rolled back; otherwise it is paused")
+            .setting(\.update.rollsBack, .flag),
+        JobKey("update.onSecretChange", "`true` or `false`", default: "`false`")
+            .help("whether a change of one of the service's secrets starts an update")
+            .setting(\.update.followsSecrets, .flag),
+        JobKey.check("checkService") { $0.checkService($1) },
+    ]
+
+    /// Stores the key in the settings of a service, and refuses it in a job.
+    private func setting<Value: Equatable & Sendable>(
+        _ field: any WritableKeyPath<ServiceSettings, Value> & Sendable,
+        _ format: ValueFormat<Value>
+    ) -> JobKey {
+        since(10).custom { [name, path] parser, mapping in
+            guard let node = mapping[name], parser.requireService(node, path),
+                let value = format.read(&parser, node, path)
+            else { return }
+            parser.job.service?[keyPath: field] = value
+        } write: { job in
+            guard let value = job.service?[keyPath: field], value != ServiceSettings()[keyPath: field] else { return nil }
+            return format.write(value)
+        }
+    }
+
+    private func optionalSetting<Value: Equatable & Sendable>(
+        _ field: any WritableKeyPath<ServiceSettings, Value?> & Sendable,
+        _ format: ValueFormat<Value>
+    ) -> JobKey {
+        setting(field, ValueFormat<Value?>(read: { .some(format.read(&$0, $1, $2)) }, write: { $0.flatMap(format.write) }))
+    }
+}

@@ -1,0 +1,229 @@
+import JobModel
+
+// The keys of a service.
+extension JobSpecificationParser {
+    static let ports = 1...65535
+    static let instanceCounts = 0...1000
+
+    /// Keys of a job that a service cannot have, with what to do instead.
+    private static let jobOnlyKeys: KeyValuePairs = [
+        "name": "`service` names it", "array": "use `instances`", "schedule": "a service always runs",
+        "retries": "an instance is always restarted", "timeLimit": "an instance runs until it is replaced",
+        "output": "read it with `godwit service logs`", "notify": "a service does not end",
+        "attended": "use `godwit job exec` on an instance", "policy": "it applies to deadlines",
+        "maxOverprogress": "it applies to deadlines",
+    ]
+
+    /// Makes the file a service, with a service's defaults; the keys that follow may change them.
+    mutating func service(_ root: DocumentMapping) {
+        guard root["service"] != nil else { return }
+        job.service = ServiceSettings()
+        job.network = JobSpecification.Network()
+        // A migration keeps the connections of clients.
+        job.checkpoint.tcpEstablished = true
+        var wantsCheckpoints = false
+        if case .mapping(let pairs) = root["checkpoint"]?.content {
+            wantsCheckpoints = pairs.contains { $0.key.text == "interval" }
+        }
+        job.checkpoint.recovery = wantsCheckpoints ? .restore : .restart
+    }
+
+    /// Reports a key of services in the file of a job.
+    mutating func requireService(_ node: DocumentNode, _ path: String) -> Bool {
+        if job.service == nil {
+            reader.report(node.place, path, "only a service has this key; remove it, or write `service` instead of `name`")
+        }
+        return job.service != nil
+    }
+
+    mutating func instances(_ node: DocumentNode, _ path: String) -> ServiceSettings.Instances? {
+        if case .scalar(let text, _) = node.content {
+            if text == "everyNode" { return .everyNode }
+            guard decimalNumber(text) != nil else {
+                reader.report(node.place, path, "expected a number, everyNode or {min: 1, max: 4}, found '\(text.prefix(80))'")
+                return nil
+            }
+            return reader.integer(node, path: path, in: Self.instanceCounts).map { .range(minimum: $0, maximum: $0) }
+        }
+        guard let mapping = reader.mapping(node, path: path) else { return nil }
+        let minimum = mapping["min"].flatMap { reader.integer($0, path: "\(path).min", in: Self.instanceCounts) } ?? 1
+        let counts = max(1, minimum)...Self.instanceCounts.upperBound
+        let maximum = mapping["max"].flatMap { reader.integer($0, path: "\(path).max", in: counts) }
+        return .range(minimum: minimum, maximum: maximum ?? counts.lowerBound)
+    }
+
+    // MARK: Checks
+
+    mutating func healthCheck(_ node: DocumentNode, _ path: String) -> HealthCheck? {
+        guard let mapping = reader.mapping(node, path: path), let probe = probe(mapping) else { return nil }
+        var check = HealthCheck(probe)
+        func duration(_ key: String, _ range: ClosedRange<Duration>) -> Duration? {
+            mapping[key].flatMap { reader.duration($0, path: mapping.path(key), in: range) }
+        }
+        check.interval = duration("interval", .milliseconds(100) ... .seconds(3600)) ?? check.interval
+        check.timeout = duration("timeout", .milliseconds(100) ... .seconds(3600)) ?? check.timeout
+        check.startPeriod = duration("startPeriod", .zero ... .seconds(86400)) ?? check.startPeriod
+        if let node = mapping["failures"] {
+            check.failures = reader.integer(node, path: mapping.path("failures"), in: 1...100) ?? check.failures
+        }
+        check.port = mapping["port"].flatMap { reader.integer($0, path: mapping.path("port"), in: Self.ports) }
+        if case .command = probe {
+            if let port = mapping["port"] { reader.report(port.place, mapping.path("port"), "a command has no port; remove it") }
+        } else if mapping["port"] == nil, job.service?.port == nil, !faultyKeys.contains("port") {
+            reader.report(node.place, path, "there is no port to check; add for example port: 8080")
+        }
+        return check
+    }
+
+    private mutating func probe(_ mapping: DocumentMapping) -> HealthCheck.Probe? {
+        switch (mapping["http"], mapping["tcp"], mapping["command"]) {
+        case (let node?, nil, nil):
+            guard let text = reader.text(node, path: mapping.path("http"), expected: "a path") else { return nil }
+            // It is written into a request line.
+            if text.hasPrefix("/"), text.utf8.count <= 1024, text.utf8.allSatisfy({ (0x21...0x7E).contains($0) }) {
+                return .http(path: text)
+            }
+            reader.report(node.place, mapping.path("http"), "write a path such as /healthz, in ASCII and without spaces")
+        case (nil, let node?, nil):
+            if case .scalar(let text, _) = node.content, text.lowercased() == "true" { return .tcp }
+            reader.report(node.place, mapping.path("tcp"), "write tcp: true; `port` beside it names another port")
+        case (nil, nil, let node?):
+            let path = mapping.path("command")
+            guard let words = words(node, path, expected: "[pg_isready, -q]") else { return nil }
+            if words.first?.isEmpty == false { return .command(words) }
+            reader.report(node.place, path, "name a program, as in [pg_isready, -q]")
+        default:
+            reader.report(mapping.place, mapping.path, "write exactly one of http, tcp and command, as in {http: /healthz}")
+        }
+        return nil
+    }
+
+    // MARK: Routes
+
+    mutating func routes(_ node: DocumentNode, _ path: String) -> [ServiceRoute]? {
+        guard node.oneOrSeveral.count <= ServiceRoute.countLimit else {
+            reader.report(node.place, path, "a service has at most \(ServiceRoute.countLimit) routes; remove some")
+            return nil
+        }
+        var (routes, claims) = ([ServiceRoute](), Set<String>())
+        for (index, element) in node.oneOrSeveral.enumerated() {
+            guard let mapping = reader.mapping(element, path: "\(path)[\(index)]"), let route = route(mapping) else {
+                continue
+            }
+            let claim =
+                switch route {
+                case .http(let host, let path, _): host + path
+                case .tcp(let port, _): "port \(port)"
+                }
+            if !claims.insert(claim).inserted {
+                reader.report(element.place, mapping.path, "there are two routes for \(claim); keep one of them")
+            }
+            routes.append(route)
+        }
+        return routes
+    }
+
+    private mutating func route(_ mapping: DocumentMapping) -> ServiceRoute? {
+        switch (mapping["host"], mapping["tcp"]) {
+        case (let node?, nil):
+            refuse(mapping, keys: ["proxyProtocol"], "belongs to a tcp route; HTTP requests carry X-Forwarded-For")
+            guard let host = reader.text(node, path: mapping.path("host"), expected: "a host name")?.lowercased() else {
+                return nil
+            }
+            if !ServiceRoute.isHost(host) {
+                let remedy = "write one such as shop.example.org, without a scheme, port, path or wildcard"
+                reader.report(node.place, mapping.path("host"), "this is not a host name; \(remedy)")
+            }
+            let path = mapping["path"].flatMap { routePath($0, mapping.path("path")) } ?? "/"
+            return .http(host: host, path: path, certificate: mapping["tls"].flatMap { certificate($0, mapping.path("tls")) })
+        case (nil, let node?):
+            refuse(mapping, keys: ["path", "tls"], "belongs to a route with a host")
+            let flag = mapping["proxyProtocol"].flatMap { reader.flag($0, path: mapping.path("proxyProtocol")) }
+            let port = reader.integer(node, path: mapping.path("tcp"), in: Self.ports)
+            return port.map { .tcp(port: $0, sendsProxyProtocol: flag ?? false) }
+        default:
+            let examples = "{host: shop.example.org} or {tcp: 5432}"
+            reader.report(mapping.place, mapping.path, "write exactly one of host and tcp, as in \(examples)")
+            return nil
+        }
+    }
+
+    private mutating func routePath(_ node: DocumentNode, _ path: String) -> String? {
+        guard let text = reader.text(node, path: path, expected: "a path") else { return nil }
+        let trimmed = text.count > 1 && text.hasSuffix("/") ? String(text.dropLast()) : text
+        if ServiceRoute.isPath(trimmed) { return trimmed }
+        reader.report(node.place, path, "write a path such as /api/v1, of at most 200 letters, digits and /._~-")
+        return nil
+    }
+
+    private mutating func certificate(_ node: DocumentNode, _ path: String) -> ServiceRoute.Certificate? {
+        if case .scalar("cluster", _) = node.content { return .cluster }
+        if case .mapping = node.content, let secret = reader.mapping(node, path: path)?["secret"] {
+            return secretName(secret, "\(path).secret").map(ServiceRoute.Certificate.secret)
+        }
+        reader.report(node.place, path, "write tls: cluster, or tls: {secret: NAME} for a certificate of your own")
+        return nil
+    }
+
+    // MARK: Objective
+
+    /// The keys of `objective` that a service is scaled by.
+    static let targetKeys = ["latency", "percentile", "cpu", "requests"]
+
+    mutating func scalingTarget(_ mapping: DocumentMapping) -> ScalingTarget? {
+        let deadlineKeys = ["cpuTime", "iterations", "iterationTime", "startOverhead", "deadline"]
+        refuse(mapping, keys: deadlineKeys, "belongs to a job that ends; a service has latency, cpu or requests")
+        if mapping["latency"] == nil { refuse(mapping, keys: ["percentile"], "belongs to objective.latency") }
+        switch (mapping["latency"], mapping["cpu"], mapping["requests"]) {
+        case (let node?, nil, nil):
+            let percentile = mapping["percentile"].flatMap { reader.number($0, path: "objective.percentile", in: 50...99.9) }
+            let limit = reader.duration(node, path: "objective.latency", in: .milliseconds(1) ... .seconds(600))
+            return limit.map { .latency(limit: $0, percentile: percentile ?? 95) }
+        case (nil, let node?, nil):
+            return reader.number(node, path: "objective.cpu", in: 0.05...1).map(ScalingTarget.cpuUse)
+        case (nil, nil, let node?):
+            return reader.number(node, path: "objective.requests", in: 0.1...100_000).map(ScalingTarget.requestsInFlight)
+        default:
+            guard deadlineKeys.allSatisfy({ mapping[$0] == nil }) else { return nil }
+            reader.report(mapping.place, "objective", "write exactly one of latency, cpu and requests, as in {latency: 200ms}")
+            return nil
+        }
+    }
+
+    // MARK: Across keys
+
+    mutating func checkService(_ root: DocumentMapping) {
+        guard let service = job.service else { return }
+        func report(_ key: String, _ path: String? = nil, if isWrong: Bool, _ message: String) {
+            guard isWrong, let node = root[key], !faultyKeys.contains(key) else { return }
+            reader.report(node.place, path ?? key, message)
+        }
+        for (key, why) in Self.jobOnlyKeys { report(key, if: true, "a service cannot have this key: \(why); remove it") }
+        report("kind", if: job.kind == .iterative, "a service has no iterations; remove it")
+        report("network", "network.address", if: job.network?.address != nil, "instances cannot share an address; remove it")
+        report(
+            "checkpoint",
+            "checkpoint.recovery",
+            if: job.checkpoint.recovery == .fail,
+            "a lost instance is always replaced; write restart or restore"
+        )
+        let lacksPort = !service.routes.isEmpty && service.port == nil && !faultyKeys.contains("port")
+        report("route", if: lacksPort, "a route needs the port that the program listens on; add for example port: 8080")
+        let update = service.update
+        report("update", if: update.surge + update.unavailable == 0, "surge and unavailable are both 0, so no instance could be replaced; raise one")
+        report("update", "update.promoteAfter", if: update.promoteAfter != nil && update.canaries == 0, "there is nothing to promote; add canaries: 1")
+        report("update", "update.readyFor", if: update.readyFor >= update.progressTimeout, "every update would time out; write less than progressTimeout")
+        guard !faultyKeys.contains("route") else { return }
+        if case .range(0, 1...) = service.instances {
+            report("instances", "instances.min", if: service.routes.isEmpty, "only a request on a route wakes a service; add `route`, or write min: 1")
+        }
+        switch service.target {
+        case .latency:
+            let hasHost = service.routes.contains { if case .http = $0 { true } else { false } }
+            report("objective", if: !hasHost, "latency is measured by the ingress; add a route with a host, or write cpu: 0.7")
+        case .requestsInFlight:
+            report("objective", if: service.routes.isEmpty, "requests are counted by the ingress; add `route`, or write cpu: 0.7")
+        case .cpuUse, nil: break
+        }
+    }
+}

@@ -1,0 +1,21 @@
+// Hosts and paths end up in a proxy's configuration, so they may hold no character that has a meaning there.
+extension ServiceRoute {
+    /// The most routes of one service.
+    package static let countLimit = 16
+
+    /// Whether the text is a DNS name in lower case, without a wildcard or a final dot.
+    package static func isHost(_ text: String) -> Bool {
+        text.utf8.count <= 253
+            && text.split(separator: ".", omittingEmptySubsequences: false).allSatisfy { isLabel(String($0)) }
+    }
+
+    /// Whether the text is `/`, or segments of unreserved URL characters without a final slash.
+    package static func isPath(_ text: String) -> Bool {
+        guard text.hasPrefix("/"), text.utf8.count <= 200 else { return false }
+        return text == "/"
+            || text.dropFirst().split(separator: "/", omittingEmptySubsequences: false).allSatisfy { segment in
+                !["", ".", ".."].contains(segment)
+                    && segment.allSatisfy { $0.isASCII && ($0.isLetter || $0.isNumber || "._~-".contains($0)) }
+            }
+    }
+}
