@@ -8,7 +8,8 @@ struct ServiceFileTests {
     ]
     static let whole: Sketch = [
         "service": "shop", "image": "/i", "port": 8080, "instances": ["min": 0, "max": 6], "health": check,
-        "liveness": check, "objective": ["latency": "200ms", "percentile": 99], "sleep": ["after": "1m", "clones": true],
+        "liveness": check, "objective": ["latency": "200ms", "percentile": 99],
+        "sleep": ["after": "1m", "clones": true],
         "route": [
             ["host": "Shop.example.org", "path": "/api/", "tls": ["secret": "pem"]],
             ["host": "shop.example.org", "tls": "cluster"], ["tcp": 5432, "proxyProtocol": true],
@@ -38,7 +39,8 @@ struct ServiceFileTests {
         #expect(service.readiness?.probe == .http(path: "/healthz?deep=1") && service.liveness?.failures == 2)
         let routes: [ServiceRoute] = [
             .http(host: "shop.example.org", path: "/api", certificate: .secret("pem")),
-            .http(host: "shop.example.org", path: "/", certificate: .cluster), .tcp(port: 5432, sendsProxyProtocol: true),
+            .http(host: "shop.example.org", path: "/", certificate: .cluster),
+            .tcp(port: 5432, sendsProxyProtocol: true),
         ]
         #expect(service.routes == routes)
     }
@@ -61,7 +63,8 @@ struct ServiceFileTests {
     @Test func whatCannotWorkIsRefused() {
         let injected = Sketch.scalar("/a\r\nHost: b", isQuoted: true)
         let cases: [(String, Sketch, String)] = [
-            ("name", "other", "`service` names it"), ("array", 3, "use `instances`"), ("timeLimit", "1h", "cannot have"),
+            ("name", "other", "`service` names it"), ("array", 3, "use `instances`"),
+            ("timeLimit", "1h", "cannot have"),
             ("objective", ["cpuTime": "1s", "deadline": "1m"], "belongs to a job"),
             ("objective", ["latency": "1s"], "add a route"), ("objective", ["cpu": 0.5, "requests": 1], "exactly one"),
             ("instances", ["min": 0], "wakes a service"), ("instances", ["min": 3, "max": 2], "not between 3"),

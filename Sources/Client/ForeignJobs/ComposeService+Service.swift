@@ -14,7 +14,12 @@ extension ComposeService {
 
     func read(service: Field) {
         if label(from: service.key) != service.key.lowercased() {
-            draft.remark(service.line, service.path, .network, "other services must call it \(label(from: service.key))")
+            draft.remark(
+                service.line,
+                service.path,
+                .network,
+                "other services must call it \(label(from: service.key))"
+            )
         }
         draft.setInstances(service["deploy"]?["replicas"] ?? service["scale"])
         if service["deploy"]?["mode"]?.text == "global" { draft.set("instances", .bare("everyNode")) }
@@ -87,7 +92,10 @@ extension ComposeService {
                 draft.waitForService(other.key)
                 other.settle()
             } else {
-                other.remark(.dependency, "a service never completes, so it is not awaited; run it as a job, and add after")
+                other.remark(
+                    .dependency,
+                    "a service never completes, so it is not awaited; run it as a job, and add after"
+                )
             }
         }
     }

@@ -27,7 +27,9 @@ struct ComposeService {
     ]
 
     func read(_ root: Field) {
-        guard let services = root["services"]?.entries, let service = draft.isService ? draft.chooseService(among: services) : services.first else {
+        guard let services = root["services"]?.entries,
+            let service = draft.isService ? draft.chooseService(among: services) : services.first
+        else {
             return draft.refuse(root.place, "services", "the file has no service; add one")
         }
         for other in services where other !== service {

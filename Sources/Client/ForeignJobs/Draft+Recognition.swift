@@ -114,7 +114,8 @@ extension ForeignJob {
             throw DocumentProblems([DocumentProblem(place: .nowhere, path: "", message: message)])
         }
         return zip(starts, starts.dropFirst() + [lines.count]).map { start, end in
-            String(repeating: "\n", count: start) + lines[start..<end].joined(separator: "\n") + (end < lines.count ? "\n" : "")
+            String(repeating: "\n", count: start) + lines[start..<end].joined(separator: "\n")
+                + (end < lines.count ? "\n" : "")
         }
     }
 }

@@ -56,7 +56,11 @@ extension Draft {
         guard !routes.contains(where: { $0.claim == claim }) else { return }
         guard has("port") else { return differ(field, .ports, "there is no route, because the file names no port") }
         guard routes.count < ServiceRoute.countLimit else {
-            return differ(field, .ports, "a service has at most \(ServiceRoute.countLimit) routes; this one is left out")
+            return differ(
+                field,
+                .ports,
+                "a service has at most \(ServiceRoute.countLimit) routes; this one is left out"
+            )
         }
         routes.append((claim, node))
     }
@@ -112,7 +116,11 @@ extension Draft {
             set("after", .list(awaitedServices.map { .mapping([("job", .text($0)), ("on", .bare("ready"))]) }))
         }
         if !has("update.surge"), mounts.contains(where: { !$0.isReadOnly }) {
-            setUpdate(surge: 0, unavailable: 1, because: "the old instance stops first, since both would write to a mount")
+            setUpdate(
+                surge: 0,
+                unavailable: 1,
+                because: "the old instance stops first, since both would write to a mount"
+            )
         }
     }
 }

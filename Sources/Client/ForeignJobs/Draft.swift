@@ -142,7 +142,11 @@ final class Draft {
         }
         let written = name
         name = label(from: written)
-        set(isService ? "service" : "name", .text(name), because: name == written ? nil : "a name has 1 to 63 of a-z, 0-9 and -")
+        set(
+            isService ? "service" : "name",
+            .text(name),
+            because: name == written ? nil : "a name has 1 to 63 of a-z, 0-9 and -"
+        )
         finishFiles()
         if isService { finishService() }
         for unused in Set(submitter.volumes.keys).subtracting(usedVolumes).sorted() where serviceCount == 1 {

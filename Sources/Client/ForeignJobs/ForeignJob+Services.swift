@@ -7,7 +7,11 @@ extension ForeignJob {
     /// Translates a file into services, each after those that it waits for; nil when it is of no other system.
     ///
     /// - Throws: as ``init(text:by:reader:)`` does, also for a file that describes a job.
-    package static func services(text: String, by submitter: Submitter, reader: Reader) throws(DocumentProblems) -> [ForeignJob]? {
+    package static func services(
+        text: String,
+        by submitter: Submitter,
+        reader: Reader
+    ) throws(DocumentProblems) -> [ForeignJob]? {
         func problem(_ message: String) -> DocumentProblems {
             DocumentProblems([DocumentProblem(place: .nowhere, path: "", message: message)])
         }
@@ -17,7 +21,9 @@ extension ForeignJob {
             draft.servicePosition = rest.count
             guard let service = try ForeignJob(text: text, into: draft, reader: reader) else { return nil }
             count = draft.serviceCount
-            guard count <= serviceLimit else { throw problem("the file has more than \(serviceLimit) services; split it") }
+            guard count <= serviceLimit else {
+                throw problem("the file has more than \(serviceLimit) services; split it")
+            }
             guard count == 1 || submitter.image == nil else {
                 throw problem("--image is for a file with one service; write each image into the file")
             }
@@ -30,7 +36,9 @@ extension ForeignJob {
         while !rest.isEmpty {
             let names = rest.map(\.service.name)
             guard let next = rest.firstIndex(where: { !$0.awaited.contains(where: names.contains) }) else {
-                throw problem("services wait for each other in a cycle (\(names.joined(separator: ", "))); remove a dependency")
+                throw problem(
+                    "services wait for each other in a cycle (\(names.joined(separator: ", "))); remove a dependency"
+                )
             }
             ordered.append(rest.remove(at: next).service)
         }

@@ -53,7 +53,8 @@ struct KubernetesJob {
     func read(_ documents: [Field]) {
         let kinds = documents.map { $0["kind"]?.text ?? "" }
         guard let position = kinds.firstIndex(where: { $0 == "Job" || $0 == "CronJob" }) else {
-            let message = "of Kubernetes only a Job or a CronJob can run here, and this is '\(kinds[0].prefix(63))'"
+            let message =
+                "of Kubernetes only a Job or a CronJob can run here, and this is '\(kinds[0].prefix(63))'"
                 + (kinds.contains("Deployment") || kinds.contains("DaemonSet") ? "; use 'godwit service apply'" : "")
             return draft.refuse(documents[0]["kind"]?.place ?? .nowhere, "kind", message)
         }
@@ -245,7 +246,9 @@ struct KubernetesJob {
     }
 
     private func read(pod: Field, container: Field) {
-        if let policy = pod["restartPolicy"], policy.text == "Always", !draft.isService { policy.remark(.service, Reason.service) }
+        if let policy = pod["restartPolicy"], policy.text == "Always", !draft.isService {
+            policy.remark(.service, Reason.service)
+        }
         if let field = pod["hostname"], let name = field.text { draft.setHostname(name, from: field) }
         if let field = pod["terminationGracePeriodSeconds"], let seconds = field.count {
             draft.setStopGrace(.seconds(seconds), from: field)

@@ -9,10 +9,18 @@ struct KubernetesService {
         KubernetesJob.omissions + [
             Omission("revisionHistoryLimit labels ingressClassName successThreshold", nil, Reason.bookkeeping),
             Omission("ipFamilies ipFamilyPolicy clusterIP clusterIPs behavior", nil, Reason.foreignName),
-            Omission("dnsPolicy enableServiceLinks externalTrafficPolicy internalTrafficPolicy", nil, Reason.ownAddress),
+            Omission(
+                "dnsPolicy enableServiceLinks externalTrafficPolicy internalTrafficPolicy",
+                nil,
+                Reason.ownAddress
+            ),
             Omission("hostNetwork externalIPs loadBalancerIP loadBalancerSourceRanges", .network, Reason.ownAddress),
             Omission("paused", .start, "the update is not paused"),
-            Omission("preStop", .containers, "it does not run; an instance is signalled once its requests have finished"),
+            Omission(
+                "preStop",
+                .containers,
+                "it does not run; an instance is signalled once its requests have finished"
+            ),
         ]
 
     init(draft: Draft, documents: [Field]) { (self.draft, self.documents) = (draft, documents) }
@@ -26,7 +34,8 @@ struct KubernetesService {
             if let job = all("Job", "CronJob").first { return draft.refuseAsJob("a Job or CronJob", at: job.place) }
             return draft.refuse(documents[0].place, "kind", "the file has no Deployment or DaemonSet; add one")
         }
-        guard let spec = root["spec"], let pod = spec["template"]?["spec"], let containers = pod["containers"]?.elements,
+        guard let spec = root["spec"], let pod = spec["template"]?["spec"],
+            let containers = pod["containers"]?.elements,
             let container = containers.first
         else { return draft.refuse(root.place, "spec", "there is no container; add template.spec.containers") }
         for other in containers.dropFirst() { other.remark(.containers, Reason.containers) }
@@ -39,7 +48,9 @@ struct KubernetesService {
 
         let services = all("Service").filter { service in workloads.first { selects(service, $0) } === root }
         if let service = services.first { read(service: service, container: container) }
-        for other in services.dropFirst() { other.remark(.network, "the instances have one name; this Service is left out") }
+        for other in services.dropFirst() {
+            other.remark(.network, "the instances have one name; this Service is left out")
+        }
         for port in container["ports"]?.elements ?? [] { read(containerPort: port) }
         readProbes(of: container)
         readUpdates(spec)
@@ -121,7 +132,10 @@ struct KubernetesService {
             }
             if inner != outer {
                 let isInternal = !isRouted && published == nil
-                entry.remark(isInternal ? .ports : nil, "inside the cluster, connect to port \(inner) instead of \(outer)")
+                entry.remark(
+                    isInternal ? .ports : nil,
+                    "inside the cluster, connect to port \(inner) instead of \(outer)"
+                )
             }
             entry.settle()
         }
@@ -133,7 +147,9 @@ struct KubernetesService {
 
     private func read(containerPort entry: Field) {
         defer { entry.settle() }
-        let isFirst = entry["protocol"]?.text ?? "TCP" == "TCP" && entry["containerPort"]?.count.map { draft.claimPort($0) } == true
+        let isFirst =
+            entry["protocol"]?.text ?? "TCP" == "TCP"
+            && entry["containerPort"]?.count.map { draft.claimPort($0) } == true
         guard let published = entry["hostPort"]?.count else { return }
         if isFirst { draft.route(tcp: published, for: entry) } else { entry.remark(.ports, Reason.onePort) }
     }
@@ -142,7 +158,10 @@ struct KubernetesService {
     private func read(ingress: Field, own: Field?, among served: [Field]) {
         for entry in ingress["metadata"]?["annotations"]?.entries ?? [] {
             let isSetting = entry.key.contains("ingress.kubernetes.io/")
-            entry.remark(isSetting ? .ports : nil, isSetting ? "this setting of a proxy has no effect" : Reason.bookkeeping)
+            entry.remark(
+                isSetting ? .ports : nil,
+                isSetting ? "this setting of a proxy has no effect" : Reason.bookkeeping
+            )
         }
         var secrets: [String: String] = [:]
         for tls in ingress["spec"]?["tls"]?.elements ?? [] {
@@ -159,14 +178,20 @@ struct KubernetesService {
                 let backend = entry["backend"]?["service"]
                 let (target, path) = (backend?["name"]?.text, entry["path"]?.text ?? "/")
                 backend?.settle()
-                if let type = entry["pathType"], type.text == "Exact" { type.remark(.ports, "paths below it are routed too") }
+                if let type = entry["pathType"], type.text == "Exact" {
+                    type.remark(.ports, "paths below it are routed too")
+                }
                 guard let backend, let service = served.first(where: { name(of: $0) == target }) else {
                     entry.remark(.ports, "its Service is not in this file, so it has no route")
                     continue
                 }
                 guard service === own else { continue }
                 let entries = service["spec"]?["ports"]?.elements ?? []
-                let routed = entries.filter { entry in all("Ingress").flatMap(backends).contains { $0.node["name"]?.scalar == target && isTarget(entry, of: $0) } }
+                let routed = entries.filter { entry in
+                    all("Ingress").flatMap(backends).contains {
+                        $0.node["name"]?.scalar == target && isTarget(entry, of: $0)
+                    }
+                }
                 guard let first = routed.first, isTarget(first, of: backend) else {
                     entry.remark(.ports, Reason.onePort)
                     continue
@@ -182,10 +207,14 @@ struct KubernetesService {
     private func readProbes(of container: Field) {
         var startPeriod = 0
         if let startup = container["startupProbe"] {
-            startPeriod = (startup["initialDelaySeconds"]?.count ?? 0) + (startup["periodSeconds"]?.count ?? 10) * (startup["failureThreshold"]?.count ?? 3)
+            startPeriod =
+                (startup["initialDelaySeconds"]?.count ?? 0) + (startup["periodSeconds"]?.count ?? 10)
+                * (startup["failureThreshold"]?.count ?? 3)
             startup.remark(nil, "it is not run; failures of the other checks are ignored for at least as long")
         }
-        for case let (key, field?) in [("health", container["readinessProbe"]), ("liveness", container["livenessProbe"])] {
+        for case let (key, field?) in [
+            ("health", container["readinessProbe"]), ("liveness", container["livenessProbe"]),
+        ] {
             let (probe, target): (HealthCheck.Probe, Field?)
             if let http = field["httpGet"], http["scheme"]?.text ?? "HTTP" == "HTTP" {
                 (probe, target) = (.http(path: http["path"]?.text ?? "/"), http["port"])
@@ -223,7 +252,9 @@ struct KubernetesService {
             guard let rolling = strategy["rollingUpdate"] else { return }
             func count(_ key: String, _ rule: FloatingPointRoundingRule) -> Int {
                 let text = rolling[key]?.text ?? "25%"
-                guard text.hasSuffix("%"), let part = wholeNumber(String(text.dropLast())) else { return rolling[key]?.count ?? 0 }
+                guard text.hasSuffix("%"), let part = wholeNumber(String(text.dropLast())) else {
+                    return rolling[key]?.count ?? 0
+                }
                 return Int((Double(replicas) * Double(part) / 100).rounded(rule))
             }
             draft.setUpdate(surge: count("maxSurge", .up), unavailable: count("maxUnavailable", .down))
@@ -242,7 +273,9 @@ struct KubernetesService {
         draft.set("instances", .mapping(bounds.map { ($0, .bare("\($1?.count ?? 1)", at: ($1 ?? spec).place)) }))
         var percent = spec["targetCPUUtilizationPercentage"]?.count
         for metric in spec["metrics"]?.elements ?? [] {
-            if metric["resource"]?["name"]?.text == "cpu", let value = metric["resource"]?["target"]?["averageUtilization"] {
+            if metric["resource"]?["name"]?.text == "cpu",
+                let value = metric["resource"]?["target"]?["averageUtilization"]
+            {
                 percent = value.count
                 metric.settle()
             } else {

@@ -34,7 +34,10 @@ extension MesosJob {
             let (healthy, over) = (strategy["minimumHealthCapacity"]?.number, strategy["maximumOverCapacity"]?.number)
             let unavailable = Int(count - (count * min(healthy ?? 1, 1)).rounded(.up))
             // With no room either way, Marathon starts one more instance.
-            draft.setUpdate(surge: max(Int(count * min(over ?? 1, 1)), unavailable == 0 ? 1 : 0), unavailable: unavailable)
+            draft.setUpdate(
+                surge: max(Int(count * min(over ?? 1, 1)), unavailable == 0 ? 1 : 0),
+                unavailable: unavailable
+            )
         }
         let group = absolute("..", from: absolute(draft.name, from: "/"))
         for name in root["dependencies"]?.texts ?? [] { draft.waitForService(absolute(name, from: group)) }
@@ -44,15 +47,22 @@ extension MesosJob {
 
     private func readPorts(_ root: Field) {
         let container = root["container"]
-        let lists = [container?["portMappings"], container?["docker"]?["portMappings"], root["portDefinitions"], root["ports"]]
+        let lists = [
+            container?["portMappings"], container?["docker"]?["portMappings"], root["portDefinitions"], root["ports"],
+        ]
         let ports = lists.compactMap { $0?.elements }.first { !$0.isEmpty } ?? []
         for list in lists { list?.settle() }
-        for other in ports.dropFirst() { other.remark(.ports, "a service has one port; this one is not passed on or routed") }
+        for other in ports.dropFirst() {
+            other.remark(.ports, "a service has one port; this one is not passed on or routed")
+        }
         // An app that names no ports still gets one.
         let text = (draft.command + draft.arguments + draft.variables.map(\.value)).joined(separator: " ")
-        guard !ports.isEmpty || lists.allSatisfy({ $0 == nil }) && (text.contains("PORT") || root["healthChecks"] != nil)
+        guard
+            !ports.isEmpty || lists.allSatisfy({ $0 == nil }) && (text.contains("PORT") || root["healthChecks"] != nil)
         else { return }
-        func number(_ key: String) -> Int? { ports.first?.node[key]?.scalar.flatMap(wholeNumber).flatMap { $0 > 0 ? $0 : nil } }
+        func number(_ key: String) -> Int? {
+            ports.first?.node[key]?.scalar.flatMap(wholeNumber).flatMap { $0 > 0 ? $0 : nil }
+        }
         let listed = number("port") ?? ports.first?.node.scalar.flatMap(wholeNumber).flatMap { $0 > 0 ? $0 : nil }
         let required = root["requirePorts"]?.flag == true ? listed : nil
         let port = number("containerPort") ?? required ?? Draft.chosenPort
@@ -92,14 +102,24 @@ extension MesosJob {
         case "COMMAND": probe = .command(["/bin/sh", "-c", check["command"]?["value"]?.text ?? ""])
         default: return check.remark(.health, Reason.probes)
         }
-        guard check["portIndex"]?.count ?? 0 == 0 else { return check.remark(.health, "only the first port is checked") }
+        guard check["portIndex"]?.count ?? 0 == 0 else {
+            return check.remark(.health, "only the first port is checked")
+        }
         check["path"]?.settle()
         let (port, failures) = (check["port"]?.count, check["maxConsecutiveFailures"]?.count)
-        let (interval, grace) = (seconds(check["intervalSeconds"]) ?? .seconds(60), seconds(check["gracePeriodSeconds"]))
+        let (interval, grace) = (
+            seconds(check["intervalSeconds"]) ?? .seconds(60), seconds(check["gracePeriodSeconds"])
+        )
         let timeout = seconds(check["timeoutSeconds"]) ?? .seconds(20)
         for key in failures == 0 ? ["health"] : ["health", "liveness"] {
             guard draft.setProbe(key, probe, port: port, for: check) else { return }
-            draft.setTiming(key, interval: interval, timeout: timeout, failures: failures == 0 ? nil : failures, startPeriod: grace)
+            draft.setTiming(
+                key,
+                interval: interval,
+                timeout: timeout,
+                failures: failures == 0 ? nil : failures,
+                startPeriod: grace
+            )
         }
     }
 }

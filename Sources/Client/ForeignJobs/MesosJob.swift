@@ -156,6 +156,10 @@ struct MesosJob {
         }
         if !draft.has("image") { draft.remarkOnSight(line: 0, subject: "") }
         draft.remarkOnVariables(beginningWith: ["MESOS_", "mesos_", "MARATHON_", "CHRONOS_", "PORT"])
-        root.remarkOnRest(Self.omissions + (draft.isService ? Self.serviceOmissions : []) + [Omission("args", .unknown, "they are left out; add them to cmd")])
+        root.remarkOnRest(
+            Self.omissions + (draft.isService ? Self.serviceOmissions : []) + [
+                Omission("args", .unknown, "they are left out; add them to cmd")
+            ]
+        )
     }
 }

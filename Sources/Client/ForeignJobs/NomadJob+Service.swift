@@ -21,7 +21,9 @@ extension NomadJob {
         if isSystem { draft.set("instances", .bare("everyNode")) }
         let services = [group, task].flatMap { $0["service", "services"]?.elements ?? [] }
         let ports = readPorts(of: group, preferring: services.first?["port", "port_label"]?.text)
-        for other in services.dropFirst() { other.remark(.network, "the instances have one name; this one is left out") }
+        for other in services.dropFirst() {
+            other.remark(.network, "the instances have one name; this one is left out")
+        }
         if let service = services.first { read(service: service, ports: ports) }
         for case let update? in [job["update"], group["update"]] { read(update: update) }
     }
@@ -43,7 +45,11 @@ extension NomadJob {
             draft.claimPort(port)
         }
         for case let (_, port, fixed?, field) in found {
-            if draft.claimPort(port) { draft.route(tcp: fixed, for: field) } else { field.remark(.ports, Reason.onePort) }
+            if draft.claimPort(port) {
+                draft.route(tcp: fixed, for: field)
+            } else {
+                field.remark(.ports, Reason.onePort)
+            }
         }
         return Dictionary(found.map { ($0.label, $0.port) }) { first, _ in first }
     }
@@ -92,14 +98,24 @@ extension NomadJob {
         restart?.settle()
         for key in limit > 0 ? ["health", "liveness"] : ["health"] {
             guard draft.setProbe(key, probe, port: port, for: check) else { return }
-            draft.setTiming(key, interval: interval, timeout: timeout, failures: key == "health" ? nil : limit, startPeriod: grace)
+            draft.setTiming(
+                key,
+                interval: interval,
+                timeout: timeout,
+                failures: key == "health" ? nil : limit,
+                startPeriod: grace
+            )
         }
     }
 
     private func read(update: Field) {
         if let count = update["max_parallel"]?.count, count > 1 { draft.setUpdate(surge: 0, unavailable: count) }
-        if let count = update["canary"]?.count, count > 0 { draft.set("update.canaries", .bare("\(count)", at: update.place)) }
-        if update["auto_promote"]?.flag == true, draft.has("update.canaries") { draft.set("update.promoteAfter", .seconds(0)) }
+        if let count = update["canary"]?.count, count > 0 {
+            draft.set("update.canaries", .bare("\(count)", at: update.place))
+        }
+        if update["auto_promote"]?.flag == true, draft.has("update.canaries") {
+            draft.set("update.promoteAfter", .seconds(0))
+        }
         if let reverts = update["auto_revert"]?.flag { draft.set("update.rollback", .bare("\(reverts)")) }
         for (key, path) in [("min_healthy_time", "readyFor"), ("progress_deadline", "progressTimeout")] {
             guard let field = update[key], let time = time(field), time > .zero else { continue }

@@ -47,7 +47,8 @@ struct Omission: Sendable {
 /// Reasons that hold for several systems.
 enum Reason {
     static let unknown = "this is not known here, and is left out"
-    static let service = "the original system restarts it whenever it ends; here it runs once, unless you use 'godwit service apply'"
+    static let service =
+        "the original system restarts it whenever it ends; here it runs once, unless you use 'godwit service apply'"
     static let ports = "no port is mapped or chosen; the program listens on the node's network"
     static let unseen = "the container does not see this path; convert the file and add a mount"
     static let volumes = "only folders of the node can be mounted; what is written there is lost with the container"

@@ -59,7 +59,8 @@ package struct Conversion: Sendable {
         isPrinted: Bool = false
     ) throws -> ForeignJob? {
         try translate(source, by: context, supply: supply, isExpected: isExpected, isPrinted: isPrinted) {
-            text, submitter throws(DocumentProblems) in
+            text,
+            submitter throws(DocumentProblems) in
             try ForeignJob(text: text, by: submitter, reader: Self.readYAML).map { [$0] }
         }.first
     }
@@ -73,7 +74,8 @@ package struct Conversion: Sendable {
         isPrinted: Bool = false
     ) throws -> [ForeignJob] {
         try translate(source, by: context, supply: supply, isExpected: isExpected, isPrinted: isPrinted) {
-            text, submitter throws(DocumentProblems) in
+            text,
+            submitter throws(DocumentProblems) in
             try ForeignJob.services(text: text, by: submitter, reader: Self.readYAML)
         }
     }

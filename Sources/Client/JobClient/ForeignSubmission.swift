@@ -13,7 +13,9 @@ extension Submission {
     /// The converted file; nil when it is of no other system.
     func foreignJob() async throws -> ForeignJob? {
         try await convert { supply in
-            try conversion.job(source, by: submitter, supply: supply, isExpected: conversion.givenOption != nil).map { [$0] } ?? []
+            try conversion.job(source, by: submitter, supply: supply, isExpected: conversion.givenOption != nil).map {
+                [$0]
+            } ?? []
         }.first
     }
 

@@ -40,7 +40,11 @@ extension Submission {
             for part in texts.count > 1 ? texts : [] {
                 let node = try YAMLDocument.read(Array(part.utf8))
                 guard !node.isNull else { continue }
-                _ = try JobSpecificationParser.parse(node, folder: source.workingDirectory, now: Timestamp(seconds: now()))
+                _ = try JobSpecificationParser.parse(
+                    node,
+                    folder: source.workingDirectory,
+                    now: Timestamp(seconds: now())
+                )
                 parts.append(source)
                 parts[parts.count - 1].content = Data(part.utf8)
             }

@@ -25,7 +25,12 @@ extension JobKey {
     ]
 
     private static let checks: [JobKey] =
-        check("health", \.readiness, default: "the port accepts connections", "an instance that fails it gets no traffic")
+        check(
+            "health",
+            \.readiness,
+            default: "the port accepts connections",
+            "an instance that fails it gets no traffic"
+        )
         + check("liveness", \.liveness, default: "none", "an instance that fails it is restarted")
 
     private static func check(
@@ -60,7 +65,9 @@ extension JobKey {
         JobKey("route[].tls", "`cluster`, or the key below", default: "no HTTPS")
             .help("serves HTTPS; `cluster` uses a certificate from the cluster's CA"),
         JobKey("route[].tls.secret", "the name of a secret").help("holds the certificate chain and its key in PEM"),
-        JobKey("route[].tcp", "1 to 65535").help("routes TCP connections to this port of the ingress nodes, instead of `host`"),
+        JobKey("route[].tcp", "1 to 65535").help(
+            "routes TCP connections to this port of the ingress nodes, instead of `host`"
+        ),
         JobKey("route[].proxyProtocol", "`true` or `false`", default: "`false`")
             .help("with `tcp`, sends the client's address in the PROXY protocol"),
     ]
@@ -107,7 +114,9 @@ extension JobKey {
             else { return }
             parser.job.service?[keyPath: field] = value
         } write: { job in
-            guard let value = job.service?[keyPath: field], value != ServiceSettings()[keyPath: field] else { return nil }
+            guard let value = job.service?[keyPath: field], value != ServiceSettings()[keyPath: field] else {
+                return nil
+            }
             return format.write(value)
         }
     }
@@ -116,6 +125,9 @@ extension JobKey {
         _ field: any WritableKeyPath<ServiceSettings, Value?> & Sendable,
         _ format: ValueFormat<Value>
     ) -> JobKey {
-        setting(field, ValueFormat<Value?>(read: { .some(format.read(&$0, $1, $2)) }, write: { $0.flatMap(format.write) }))
+        setting(
+            field,
+            ValueFormat<Value?>(read: { .some(format.read(&$0, $1, $2)) }, write: { $0.flatMap(format.write) })
+        )
     }
 }

@@ -31,7 +31,11 @@ extension JobSpecificationParser {
     /// Reports a key of services in the file of a job.
     mutating func requireService(_ node: DocumentNode, _ path: String) -> Bool {
         if job.service == nil {
-            reader.report(node.place, path, "only a service has this key; remove it, or write `service` instead of `name`")
+            reader.report(
+                node.place,
+                path,
+                "only a service has this key; remove it, or write `service` instead of `name`"
+            )
         }
         return job.service != nil
     }
@@ -40,7 +44,11 @@ extension JobSpecificationParser {
         if case .scalar(let text, _) = node.content {
             if text == "everyNode" { return .everyNode }
             guard decimalNumber(text) != nil else {
-                reader.report(node.place, path, "expected a number, everyNode or {min: 1, max: 4}, found '\(text.prefix(80))'")
+                reader.report(
+                    node.place,
+                    path,
+                    "expected a number, everyNode or {min: 1, max: 4}, found '\(text.prefix(80))'"
+                )
                 return nil
             }
             return reader.integer(node, path: path, in: Self.instanceCounts).map { .range(minimum: $0, maximum: $0) }
@@ -68,7 +76,9 @@ extension JobSpecificationParser {
         }
         check.port = mapping["port"].flatMap { reader.integer($0, path: mapping.path("port"), in: Self.ports) }
         if case .command = probe {
-            if let port = mapping["port"] { reader.report(port.place, mapping.path("port"), "a command has no port; remove it") }
+            if let port = mapping["port"] {
+                reader.report(port.place, mapping.path("port"), "a command has no port; remove it")
+            }
         } else if mapping["port"] == nil, job.service?.port == nil, !faultyKeys.contains("port") {
             reader.report(node.place, path, "there is no port to check; add for example port: 8080")
         }
@@ -83,7 +93,11 @@ extension JobSpecificationParser {
             if text.hasPrefix("/"), text.utf8.count <= 1024, text.utf8.allSatisfy({ (0x21...0x7E).contains($0) }) {
                 return .http(path: text)
             }
-            reader.report(node.place, mapping.path("http"), "write a path such as /healthz, in ASCII and without spaces")
+            reader.report(
+                node.place,
+                mapping.path("http"),
+                "write a path such as /healthz, in ASCII and without spaces"
+            )
         case (nil, let node?, nil):
             if case .scalar(let text, _) = node.content, text.lowercased() == "true" { return .tcp }
             reader.report(node.place, mapping.path("tcp"), "write tcp: true; `port` beside it names another port")
@@ -93,7 +107,11 @@ extension JobSpecificationParser {
             if words.first?.isEmpty == false { return .command(words) }
             reader.report(node.place, path, "name a program, as in [pg_isready, -q]")
         default:
-            reader.report(mapping.place, mapping.path, "write exactly one of http, tcp and command, as in {http: /healthz}")
+            reader.report(
+                mapping.place,
+                mapping.path,
+                "write exactly one of http, tcp and command, as in {http: /healthz}"
+            )
         }
         return nil
     }
@@ -135,7 +153,11 @@ extension JobSpecificationParser {
                 reader.report(node.place, mapping.path("host"), "this is not a host name; \(remedy)")
             }
             let path = mapping["path"].flatMap { routePath($0, mapping.path("path")) } ?? "/"
-            return .http(host: host, path: path, certificate: mapping["tls"].flatMap { certificate($0, mapping.path("tls")) })
+            return .http(
+                host: host,
+                path: path,
+                certificate: mapping["tls"].flatMap { certificate($0, mapping.path("tls")) }
+            )
         case (nil, let node?):
             refuse(mapping, keys: ["path", "tls"], "belongs to a route with a host")
             let flag = mapping["proxyProtocol"].flatMap { reader.flag($0, path: mapping.path("proxyProtocol")) }
@@ -176,16 +198,24 @@ extension JobSpecificationParser {
         if mapping["latency"] == nil { refuse(mapping, keys: ["percentile"], "belongs to objective.latency") }
         switch (mapping["latency"], mapping["cpu"], mapping["requests"]) {
         case (let node?, nil, nil):
-            let percentile = mapping["percentile"].flatMap { reader.number($0, path: "objective.percentile", in: 50...99.9) }
+            let percentile = mapping["percentile"].flatMap {
+                reader.number($0, path: "objective.percentile", in: 50...99.9)
+            }
             let limit = reader.duration(node, path: "objective.latency", in: .milliseconds(1) ... .seconds(600))
             return limit.map { .latency(limit: $0, percentile: percentile ?? 95) }
         case (nil, let node?, nil):
             return reader.number(node, path: "objective.cpu", in: 0.05...1).map(ScalingTarget.cpuUse)
         case (nil, nil, let node?):
-            return reader.number(node, path: "objective.requests", in: 0.1...100_000).map(ScalingTarget.requestsInFlight)
+            return reader.number(node, path: "objective.requests", in: 0.1...100_000).map(
+                ScalingTarget.requestsInFlight
+            )
         default:
             guard deadlineKeys.allSatisfy({ mapping[$0] == nil }) else { return nil }
-            reader.report(mapping.place, "objective", "write exactly one of latency, cpu and requests, as in {latency: 200ms}")
+            reader.report(
+                mapping.place,
+                "objective",
+                "write exactly one of latency, cpu and requests, as in {latency: 200ms}"
+            )
             return nil
         }
     }
@@ -198,9 +228,16 @@ extension JobSpecificationParser {
             guard isWrong, let node = root[key], !faultyKeys.contains(key) else { return }
             reader.report(node.place, path ?? key, message)
         }
-        for (key, why) in Self.jobOnlyKeys { report(key, if: true, "a service cannot have this key: \(why); remove it") }
+        for (key, why) in Self.jobOnlyKeys {
+            report(key, if: true, "a service cannot have this key: \(why); remove it")
+        }
         report("kind", if: job.kind == .iterative, "a service has no iterations; remove it")
-        report("network", "network.address", if: job.network?.address != nil, "instances cannot share an address; remove it")
+        report(
+            "network",
+            "network.address",
+            if: job.network?.address != nil,
+            "instances cannot share an address; remove it"
+        )
         report(
             "checkpoint",
             "checkpoint.recovery",
@@ -210,19 +247,46 @@ extension JobSpecificationParser {
         let lacksPort = !service.routes.isEmpty && service.port == nil && !faultyKeys.contains("port")
         report("route", if: lacksPort, "a route needs the port that the program listens on; add for example port: 8080")
         let update = service.update
-        report("update", if: update.surge + update.unavailable == 0, "surge and unavailable are both 0, so no instance could be replaced; raise one")
-        report("update", "update.promoteAfter", if: update.promoteAfter != nil && update.canaries == 0, "there is nothing to promote; add canaries: 1")
-        report("update", "update.readyFor", if: update.readyFor >= update.progressTimeout, "every update would time out; write less than progressTimeout")
+        report(
+            "update",
+            if: update.surge + update.unavailable == 0,
+            "surge and unavailable are both 0, so no instance could be replaced; raise one"
+        )
+        report(
+            "update",
+            "update.promoteAfter",
+            if: update.promoteAfter != nil && update.canaries == 0,
+            "there is nothing to promote; add canaries: 1"
+        )
+        report(
+            "update",
+            "update.readyFor",
+            if: update.readyFor >= update.progressTimeout,
+            "every update would time out; write less than progressTimeout"
+        )
         guard !faultyKeys.contains("route") else { return }
         if case .range(0, 1...) = service.instances {
-            report("instances", "instances.min", if: service.routes.isEmpty, "only a request on a route wakes a service; add `route`, or write min: 1")
+            report(
+                "instances",
+                "instances.min",
+                if: service.routes.isEmpty,
+                "only a request on a route wakes a service; add `route`, or write min: 1"
+            )
         }
         switch service.target {
         case .latency:
             let hasHost = service.routes.contains { if case .http = $0 { true } else { false } }
-            report("objective", if: !hasHost, "latency is measured by the ingress; add a route with a host, or write cpu: 0.7")
+            report(
+                "objective",
+                if: !hasHost,
+                "latency is measured by the ingress; add a route with a host, or write cpu: 0.7"
+            )
         case .requestsInFlight:
-            report("objective", if: service.routes.isEmpty, "requests are counted by the ingress; add `route`, or write cpu: 0.7")
+            report(
+                "objective",
+                if: service.routes.isEmpty,
+                "requests are counted by the ingress; add `route`, or write cpu: 0.7"
+            )
         case .cpuUse, nil: break
         }
     }

@@ -20,16 +20,22 @@ struct JobConvert: GodwitCommand {
 
     @OptionGroup var document: DocumentArgument
 
+    @Flag(help: "Print the file's services as 'godwit service apply' reads them, separated by ---.")
+    var service = false
+
     func run(in context: CommandContext) async throws -> ExitStatus {
         let source = try document.load(in: context)
-        guard let job = try document.printableJob(source, in: context) else {
+        let jobs = try document.converted(source, asServices: service, in: context)
+        guard !jobs.isEmpty else {
             let help = "'godwit job convert --help' lists the formats, and a Godwit job file needs no conversion"
             throw CommandFailure(.failure, "\(source.name) is not in a known format of another system; \(help)")
         }
-        try context.output.send(job.text(named: job.name))
-        let names = job.differences(beyond: []).map(\.rawValue).joined(separator: ", ")
+        try context.output.send(jobs.map { $0.text(named: $0.name) }.joined(separator: "---\n"))
+        let names = jobs.differences(beyond: []).map(\.rawValue).joined(separator: ", ")
         if !names.isEmpty {
-            context.diagnostics.write("godwit: the job differs in \(names); its comments say how\n")
+            context.diagnostics.write(
+                "godwit: the \(service ? "service" : "job") differs in \(names); its comments say how\n"
+            )
         }
         return .success
     }

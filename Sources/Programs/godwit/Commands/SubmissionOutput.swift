@@ -55,9 +55,12 @@ extension DocumentArgument {
         }
     }
 
-    /// The file as a job to print; nil when it is of no other system.
-    func printableJob(_ source: WireDocument, in context: CommandContext) throws -> ForeignJob? {
-        do { return try conversion.printableJob(source, by: context.submitter) } catch {
+    /// The file's job or services to print; none when it is of no other system.
+    func converted(_ source: WireDocument, asServices: Bool, in context: CommandContext) throws -> [ForeignJob] {
+        do {
+            if asServices { return try conversion.printableServices(source, by: context.submitter) }
+            return try conversion.printableJob(source, by: context.submitter).map { [$0] } ?? []
+        } catch {
             throw CommandFailure.rendering(
                 error,
                 outcome: "nothing was converted",
