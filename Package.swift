@@ -308,7 +308,7 @@ let layers: [[Target]] = [
         tests("SitesTests", ["Sites", logging, nio, protobuf]),
         tests("AgentTestSupport", ["Agent", "ControlAPI", lifecycle, logging, nio, protobuf]),
         tests("RuntimeTests", ["AgentTestSupport", logging, metrics, nio, protobuf]),
-        tests("JobsTests", ["AgentTestSupport", logging]),
+        tests("JobsTests", ["AgentTestSupport", logging, nio]),
         tests("SubsystemsTests", ["AgentTestSupport", logging, nio, protobuf]),
         tests("ControlTests", ["AgentTestSupport", nio, protobuf]),
         tests("AgentTests", ["AgentTestSupport", http, logging, nio, protobuf]),

@@ -46,6 +46,9 @@ extension SecretKeeper {
         let state = try await leadersState()
         guard let record = state.job(JobID(rawValue: request.job)), let key = state.checkpointKey(request.number),
             record.entitles(caller, to: key)
+                || state.activeJobs(on: caller).contains(where: {
+                    $0.runs(on: caller) && state.cloneSource(for: $0)?.job == record.id
+                })
         else { throw Self.refusal(of: caller) }
         guard let secret = try secret(key.number, of: record.id, in: state) else {
             throw await failure(toOpen: key.number)

@@ -6,6 +6,8 @@ import Logging
 /// Carries out the effects of one restore, in order, and answers its core.
 actor RestoreShell {
     private var core: RestoreOperation
+    /// Whose checkpoint it is; for a clone, not the job of the plan.
+    private let job: JobID
     private let plan: ContainerPlan
     private let host: any CheckpointHost
     private let images: any CheckpointStore
@@ -28,11 +30,12 @@ actor RestoreShell {
         host: any CheckpointHost,
         images: any CheckpointStore,
         logger: Logger,
+        lazyObstacle: String? = nil,
         onDamage: @escaping @Sendable (CheckpointGeneration, String) async -> Void
     ) {
         core = RestoreOperation(request, limits: limits, now: .now)
         (self.plan, self.host, self.images, self.logger, self.onDamage) = (plan, host, images, logger, onDamage)
-        lazyObstacle = host.lazyRestoreObstacle
+        (job, self.lazyObstacle) = (request.job, lazyObstacle ?? host.lazyRestoreObstacle)
     }
 
     /// Tells the core to give up, if that is still possible; nothing of the container is left then.
@@ -54,7 +57,6 @@ actor RestoreShell {
     }
 
     private func carryOut(_ effect: RestoreEffect) async {
-        let job = plan.key.job
         switch effect {
         case .verify(let generation):
             begin(.verifying, then: .verified) { [self] in try await images.check(job: job, generation: generation) }

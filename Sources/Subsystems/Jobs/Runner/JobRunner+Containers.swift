@@ -43,6 +43,7 @@ extension JobRunner {
             let began = ContinuousClock.now
             await controller.decideForStart()
             let plan = await plan(record, key)
+            if await startClone(plan, of: record) { return await running(plan, of: record, isRestored: true) }
             // A task of its own, so that a start that waits for an image can be given up.
             let making = Task(name: "container.start") {
                 var plan = plan

@@ -18,17 +18,7 @@ extension JobRunner {
             guard let entry = record.checkpoint(generation) else {
                 return await restoreFailed(key, generation, "it is not in the catalog")
             }
-            let candidate = CheckpointRecord(
-                job: key.job,
-                incarnation: entry.incarnation,
-                generation: generation,
-                taken: entry.taken,
-                frozen: entry.frozen,
-                total: entry.total,
-                rawBytes: entry.raw,
-                storedBytes: entry.stored,
-                ledger: entry.consumed
-            )
+            let candidate = CheckpointRecord(entry, of: key.job)
             var pause = settings.restoreRetry.first
             var otherCopies = Self.copyTries
             var isTold = false
@@ -192,5 +182,21 @@ extension JobRunner {
                 )
             )
         ])
+    }
+}
+
+extension CheckpointRecord {
+    init(_ entry: CatalogEntry, of job: JobID) {
+        self.init(
+            job: job,
+            incarnation: entry.incarnation,
+            generation: entry.generation,
+            taken: entry.taken,
+            frozen: entry.frozen,
+            total: entry.total,
+            rawBytes: entry.raw,
+            storedBytes: entry.stored,
+            ledger: entry.consumed
+        )
     }
 }

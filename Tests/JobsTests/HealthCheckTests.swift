@@ -1,0 +1,56 @@
+import JobModel
+import NIO
+import Testing
+
+@testable import Jobs
+
+@Suite(.timeLimit(.minutes(5)))
+struct HealthCheckTests {
+    @Test func `Readiness passes at once, and fails only after several failures in a row`() {
+        var progress = CheckProgress(HealthCheck(.tcp), for: .readiness, hasPassed: false)
+        progress.take("refused", age: .milliseconds(10))
+        #expect(progress.verdict == .undecided && progress.pause(age: .milliseconds(10)) == .milliseconds(4))
+        progress.take("refused", age: .seconds(10))
+        #expect(progress.verdict == .failing("refused") && progress.pause(age: .seconds(10)) == .milliseconds(500))
+        for failure in [nil, "late", "late", nil, "late", "late"] {
+            progress.take(failure, age: .seconds(11))
+            #expect(progress.verdict == .passing && progress.pause(age: .seconds(11)) == .seconds(2))
+        }
+        progress.take("late", age: .seconds(12))
+        #expect(progress.verdict == .failing("late"))
+    }
+
+    @Test(arguments: [false, true])
+    func `Liveness ignores the start period, unless it has passed before`(hasPassed: Bool) {
+        var progress = CheckProgress(HealthCheck(.tcp), for: .liveness, hasPassed: hasPassed)
+        for _ in 0..<3 { progress.take("hangs", age: .seconds(299)) }
+        #expect(progress.verdict == (hasPassed ? .failing("hangs") : .undecided))
+        for _ in 0..<3 { progress.take("hangs", age: .seconds(300)) }
+        #expect(progress.verdict == .failing("hangs"))
+    }
+
+    /// Answers with the request's path, without its slash.
+    private final class PathEcho: ChannelInboundHandler, Sendable {
+        typealias InboundIn = ByteBuffer
+
+        func channelRead(context: ChannelHandlerContext, data: NIOAny) {
+            let path = String(buffer: unwrapInboundIn(data)).split(separator: " ")[1].dropFirst()
+            if path == "silent" { return }
+            context.channel.writeAndFlush(ByteBuffer(string: "HTTP/1.0 \(path) Whatever\r\n\r\n"), promise: nil)
+        }
+    }
+
+    @Test func `A probe tells a good status from a bad one and from silence`() async throws {
+        let server = try await ServerBootstrap(group: MultiThreadedEventLoopGroup.singleton)
+            .childChannelInitializer { $0.pipeline.addHandler(PathEcho()) }.bind(host: "127.0.0.1", port: 0).get()
+        let (address, port) = (try #require(IPv4Address("127.0.0.1")), try #require(server.localAddress?.port))
+        func probe(_ path: String?, timeout: Duration = .seconds(120)) -> String? {
+            PortProbe(address: address, port: port, path: path, timeout: timeout).run()
+        }
+        #expect(probe(nil) == nil && probe("/200") == nil && probe("/302") == nil)
+        #expect(probe("/503") == "GET /503 returned status 503")
+        #expect(PortProbe.status(of: Array("SSH-2.0 200 x".utf8)) == nil)
+        #expect(probe("/silent", timeout: .milliseconds(50)) != nil)
+        try await server.close()
+    }
+}
