@@ -78,7 +78,7 @@ struct ForeignServiceTests {
             "PORT0: \"8080\"",
             "host: shop.example.org",
             "liveness:",
-            "job: prod-db, on: ready",
+            "job: prod-db, \"on\": ready",
             "!differs"
         ),
         Case(
@@ -150,6 +150,6 @@ struct ForeignServiceTests {
         let parts = run.output.split(separator: "---\n").map(String.init)
         #expect(parts.count == 2 && run.diagnostics.isEmpty, "\(run.output)\(run.diagnostics)")
         Case("", "service: db", "pg_isready -q", "interval: 5s", "!nginx").check(parts.first ?? "")
-        Case("", "service: web", "job: db, on: ready", "!postgres").check(parts.last ?? "")
+        Case("", "service: web", "job: db, \"on\": ready", "!postgres").check(parts.last ?? "")
     }
 }
