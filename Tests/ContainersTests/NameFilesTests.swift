@@ -43,4 +43,10 @@ import Testing
             BundleBuilder.nested(mounts).map(\.destination) == ["/b", "/a", "/data", "/data//in/", "/data/in/deep"]
         )
     }
+
+    @Test func aSearchDomainComesBeforeThoseOfTheNode() {
+        let file = "domain old.org\nnameserver S\nsearch a.org b.org\n"
+        #expect(NameFiles.resolver(file, searchingFirst: "godwit") == "nameserver S\nsearch godwit a.org b.org\n")
+        #expect(NameFiles.resolver("nameserver S\n", searchingFirst: "godwit") == "nameserver S\nsearch godwit\n")
+    }
 }

@@ -166,6 +166,8 @@ package struct ContainerNetwork: Sendable, Codable, Hashable {
     package var gateway: IPv4Address?
     /// Nil on a bridge that was made by hand.
     package var routed: RoutedNetwork?
+    /// A domain in which the container looks up short names before those of the node; nil for none.
+    package var searchDomain: String?
 
     /// Takes the values as they are.
     package init(address: IPv4Prefix, gateway: IPv4Address? = nil) { (self.address, self.gateway) = (address, gateway) }

@@ -53,12 +53,21 @@ enum NameFiles {
         return (["nameserver \(own)"] + lines).joined(separator: "\n") + "\n"
     }
 
+    /// The same file with a domain before those of its search list; resolvers use only the last such list.
+    static func resolver(_ file: String, searchingFirst domain: String) -> String {
+        let lines = file.split(whereSeparator: \.isNewline).map { $0.split(whereSeparator: \.isWhitespace) }
+        func isList(_ words: [Substring]) -> Bool { words.first == "search" || words.first == "domain" }
+        let list = ["search", domain[...]] + (lines.last(where: isList)?.dropFirst() ?? [])
+        return (lines.filter { !isList($0) } + [list]).map { $0.joined(separator: " ") + "\n" }.joined()
+    }
+
     /// What the node has, as a container is to see it.
     static func content(of file: String, hostname: String, network: ContainerNetwork?, server: String? = nil) -> String
     {
         let node = (try? FileSystem.readText("/etc/\(file)")) ?? ""
         if file == "resolv.conf", let server, network == nil || network?.routed != nil {
-            return resolver(node: node, server: server, keepsServers: network == nil)
+            let file = resolver(node: node, server: server, keepsServers: network == nil)
+            return network?.searchDomain.map { resolver(file, searchingFirst: $0) } ?? file
         }
         return switch (file, network) {
         case ("hostname", _): "\(hostname)\n"

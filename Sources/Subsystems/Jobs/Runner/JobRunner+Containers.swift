@@ -22,7 +22,12 @@ extension JobRunner {
             memoryLimit: record.memoryLimit,
             devices: claim.devices,
             network: record.address.map {
-                routed?.network(ofContainer: $0) ?? ContainerNetwork(address: $0, gateway: settings.network?.gateway)
+                var network =
+                    routed?.network(ofContainer: $0)
+                    ?? ContainerNetwork(address: $0, gateway: settings.network?.gateway)
+                // Services call each other `db`, as they do under Compose and Kubernetes.
+                if record.specification.service != nil { network.searchDomain = "godwit" }
+                return network
             },
             isFenced: record.specification.onPartition == .stop,
             securityContext: securityContext
