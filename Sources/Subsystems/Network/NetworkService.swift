@@ -29,8 +29,8 @@ package actor NetworkService: Service {
     /// Why the state does not have this node's report.
     private(set) var unreported: String?
 
-    /// `guards` follow before any interface is made, `parts` afterwards; `underlay` finds this node's address in its
-    /// site.
+    /// `guards` follow before any interface is made, `parts` afterwards; `underlay` gives this node's address in its
+    /// site, and is called at every pass.
     package init(
         _ context: NetworkContext,
         hub: ChangeHub,
@@ -159,7 +159,7 @@ package actor NetworkService: Service {
     /// Beside the passes, which must not wait for a leader.
     private func report(isReady: Bool, problems: [String], _ state: ClusterState) {
         guard reporting == nil, !Task.isCancelled else { return }
-        do { address = try address ?? underlay() } catch { unreported = "\(error). Set cluster.advertise." }
+        do { address = try underlay() } catch { unreported = "\(error). Set cluster.advertise." }
         guard let address else { return }
         var report = NetworkReport(node: context.own.node, site: context.own.site, underlay: address)
         let limits = NetworkReport.limits

@@ -4,6 +4,7 @@ import Cluster
 import JobModel
 import NIOCore
 import Network
+import Synchronization
 import Tunnels
 
 extension Parts {
@@ -31,6 +32,8 @@ extension Parts {
             keyFile: configuration.folders.state + "/guests.key",
             outside: (outside.flatMap { IPAddress($0.host) }, UInt16(outside?.port ?? port))
         )
+        // A name is resolved once, but a gateway may change its address.
+        let resolved = Mutex<(host: String, address: IPAddress?)?>(nil)
         let service = NetworkService(
             context,
             hub: base.hub,
@@ -41,7 +44,10 @@ extension Parts {
             ]
         ) {
             guard let host = cluster.advertised?.host else { return nil }
-            return try underlay(of: host)
+            if let known = resolved.withLock(\.self), known.host == host, known.address != nil { return known.address }
+            let address = try underlay(of: host)
+            resolved.withLock { $0 = (host, address) }
+            return address
         }
         // The tunnels stop last: until then this gateway may hold the address of its site.
         return (service, [.paths(paths), .network(service), .perimeter(replica: base.replica, now: base.now)])
