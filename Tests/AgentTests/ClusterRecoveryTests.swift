@@ -219,7 +219,7 @@ struct ClusterRecoveryTests {
         #expect(state.node(withMember: member) == nil)
         #expect(state.unsettledNodes.map(\.rawValue) == ["b", "c"])
         #expect(state.keyring?.version == 1)
-        #expect(state.audit.contains { $0.what.contains("begins anew from the log of node a") })
+        #expect(state.audit.contains { $0.what.contains("recovered from the log of node a") })
         // Neither can be taken out, or come back under another number, while its containers may run.
         var later = state
         let left = later.apply(.node(.nodeLeft(NodeDeparture(node: NodeID(rawValue: "b"), time: now))))

@@ -98,7 +98,7 @@ extension ControlServiceTests {
             #expect(failure?.code == .conflict)
             #expect(
                 failure?.message.hasPrefix(
-                    "'solver' was not restored yet. Waits to resume from checkpoint 1. No room in memory. It is tried again by itself"
+                    "'solver' was not restored yet. Waits to resume from checkpoint 1. No room in memory. It is retried automatically"
                 ) == true
             )
             let back = try await control.ask { try await $0.call(.jobRestore, .with { $0.job = .named("solver") }) }

@@ -99,7 +99,7 @@ struct NodeControllerTests {
         await bench.advance(3)
         try await bench.untilTold(id, .warned)
         let told = try await bench.sentences(id, .warned)
-        #expect(told.count == 1 && told[0].hasPrefix("One of its processes was ended"))
+        #expect(told.count == 1 && told[0].hasPrefix("One of its processes was killed"))
         #expect(await bench.replica.state.job(id)?.state == .running)
         bench.host.end(bench.key(id), .exited(code: 0))
         try await bench.until(id, "it completed") { $0.state == .completed }
