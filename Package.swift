@@ -281,7 +281,7 @@ let layers: [[Target]] = [
             path: "integration",
             data: [
                 "Benchmarks", "workloads", "LateTasks", "ThreadSanitizer", "late-tasks", "library", "providers",
-                "machines", "monitoring", "sites", "slurm", "test", "traces", "tutorials", "README.md",
+                "machines", "monitoring", "services", "sites", "slurm", "test", "traces", "tutorials", "README.md",
             ]
         ),
         tests("ClusterModelTests", ["JobFile"]),

@@ -1,0 +1,71 @@
+import ClusterModel
+import ControlAPI
+import LinuxSystem
+import TLS
+
+/// A scenario whose checks are a module in `integration/services`; its first node has the ingress and the CA's key.
+protocol ServiceScenario: SitesScenario {
+    static var module: String { get }
+    /// Words `section.key=value` for single nodes.
+    static var ownSettings: [String: [String]] { get }
+}
+
+extension ServiceScenario {
+    static var layout: [String] { ["north:public", "south:nat"] }
+    static var ownSettings: [String: [String]] { [:] }
+
+    func tell(_ sites: ThreeSites) async throws {
+        let (run, first) = (sites.run, sites.cluster.agents[0])
+        try first.authority.save(to: run.folder + "/ca")
+        try first.credentials("administrator").identity.save(to: run.folder + "/administrator.pem")
+        try first.credentials("ada", .submit).identity.save(to: run.folder + "/ada.pem")
+        let ingress = ["ingress.http=80", "ingress.https=443", "identity.issuer=\(run.folder)/ca"]
+        for agent in sites.cluster.agents {
+            let settings = Self.ownSettings[agent.name, default: []] + (agent === first ? ingress : [])
+            await agent.use(programs: run.programs, settings: settings)
+        }
+        try await sites.start()
+
+        var words = ["GODWIT_SITES=\(ThreeSites.label)", "python3", "-B", "integration/services/main.py"]
+        words += [Self.module, run.programs, run.folder]
+        for agent in sites.cluster.agents { words.append("\(agent.name)=\(agent.host)=\(await agent.pid ?? 0)") }
+        let result = try await ProcessRunner.run(ProgramCommand("env", words), timeout: .seconds(600))
+        for line in result.outputText.split(separator: "\n") { run.note(String(line)) }
+        try expectInTime(!result.hasTimedOut, "the checks did not end")
+        try expectInTime(result.exit != .exited(code: Verdict.late.rawValue), result.errorText)
+        try expect(result.isSuccess, result.errorText)
+    }
+}
+
+/// Services are created, updated and removed under load.
+struct ServiceUpdates: ServiceScenario {
+    static let name = "ServiceUpdates"
+    static let promise =
+        "a service is reached by host name, path, TLS and TCP; an update loses no request; a bad version is rolled back"
+    static let module = "updates"
+    static let nodes = ["north1", "north3", "south1", "south3"]
+    static let settings = [AgentCluster.votesSoon]
+}
+
+/// Each part that a request depends on fails in turn.
+struct ServiceFailures: ServiceScenario {
+    static let name = "ServiceFailures"
+    static let promise =
+        "a service outlasts the loss of an instance, its proxy, an agent, the leader and a node, and a drain keeps "
+        + "its memory and connections"
+    static let module = "failures"
+    static let nodes = ["north1", "north2", "north3"]
+    static let settings = [AgentCluster.votesSoon, "cluster.partitionTimeout=10s"]
+    static let ownSettings = ["north2": ["limits.schedulesJobs=true"]]
+}
+
+/// A service follows its load, down to no instance.
+struct ServiceScaling: ServiceScenario {
+    static let name = "ServiceScaling"
+    static let promise =
+        "an idle service sleeps and wakes with its memory, and a latency objective is kept beside batch jobs without "
+        + "breaking a deadline"
+    static let module = "scaling"
+    static let nodes = ["north3"]
+    static let needsWholeMachine = true
+}

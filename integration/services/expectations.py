@@ -1,0 +1,43 @@
+"""How a check fails, and how it waits."""
+
+import time
+from collections.abc import Callable
+from typing import TypeVar
+
+T = TypeVar("T")
+
+
+class Failure(Exception):
+    """Something is wrong, however busy the machine is."""
+
+
+class Late(Failure):
+    """Something took too long, perhaps because the machine is busy."""
+
+
+def expect(condition: object, otherwise: str) -> None:
+    if not condition:
+        raise Failure(otherwise)
+
+
+def expect_in_time(what: str, seconds: float, limit: float) -> None:
+    if seconds > limit:
+        raise Late(f"{what} took {seconds:.2f} s, more than {limit:g} s")
+
+
+def eventually(what: str, attempt: Callable[[], T], seconds: float = 40, pause: float = 0.2) -> T:
+    """Repeats `attempt` until it returns something true and does not fail."""
+    end = time.monotonic() + seconds
+    last: object = None
+    while time.monotonic() < end:
+        try:
+            if last := attempt():
+                return last
+        except Failure as failure:
+            last = failure
+        time.sleep(pause)
+    raise Late(f"{what} did not happen within {seconds:g} s; last: {last}")
+
+
+def note(text: str) -> None:
+    print(f"  {text}", flush=True)
