@@ -24,6 +24,7 @@ package indirect enum Command: Sendable, Equatable {
     case sealing(SealingCommand)
     case secret(SecretCommand)
     case invitation(InvitationCommand)
+    case service(ServiceCommand)
 
     /// What the capability's own rules are given.
     package var content: any SubsystemCommand {
@@ -46,6 +47,7 @@ package indirect enum Command: Sendable, Equatable {
         case .sealing(let command): command
         case .secret(let command): command
         case .invitation(let command): command
+        case .service(let command): command
         }
     }
 
@@ -59,7 +61,7 @@ package indirect enum Command: Sendable, Equatable {
             reading(Self.job), reading(Self.flow), reading(Self.checkpoint), reading(Self.copy),
             reading(Self.migration),
             reading(Self.node), reading(Self.trust), reading(Self.access), reading(Self.sealing),
-            reading(Self.secret), reading(Self.invitation),
+            reading(Self.secret), reading(Self.invitation), reading(Self.service),
         ].joined()
     )
 

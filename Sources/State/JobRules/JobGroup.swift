@@ -38,6 +38,8 @@ package enum JobGroup: Sendable, Comparable {
     case after(String)
     /// Schedules with a turn to come.
     case scheduled
+    /// The parent records of live services.
+    case services
     /// Live parents of which a child has started.
     case begunParents
     /// Those with an environment that is sealed under this key; 0: that is not sealed.

@@ -7,6 +7,8 @@ extension Command {
         /// With the beginning of a sentence that ends with the job.
         case onJob(JobID, String)
         case onJobs([JobID], String)
+        /// The same of a service; nil is the one that the command created or changed.
+        case onService(JobID?, String)
         case onNode(NodeID)
         case onCluster
     }
@@ -34,6 +36,7 @@ extension Command {
         case .migration(.beginMigration(let order)): .onJob(order.job, "Asked node \(order.to) to take over")
         case .steer(.steer(let steering, let jobs)): .onJobs(jobs, steering.verb.past)
         case .steer: nil
+        case .service(let command): command.userAct
         case .share(.labelNode(let node, _, _, _)): .onNode(node)
         case .share: .onCluster
         case .machine(.setClass), .machine(.removeClass), .machine(.scale): .onCluster
@@ -48,6 +51,21 @@ extension Command {
         case .secret(.resealSecret), .invitation(.redeemInvitation): nil
         case .trust, .access, .secret, .invitation: .onCluster
         case .job, .checkpoint, .copy, .migration, .node, .sealing, .attributed: nil
+        }
+    }
+}
+
+extension ServiceCommand {
+    fileprivate var userAct: Command.UserAct? {
+        switch self {
+        case .applyService: .onService(nil, "Applied a version of")
+        case .restartService(let service, nil, _, _): .onService(service, "Restarted")
+        case .rollBackService(let service, _, _, _): .onService(service, "Rolled back")
+        case .promoteService(let service, let version, .some, _): .onService(service, "Promoted version \(version) of")
+        case .boundService(let service, _, _, _): .onService(service, "Scaled")
+        case .restartService, .promoteService, .scaleService, .addInstance, .retireInstance, .stopInstance,
+            .wakeInstance, .finishUpdate, .failUpdate, .reportHealth:
+            nil
         }
     }
 }

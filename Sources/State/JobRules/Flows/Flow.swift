@@ -129,8 +129,10 @@ extension JobRecord {
     package var index: Int? { flow?.index }
     /// The tasks of an array.
     package var tasks: TaskTable? { flow?.tasks }
-    /// Whether it has no container of its own: an array, a schedule, a workflow, or a template.
-    package var isParent: Bool { isTemplate || tasks != nil || flow?.turns != nil || flow?.steps != nil }
+    /// Whether it has no container of its own: an array, a schedule, a workflow, a service, or a template.
+    package var isParent: Bool {
+        isTemplate || tasks != nil || flow?.turns != nil || flow?.steps != nil || service != nil
+    }
     /// See ``Flow/isTemplate``.
     package var isTemplate: Bool { flow?.isTemplate == true }
     var isSkipped: Bool { flow?.isSkipped == true }
@@ -167,6 +169,7 @@ extension JobRecord {
     var flowGroups: [JobGroup] {
         guard let flow else { return [] }
         var groups: [JobGroup] = flow.turns?.due == nil ? [] : [.scheduled]
+        if service != nil { groups.append(.services) }
         if isParent, firstStarted != nil { groups.append(.begunParents) }
         if let parent, isTemplate {
             groups.append(.templates(of: parent))

@@ -103,6 +103,8 @@ package struct InstanceStatus: Sendable, Codable, Equatable {
     package var readySince: Timestamp?
     /// Whether it has ever been ready.
     package var wasReady = false
+    /// Whether `stopInstance` has been applied and is under way.
+    package var isStopping = false
     package var retirement: Retirement?
     /// Restarts after an exit or a failed liveness check.
     package var restarts = 0
@@ -124,6 +126,10 @@ package struct ServiceView: Sendable, Equatable {
 
     /// The bounds that hold now.
     package var bounds: ServiceSettings.Instances { status.scaledTo ?? settings.instances }
+    /// Whether it was removed, and ends with its last instance.
+    package var isRemoving: Bool { record.request != nil }
+    /// Whether it may get instances: it is not removed or held, and does not wait for `after`.
+    package var mayAddInstances: Bool { record.mayBeget }
 }
 
 extension JobRecord {

@@ -1,0 +1,22 @@
+package import JobModel
+
+// What can be read of services.
+extension ClusterState {
+    /// The live services, oldest first.
+    package var services: [ServiceView] { jobTable.services }
+
+    /// The live service with this ID.
+    package func service(_ id: JobID) -> ServiceView? { job(id).flatMap(jobTable.view) }
+
+    /// The live service of this name.
+    package func service(named name: String) -> ServiceView? { liveJob(named: name).flatMap(jobTable.view) }
+
+    /// The record with the specification, files and encrypted environment of a version that is kept.
+    package func template(of service: ServiceView, version: Int) -> JobRecord? {
+        service.status.versions.first { $0.number == version }.flatMap { job($0.template) }
+    }
+
+    mutating func accept(_ command: ServiceCommand) throws(Refusal) -> Acceptance {
+        throw Refusal(.invalid, "Services are not supported yet.")
+    }
+}
