@@ -256,7 +256,7 @@ struct NodeControllerAdoptionTests {
         let (bench, id) = try await beforeArrival()
         try await bench.start(link: Source())
         try await bench.until(id, "its move is prepared") { $0.migration?.phase == .prepared }
-        #expect(await bench.controller.view(try await bench.job(id)).width == 0.25)
+        #expect(await bench.controller.view(try await bench.job(id), in: ClusterState()).width == 0.25)
         await bench.stop()
     }
 

@@ -34,6 +34,37 @@ struct QoSControllerTests {
         #expect(allocations[1].condition == nil)
     }
 
+    @Test(
+        "A service gets its guarantee before other jobs, but only what an admitted deadline leaves",
+        arguments: [(0.0, 1.5...2), (20, 1.5...2), (100, 0.3...0.55)] as [(Double, ClosedRange<Double>)]
+    )
+    func serviceGuarantee(work: Double, expected: ClosedRange<Double>) {
+        var (controller, service) = (QoSController(), job("service"))
+        service.guarantee = 1.5
+        var due = job("due", cpuTime(max(1, work), within: 100), cpus: 1.5)
+        due.isRunning = work > 0
+        let allocations = controller.decide(jobs: [service, due, job("greedy", weight: 100)], capacity: 2, now: start)
+        #expect(expected.contains(allocations[0].allocation.rawValue + 1e-9), "\(allocations)")
+        #expect(allocations[0].decisions.first?.sentence.contains("its service is guaranteed 1.50 vCPUs") == true)
+    }
+
+    @Test("An instance gets all that it can use while it starts")
+    func startingInstance() {
+        var (controller, service) = (QoSController(), job("service", cpus: 1.5))
+        (service.guarantee, service.isStarting) = (0.1, true)
+        let allocations = controller.decide(jobs: [service, job("greedy", weight: 100)], capacity: 2, now: start)
+        #expect(allocations[0].allocation.rawValue > 1.49)
+    }
+
+    @Test("A new deadline is not admitted into a service's guarantee")
+    func admissionBesideService() {
+        var service = job("service")
+        let new = job("new", cpuTime(100, within: 100))
+        #expect(QoSController().admit(new, among: [service], capacity: 2, now: start).verdict == .feasible)
+        service.guarantee = 1.5
+        #expect(QoSController().admit(new, among: [service], capacity: 2, now: start).verdict == .infeasible)
+    }
+
     @Test("Shares of the published rule leave an admitted deadline what it needs", arguments: [false, true])
     func paperBesideAPromise(hasNoPromise: Bool) {
         var (controller, due) = (QoSController(), job("due", cpuTime(150, within: 100)))

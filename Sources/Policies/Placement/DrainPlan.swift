@@ -4,7 +4,7 @@ package import ClusterState
 /// Which jobs are asked to leave nodes that are being drained, with a last checkpoint: few of a node at a time, and
 /// only such as another node can take now.
 ///
-/// Those that can move without ending do that instead (``MigrationPlan``).
+/// Those that can move without ending do that instead (``MigrationPlan``). Instances of services are replaced.
 package struct DrainPlan: Sendable {
     /// Jobs of one node that are asked at once.
     package var limitForNode: Int
@@ -30,7 +30,7 @@ package struct DrainPlan: Sendable {
         for record in draining {
             let jobs = state.activeJobs(on: record.node).filter { $0.state.mayHaveContainer && $0.node == record.node }
             var room = limitForNode - jobs.count { $0.request?.isMovingAway == true }
-            for job in jobs where room > 0 && job.mayMoveAway(at: now) {
+            for job in jobs where room > 0 && job.instance == nil && job.mayMoveAway(at: now) {
                 let views = nodes ?? NodeView.all(of: state, suspects: suspects, now: now)
                 nodes = views
                 if state.knowsMigrations, migration.movesLive(job, among: views, now: now) { continue }

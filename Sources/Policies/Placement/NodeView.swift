@@ -74,7 +74,7 @@ package struct NodeView: Sendable {
             // One that moves takes room on both sides until it has left.
             let nodes = job.occupiedNodes
             guard !nodes.isEmpty else { continue }
-            let candidate = PlacementCandidate(job, now: now)
+            let candidate = PlacementCandidate(job, in: state, now: now)
             for node in nodes { if let index = places[node] { views[index].add(candidate) } }
         }
         return views
@@ -91,7 +91,7 @@ package struct NodeView: Sendable {
             if job.hasPromise { promises.append(demand) }
         } else if let vcpus = job.pinned {
             pinned += vcpus.rawValue
-        } else {
+        } else if job.isBestEffort {
             bestEffortCount += 1
         }
         if job.hasPromise, job.work != nil {

@@ -76,7 +76,7 @@ extension Placement {
         let sites = job.spread == .sites ? counts(like: job, among: nodes) : [:]
         let isLate = job.deadline != nil && job.pinned == nil && job.demand == nil
         let asked = allowed ?? Array(nodes.indices)
-        let packs = job.spread != .sites && asked.contains { nodes[$0].means.machineRank != nil }
+        let packs = (job.spread != .sites || job.isInstance) && asked.contains { nodes[$0].means.machineRank != nil }
         let size = preferredSize(for: job, among: asked.lazy.map { nodes[$0].means })
         for index in asked where canTake(job, index, of: nodes) {
             possible.append(index)
@@ -177,7 +177,9 @@ private struct Ranked {
         let alike = job.likeness.isEmpty ? 0 : Double(nodes[index].likenesses[job.likeness] ?? 0)
         let (wanted, capacity) = (job.isBestEffort ? job.width : job.rate, max(0.01, means.vcpus))
         let hasRoom = load + min(wanted, capacity) / capacity <= 1 + 1e-9
-        turn = !packs ? 0 : hasRoom || job.holdsCPU ? means.machineRank ?? -1 : .max
+        // Instances prefer permanent nodes too, but spread over machines instead of filling them.
+        let rank = job.isInstance ? means.machineRank.map { _ in 0 } : means.machineRank
+        turn = !packs ? 0 : hasRoom || job.holdsCPU ? rank ?? -1 : .max
         isLargeEnough = means.vcpus >= size ?? .infinity && hasRoom
         switch job.spread {
         case .nodes: keys = (alike, load, 0)

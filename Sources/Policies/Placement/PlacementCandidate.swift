@@ -27,8 +27,10 @@ package struct PlacementCandidate: Sendable {
     private var isLeaving = false
     /// The address of its own that it has already.
     package let address: IPv4Prefix?
-    /// Equal for jobs with the same labels; empty without labels.
-    let likeness: String
+    /// Equal for jobs with the same labels, and for the instances of one service; empty otherwise.
+    private(set) var likeness: String
+    /// Whether it is an instance of a service.
+    private(set) var isInstance = false
     /// Drawn from the identity, for ties.
     let seed: UInt64
     /// Mean vCPUs that it must have from now to its deadline, or for ever when they are pinned.
@@ -39,7 +41,7 @@ package struct PlacementCandidate: Sendable {
     private(set) var holdsCPU = false
     /// Whole devices.
     let devices: Int
-    let spread: JobSpecification.Spread
+    private(set) var spread: JobSpecification.Spread
     /// Whether every node that takes jobs will do, if it has room.
     private(set) var isUnconstrained: Bool
 
@@ -69,6 +71,15 @@ package struct PlacementCandidate: Sendable {
             now: now
         )
         (holdsCPU, hasPromise) = (record.holdsCPU, record.hasPromise)
+        guard record.instance != nil, let service = record.parent else { return }
+        (isInstance, likeness) = (true, service.rawValue)
+        if spread == .nodes { spread = .sites }
+    }
+
+    /// A job of the cluster, with the guarantee that it has as an instance of a service.
+    init(_ record: JobRecord, in state: ClusterState, now: Timestamp) {
+        self.init(record, now: now)
+        if pinned == nil, let guarantee = state.guarantee(of: record) { rate = guarantee.rawValue }
     }
 
     /// A job that is not submitted yet, as `job plan` asks about it.
@@ -136,7 +147,7 @@ package struct PlacementCandidate: Sendable {
     }
 
     /// Whether it gets what others leave.
-    var isBestEffort: Bool { pinned == nil && demand == nil }
+    var isBestEffort: Bool { pinned == nil && demand == nil && !isInstance }
 }
 
 /// How a job comes by the checkpoint that it goes on from.

@@ -115,15 +115,18 @@ private struct Room {
             }
             if job.objective == nil, job.isRunning { capacity -= controller.configuration.minimumAllocation }
         }
-        self.capacity = max(capacity, 0.05 * total)
+        capacity = max(capacity, 0.05 * total)
         demands.sort { $0.demand.deadline < $1.demand.deadline }
         // Deadlines that are lost already do not count against a newcomer.
         let kept = DeadlineSelection.keep(
             demands.map(\.demand),
             weights: demands.map(\.weight),
-            capacity: self.capacity
+            capacity: capacity
         )
         promised = zip(demands, kept).filter(\.1).map(\.0.demand)
+        // Services keep their guarantees against a new deadline, but not against those admitted before.
+        let spare = capacity - promised.reduce(0.05 * total) { $0 + $1.work / $1.deadline }
+        self.capacity = capacity - max(0, min(spare, jobs.reduce(0) { $0 + ($1.guarantee?.rawValue ?? 0) }))
         leftNow = max(0, self.capacity - FluidSchedule.latest(promised, capacity: self.capacity).rates.reduce(0, +))
     }
 

@@ -14,7 +14,8 @@ extension QoSController {
     /// 1. Find the largest quantile of remaining work at which all deadlines fit together: the reserve against work
     ///    that was declared too small is then the same for everybody, and as large as the node can afford.
     /// 2. Give everybody what the latest schedule of that work says he must have now.
-    /// 3. Give the rest to the earliest deadline; then to deadlines that are lost; then to best-effort jobs by weight.
+    /// 3. Give the instances of services their guarantees.
+    /// 4. Give the rest to the earliest deadline; then to deadlines that are lost; then to best-effort jobs by weight.
     mutating func plan(_ indices: [Int], free: Double, _ situation: Situation, _ outcomes: inout [Outcome]) {
         let jobs = situation.jobs
         var candidates: [Candidate] = []
@@ -80,6 +81,13 @@ extension QoSController {
         let scale = sum > left ? left / sum : 1
         for (position, floor) in zip(running, floors) { give(floor * scale, to: kept[position].index) }
 
+        let services = bestEffort.filter { jobs[$0].guarantee != nil && jobs[$0].isRunning }
+        let guarantees = services.map { index in
+            let wanted = jobs[index].isStarting == true ? .infinity : jobs[index].guarantee?.rawValue ?? 0
+            return max(0, min(wanted, limit(index)) - given[index])
+        }
+        share(left, among: services, limits: guarantees, jobs, &given, &left)
+
         // Those that are kept have their reserve; what is spare does most good where it may still avert a miss.
         // Not so of a miss that was announced before the job began.
         func isAnnounced(_ index: Int) -> Bool { jobs[index].hasNoPromise ?? false }
@@ -117,8 +125,9 @@ extension QoSController {
         }
         for candidate in surrendered { outcomes[candidate.index].cause = .surrendered }
         for index in overdue { outcomes[index].cause = .overdue }
-        let held = candidates.reduce(0) { $0 + outcomes[$1.index].allocation }
+        let held = (candidates.map(\.index) + services).reduce(0) { $0 + outcomes[$1].allocation }
         for index in bestEffort { outcomes[index].cause = .bestEffort(held: held) }
+        for index in services { outcomes[index].cause = .service }
         predict(candidates.map { ($0.index, $0.work, $0.isKept) }, overdue, capacity: capacity, situation, outcomes)
     }
 

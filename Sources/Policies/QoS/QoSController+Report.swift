@@ -285,9 +285,17 @@ extension QoSController {
         case .paper: return "the paper policy says so"
         case .pinned where job.isHeldForArray == true: return "the admitted deadline of its array needs them"
         case .pinned: return "it was set by hand"
+        case .service where job.isStarting == true: return "it is starting"
+        case .service:
+            let guarantee = job.guarantee ?? .zero
+            let isShort = outcome.allocation < guarantee.rawValue - 0.05
+            return "its service is guaranteed \(guarantee) vCPUs"
+                + (isShort ? ", but deadlines and other instances leave no more" : "")
         case .bestEffort(let held):
+            let others =
+                situation.jobs.contains { $0.guarantee != nil } ? "services and deadlines" : "jobs with deadlines"
             return
-                "it has no deadline, and jobs with deadlines need \(VCPUCount(held)) of \(VCPUCount(situation.capacity)) vCPUs"
+                "it has no deadline, and \(others) need \(VCPUCount(held)) of \(VCPUCount(situation.capacity)) vCPUs"
         case .surrendered where job.hasNoPromise == true:
             return "its deadline was not admitted, so it gets only idle CPU"
         case .surrendered: return "its deadline cannot be met together with the others, so it gets only idle CPU"

@@ -53,6 +53,7 @@ package struct QoSController: Sendable, Codable, Equatable {
         var job: JobID
         var limit: Double
         var pinned: VCPUCount?
+        var guarantee: VCPUCount?
         var isRunning: Bool
         var isOverdue: Bool
     }
@@ -135,12 +136,16 @@ package struct QoSController: Sendable, Codable, Equatable {
         case kept(needed: Double, quantile: Double)
         case surrendered
         case overdue
-        /// Jobs with deadlines hold this many vCPUs.
+        case service
+        /// Jobs with deadlines and services hold this many vCPUs.
         case bestEffort(held: Double)
     }
 
     /// CPU time that a job was guaranteed and wanted while programs outside took it.
     package func withheld(from job: JobID) -> Duration { .seconds(memories[job]?.withheld ?? 0) }
+
+    /// The guarantee that a job had at the last call.
+    package func guarantee(of job: JobID) -> VCPUCount? { signature.first { $0.job == job }?.guarantee }
 
     private mutating func prepare(
         _ jobs: [JobView],
@@ -155,6 +160,7 @@ package struct QoSController: Sendable, Codable, Equatable {
                 job: $0.id,
                 limit: $0.limit(capacity: capacity),
                 pinned: $0.pinnedAllocation,
+                guarantee: $0.guarantee,
                 isRunning: $0.isRunning,
                 isOverdue: $0.deadline.map { $0 <= now } ?? false
             )

@@ -86,11 +86,13 @@ extension NodeController {
     }
 
     /// What the policy is told about a job.
-    func view(_ record: JobRecord) -> JobView {
+    func view(_ record: JobRecord, in state: ClusterState) -> JobView {
         var view = JobView(id: record.id, specification: record.specification, submitted: record.submitted)
         view.cpuLimit = record.cpuLimit
         view.pinnedAllocation = record.heldAllocation
         if record.heldAllocation != record.pinnedAllocation { view.isHeldForArray = true }
+        view.guarantee = state.guarantee(of: record)
+        view.isStarting = record.instance.map { $0.readySince == nil && $0.retirement == nil }
         view.hasNoPromise = record.admission.map {
             record.specification.objective != nil && [.infeasible, .bestEffort].contains($0.verdict)
         }
@@ -150,7 +152,7 @@ extension NodeController {
         let began = ContinuousClock.now
         let records = jobsHere(among: concerned ?? jobsOfConcern(state))
         let allocations = qos.decide(
-            jobs: records.map(view),
+            jobs: records.map { view($0, in: state) },
             capacity: settings.capacity,
             outside: outside,
             now: policyMoment()
@@ -187,7 +189,14 @@ extension NodeController {
         if !changes.isEmpty { writer.flush() }
     }
 
-    /// The same without a write of its own, which would be one in five of a short job's.
+    /// Applies a service's new guarantee without waiting for the next pass.
+    func followGuarantees(of jobs: [JobID], _ state: ClusterState) {
+        let instances = jobs.flatMap { state.service($0)?.instances ?? [] }.filter { runners[$0.id]?.container != nil }
+        guard instances.contains(where: { qos.guarantee(of: $0.id) != state.guarantee(of: $0) }) else { return }
+        writer.add(decide(state), at: now())
+    }
+
+    /// Allocates the CPUs without a write of its own, which would be one in five of a short job's.
     func decideForStart() async { writer.add(decide(await newestState), at: now()) }
 
     // MARK: History
@@ -252,7 +261,9 @@ extension NodeController {
             } ?? jobsHere(among: jobsOfConcern(state))
         let answer = qos.admit(
             candidate,
-            among: (others + rivals.filter { rival in !others.contains { $0.id == rival.id } }).map(view),
+            among: (others + rivals.filter { rival in !others.contains { $0.id == rival.id } }).map {
+                view($0, in: state)
+            },
             capacity: other?.vcpus ?? settings.capacity,
             now: moment
         )

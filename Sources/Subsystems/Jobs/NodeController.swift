@@ -215,6 +215,7 @@ package import Telemetry
             if runner.isEmpty { runners[job] = nil }
         }
         if hasFreedRoom { beginAssigned(state) }
+        followGuarantees(of: jobs, state)
         collecting.continuation.yield()
     }
 

@@ -24,6 +24,7 @@ struct Roster: Sendable {
         var network: [String?]?
         /// Where a checkpoint can go is a matter of its own for each.
         var checkpoint: [String]?
+        var avoided: [NodeID]
     }
 
     private(set) var records: [NodeRecord] = []
@@ -109,7 +110,7 @@ struct Roster: Sendable {
 
     // MARK: Pools
 
-    mutating func pool(of record: JobRecord, line: inout Line, now: Timestamp) -> Int {
+    mutating func pool(of record: JobRecord, avoiding nodes: [NodeID], line: inout Line, now: Timestamp) -> Int {
         let (terms, resources) = (record.specification.terms, record.specification.resources)
         // For a job that runs it tells only whom it competes with.
         let waits = record.state == .queued
@@ -125,7 +126,8 @@ struct Roster: Sendable {
             requiredCPUs: record.specification.requiredCPUs,
             pinned: waits ? record.heldAllocation : nil,
             network: waits ? record.specification.network.map { [$0.text, record.address?.description] } : nil,
-            checkpoint: entry.map { ["\(record.id) \($0.generation)"] + $0.holders.map(\.rawValue) }
+            checkpoint: entry.map { ["\(record.id) \($0.generation)"] + $0.holders.map(\.rawValue) },
+            avoided: nodes
         )
         if let index = pools.index(forKey: wish) { return pools.values[index].number }
         var specification = record.specification
@@ -143,7 +145,8 @@ struct Roster: Sendable {
     private func members(_ wish: Wish, _ job: PlacementCandidate) -> [Int] {
         guard wish.queue.flatMap(shares.queue)?.isStopped != true else { return [] }
         return present.filter { view in
-            guard views[view].record.deviceCount >= wish.gpus else { return false }
+            let node = views[view].record
+            guard node.deviceCount >= wish.gpus, !wish.avoided.contains(node.node) else { return false }
             switch UnschedulableReason.first(to: job, on: views[view]) {
             case nil, .memory, .devices, .addresses: return views[view].means.isOpen
             case .disk(_, let total, let wanted): return wanted <= total && views[view].means.isOpen
@@ -155,8 +158,9 @@ struct Roster: Sendable {
     // MARK: Jobs
 
     /// Counts a job to nodes, and gives their numbers in the line.
-    mutating func add(_ record: JobRecord, to nodes: [NodeID], now: Timestamp) -> [Int] {
-        let (numbers, guest) = (nodes.compactMap { viewNumbers[$0] }, Guest(PlacementCandidate(record, now: now)))
+    mutating func add(_ record: JobRecord, to nodes: [NodeID], in state: ClusterState, now: Timestamp) -> [Int] {
+        let numbers = nodes.compactMap { viewNumbers[$0] }
+        let guest = Guest(PlacementCandidate(record, in: state, now: now))
         places[record.id] = numbers
         return numbers.compactMap { view in
             jobs[view].append(guest)

@@ -102,7 +102,8 @@ extension Scheduler {
         beside booked: [Pass.Booked],
         budget: inout Int
     ) -> Start? {
-        let (job, offered) = (PlacementCandidate(record, now: now), offer.nodes.map { roster.parts[$0].view })
+        let job = PlacementCandidate(record, in: state, now: now)
+        let offered = offer.nodes.map { roster.parts[$0].view }
         roster.refresh(job.spread == .sites ? roster.present : offered, for: job, state, now: now)
         let views = job.pinned == nil ? offered : offered.filter { !isInTheWayOfPromises(job, on: $0, booked) }
         let selection = Placement.select(job, among: roster.views, only: views, exactBudget: &budget)
@@ -184,6 +185,9 @@ extension Scheduler {
         if let own, own.start > now { return .reservationPending(own.name, start: own.start) }
         if let queue = terms.queue, state.shares.queue(queue)?.isStopped == true { return .queueStopped(queue) }
         if record.awaitsMachine { return .machineForDeadline }
+        if let node = state.exhaustedNodes(for: record).first {
+            return .vcpus(needed: state.guarantee(of: record) ?? .zero, free: .zero, on: node)
+        }
         let (ticket, job) = (ticket(for: record), PlacementCandidate(record, now: now))
         let hindrance = line.hindrance(to: ticket, now: now.seconds)
         switch hindrance {

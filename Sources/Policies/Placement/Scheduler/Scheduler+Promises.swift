@@ -99,7 +99,7 @@ extension Scheduler {
         (ticket.length, ticket.expected) = (Ticket.unknownLength / 2, Ticket.unknownLength / 2)
         line.remove(record.id)
         roster.remove(record.id)
-        line.run(ticket, on: roster.add(record, to: occupiedNodes(record), now: now), since: now.seconds)
+        line.run(ticket, on: roster.add(record, to: occupiedNodes(record), in: state, now: now), since: now.seconds)
     }
 
     /// The nodes of those waiting jobs that end in time, on the vCPUs that are not pinned when they start.

@@ -62,6 +62,8 @@ package struct Scheduler: Sendable {
         (state, now) = (new, moment)
         var changed = new.changedJobs(since: old) + unsettled
         unsettled = []
+        // Instances take their guarantee from their service.
+        if new.count(of: .services) > 0 { changed += changed.flatMap { new.service($0)?.instances.map(\.id) ?? [] } }
         if suspects != roster.suspects || new.nodes != roster.records {
             roster.update(new.nodes, suspects: suspects, shares: new.shares, line: &line, now: now)
             if !isAnew {
@@ -122,7 +124,7 @@ package struct Scheduler: Sendable {
     mutating func run(_ record: JobRecord, on nodes: [NodeID]) {
         let ticket = besidePromisedArrays(ticket(for: record), of: record)
         let since = ticket.length != Ticket.unknownLength ? now : record.incarnationStarted ?? now
-        line.run(ticket, on: roster.add(record, to: nodes, now: now), since: since.seconds)
+        line.run(ticket, on: roster.add(record, to: nodes, in: state, now: now), since: since.seconds)
     }
 
     /// Whether a job lacks nothing but its moment and room; one that waits for a lost node was told so then.
@@ -159,14 +161,14 @@ package struct Scheduler: Sendable {
         var ticket = Ticket(id: record.id, size: Room(record.demand))
         ticket.array = record.isTask ? record.parent : record.specification.array.map { _ in record.id }
         ticket.account = number(of: record.shareAccount)
-        ticket.pool = roster.pool(of: record, line: &line, now: now)
+        ticket.pool = roster.pool(of: record, avoiding: state.exhaustedNodes(for: record), line: &line, now: now)
         ticket.priority = state.shares.priority(of: record.specification)
         (ticket.rank.weight, ticket.rank.submitted) = (record.specification.weight, record.submitted.rawValue)
         ticket.rank.index = record.index ?? 0
         ticket.holdsCPU = record.holdsCPU
         ticket.makesWay =
             record.specification.terms.longestRun == nil && !ticket.holdsCPU && ticket.size.gpus == 0
-            && record.specification.checkpoint.recovery == .restore
+            && (record.specification.checkpoint.recovery == .restore || record.instance != nil)
         if !record.isPaused, let left = record.runTimeLeft(at: now) {
             ticket.length = max(0.001, left.inSeconds)
             ticket.expected = ticket.length
@@ -226,9 +228,10 @@ package struct Scheduler: Sendable {
 
 extension JobRecord {
     /// Whether it waits for vCPUs of its own: tasks do, and jobs without a deadline that have any terms or
-    /// require their CPUs.
+    /// require their CPUs; an instance of a service shares them, like a job with a deadline, unless it requires them.
     var holdsCPU: Bool {
-        isTask || specification.array != nil
+        guard instance == nil else { return specification.requiredCPUs != nil }
+        return isTask || specification.array != nil
             || specification.objective == nil
                 && (specification.terms != SchedulingOptions() || specification.requiredCPUs != nil)
     }

@@ -1,0 +1,22 @@
+package import ClusterState
+package import JobModel
+
+extension ClusterState {
+    /// The vCPUs that an instance of a service is guaranteed; nil for other jobs.
+    package func guarantee(of job: JobRecord) -> VCPUCount? {
+        guard job.instance != nil else { return nil }
+        return job.parent.flatMap(self.job)?.service?.guarantee ?? .zero
+    }
+
+    /// The nodes on which a further instance would not help, because its service already lacks CPU there.
+    ///
+    /// An instance that the service's minimum or an update needs takes any node.
+    func exhaustedNodes(for job: JobRecord) -> [NodeID] {
+        guard job.state == .queued, job.instance?.wasReady == false, let service = job.parent.flatMap(self.service),
+            service.status.limit == .noCapacity, service.status.update == nil,
+            case .range(let minimum, _) = service.bounds
+        else { return [] }
+        let nodes = service.instances.filter(\.isServing).compactMap(\.node)
+        return nodes.count >= minimum ? Set(nodes).sorted() : []
+    }
+}
