@@ -39,7 +39,13 @@ ON_BOTH_RELEASES = (
     job_checks.reboot,
 )
 CLUSTER = (cluster_checks.join, cluster_checks.whole_life, cluster_checks.lease, cluster_checks.lease_without_agent)
-NETWORK = (network_checks.reach, network_checks.networkd, network_checks.ufw, network_checks.docker)
+NETWORK = (
+    network_checks.reach,
+    network_checks.ingress,
+    network_checks.networkd,
+    network_checks.ufw,
+    network_checks.docker,
+)
 # On each machine they run in this order.
 CHECKS = [
     *(Check("debian12", (3,), body) for body in (*ON_BOTH_RELEASES, package_checks.purge, package_checks.upgrade)),

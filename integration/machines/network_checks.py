@@ -1,5 +1,8 @@
 """The containers' network between two machines, alone and beside other programs that manage networks."""
 
+import json
+import shlex
+
 from check import Setting
 from expectations import each, eventually, expect, expect_equal
 from job import Job
@@ -49,6 +52,35 @@ def reach(setting: Setting) -> None:
         client.command("exec", f"/usr/bin/ping -c 1 -w 20 {servers.addresses[server]}")
 
     each(servers.expect_connected, ping, first.expect_no_problem)
+
+
+def ingress(setting: Setting) -> None:
+    """HAProxy serves while the agent is stopped, and the restarted agent adopts it and gives it a new version."""
+    first = setting.cluster()
+    first.run("godwit network enable")
+    setting.afterwards(first, "sed -i /^GODWIT_INGRESS_HTTP=/d /etc/default/godwitd; systemctl restart godwitd")
+    setting.afterwards(first, "godwit service remove shop --wait")
+    first.run("echo GODWIT_INGRESS_HTTP=80 >>/etc/default/godwitd; systemctl restart godwitd", seconds=180)
+    service = {"service": "shop", "image": {"rootfs": ROOTFS}, "port": 8080, "route": {"host": "shop.example.org"}}
+
+    def expect_answer(version: str) -> None:
+        answer = first.run("curl --silent --fail --max-time 10 --header 'Host: shop.example.org' http://127.0.0.1/")
+        expect_equal("the answer", answer, version)
+
+    def apply(version: str) -> None:
+        document = json.dumps(service | {"command": ["sh", "/workload", version, "serve"]})
+        first.run(f"echo {shlex.quote(document)} | godwit service apply - --wait", seconds=240)
+        eventually(lambda: expect_answer(version))
+
+    apply("one")
+    master = first.run("cat /run/godwit/ingress/pid")
+    setting.afterwards(first, "systemctl start godwitd")
+    first.run("systemctl stop godwitd", seconds=120)
+    expect_answer("one")
+    first.run("systemctl start godwitd; systemctl restart godwitd", seconds=360)
+    apply("two")
+    expect_equal("HAProxy's master process", first.run("cat /run/godwit/ingress/pid"), master)
+    first.expect_no_problem()
 
 
 def networkd(setting: Setting) -> None:
