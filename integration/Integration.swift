@@ -23,7 +23,7 @@ let scenarios: [any Scenario.Type] = [
     DayCommands.self,
     FilesInAndOut.self, RegistryRequests.self, MachineShutdown.self, LeaseLoss.self,
     BackupAndRestore.self, LogsAcrossRestart.self, GatewayInterfaces.self,
-    ServiceUpdates.self, ServiceFailures.self, ServiceScaling.self,
+    ServiceUpdates.self, ServiceFailures.self, ServiceScaling.self, ServiceBenchmark.self,
 ]
 
 let usage = """
@@ -34,7 +34,7 @@ let usage = """
 
     Runs scenarios against real agents, containers and checkpoints; must run as root.
 
-      --all              every scenario
+      --all              every scenario but ServiceBenchmark
       --short            a short one for every promise
       --at-once N        how many run at a time; those that measure the machine run alone
                          (default 1)
@@ -98,7 +98,7 @@ enum Integration {
             let word = words.removeFirst()
             switch word {
             case "--all": wantsAll = true
-            case "--short": chosen += scenarios.filter { !$0.isLong }.map { $0.name }
+            case "--short": chosen += scenarios.filter { !$0.isLong && !$0.isBenchmark }.map { $0.name }
             case "--at-once":
                 guard let count = Int(value(of: word)), count > 0 else { fail("--at-once needs a number") }
                 width = count
@@ -138,7 +138,7 @@ enum Integration {
         guard geteuid() == 0 else { fail("containers need root") }
 
         if let parent { SideBySide.endWith(parent: parent) }
-        let selected = scenarios.filter { wantsAll || chosen.contains($0.name) }
+        let selected = scenarios.filter { wantsAll && !$0.isBenchmark || chosen.contains($0.name) }
         if selected.count == 1, selected[0] is any SitesScenario.Type { ThreeSites.leaveNetworkOfMachine() }
         await ScenarioRun.removeLeftovers()
         if parent == nil { say("seed \(options.seed)\n") }

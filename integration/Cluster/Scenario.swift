@@ -16,6 +16,8 @@ protocol Scenario: Sendable {
     static var isUrgent: Bool { get }
     /// Whether it is left to `--all`, because a shorter one tries the same promise or it needs the optimised programs.
     static var isLong: Bool { get }
+    /// Whether it only measures, and runs only when it is named.
+    static var isBenchmark: Bool { get }
     func run(_ run: ScenarioRun) async throws
 }
 
@@ -23,6 +25,7 @@ extension Scenario {
     static var needsWholeMachine: Bool { false }
     static var isUrgent: Bool { false }
     static var isLong: Bool { false }
+    static var isBenchmark: Bool { false }
 }
 
 /// What a run of scenarios is told.

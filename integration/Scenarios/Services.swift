@@ -29,7 +29,8 @@ extension ServiceScenario {
         var words = ["GODWIT_SITES=\(ThreeSites.label)", "python3", "-B", "integration/services/main.py"]
         words += [Self.module, run.programs, run.folder]
         for agent in sites.cluster.agents { words.append("\(agent.name)=\(agent.host)=\(await agent.pid ?? 0)") }
-        let result = try await ProcessRunner.run(ProgramCommand("env", words), timeout: .seconds(600))
+        let limit = Duration.seconds(Self.isBenchmark ? 3600 : 600)
+        let result = try await ProcessRunner.run(ProgramCommand("env", words), timeout: limit)
         for line in result.outputText.split(separator: "\n") { run.note(String(line)) }
         try expectInTime(!result.hasTimedOut, "the checks did not end")
         try expectInTime(result.exit != .exited(code: Verdict.late.rawValue), result.errorText)
@@ -68,4 +69,15 @@ struct ServiceScaling: ServiceScenario {
     static let module = "scaling"
     static let nodes = ["north3"]
     static let needsWholeMachine = true
+}
+
+/// The figures of services on the page of performance.
+struct ServiceBenchmark: ServiceScenario {
+    static let name = "ServiceBenchmark"
+    static let promise = "none; it measures updates, restarts, waking, scaling and idle memory when it is named"
+    static let module = "benchmark"
+    static let nodes = ["north3", "north2"]
+    static let ownSettings = ["north2": ["limits.schedulesJobs=true"]]
+    static let needsWholeMachine = true
+    static let isBenchmark = true
 }

@@ -27,6 +27,18 @@ def is_running(process: int) -> bool:
         return False
 
 
+def resident_megabytes(processes: list[int]) -> float:
+    pages = sum(int(Path(f"/proc/{process}/statm").read_text().split()[1]) for process in processes)
+    return pages * os.sysconf("SC_PAGE_SIZE") / 1e6
+
+
+def compile_web(folder: Path) -> Path:
+    source = Path(__file__).parent / "../workloads/web.c"
+    # The linker warns about getaddrinfo, whose DNS client is linked in all the same.
+    subprocess.run(["cc", "-O1", "-static", "-pthread", "-Wl,-w", "-o", folder / "web", source], check=True)
+    return folder / "web"
+
+
 class Node:
     """A running agent, which can be killed and started again in the same way."""
 
@@ -68,9 +80,7 @@ class Cluster:
         self.ingress = nodes[0]
         self.root = folder / "web"
         self.root.mkdir()
-        source = Path(__file__).parent / "../workloads/web.c"
-        # The linker warns about getaddrinfo, whose DNS client is linked in all the same.
-        subprocess.run(["cc", "-O1", "-static", "-pthread", "-Wl,-w", "-o", self.root / "web", source], check=True)
+        compile_web(self.root)
         self.services: list[Service] = []
         self.jobs: list[str] = []
 

@@ -6,17 +6,14 @@ import subprocess
 import time
 
 from client import Load, WebSocket, values
-from cluster import Cluster, Service, processes_of, reachable
+from cluster import Cluster, processes_of, reachable
 from expectations import eventually, expect, expect_in_time, note
 
 
-def kill_instance(service: Service, load: Load) -> float:
-    """Returns the seconds until a new server has answered."""
-    count = len(instances := service.instances("ready"))
-    known = eventually(
-        "answers of all instances", lambda: len(found := values(load.next(12), "token")) == count and found
-    )
-    (process,) = processes_of(instances[0])
+def seconds_until_replaced(load: Load, count: int, process: int) -> float:
+    """Kills one of `count` servers, and waits until a new one has answered."""
+    eventually("answers of all instances", lambda: len(values(load.answers[:], "token")) == count)
+    known = values(load.answers[:], "token")
     killed = time.monotonic()
     os.kill(process, signal.SIGKILL)
 
@@ -30,7 +27,7 @@ def instance(cluster: Cluster) -> None:
     """A killed instance costs no GET, and is restarted at once."""
     shop = cluster.service("shop", instances=3).begin()
     with Load(shop.endpoint, "/slow/50") as load:
-        seconds = kill_instance(shop, load)
+        seconds = seconds_until_replaced(load, 3, processes_of(shop.instances()[0])[0])
     note(f"the replacement answered after {seconds:.2f} s; {load}")
     load.expect_no_loss()
     expect_in_time("the replacement", seconds, 5)

@@ -20,7 +20,7 @@ def await_sleep(service: Service) -> dict[str, Any]:
 
 
 def sleep(cluster: Cluster) -> None:
-    """An idle service sleeps, requests wait while it wakes with its memory, and a damaged checkpoint means a cold start."""
+    """An idle service sleeps, and requests wait until it wakes: warm, or cold if its checkpoint is damaged."""
     nap = cluster.service("nap", **SLEEPY).begin(START_MS="1000")
     before = nap.endpoint.get()
     for _ in range(2):
@@ -53,13 +53,13 @@ def seconds_until_kept(answers: list[Answer], step: float) -> float:
     return max((sent - step for sent in slow if is_broken(sent - 0.5)), default=0)
 
 
-def step_load(cluster: Cluster, seconds: float) -> tuple[Load, float]:
+def step_load(cluster: Cluster, name: str, seconds: float) -> tuple[Load, float]:
     """Raises the load from an eighth to half of the CPUs, beside greedy jobs; returns the time to recover."""
     cpus = len(os.sched_getaffinity(0))
     objective = {"latency": f"{LATENCY_SECONDS}s", "percentile": 95}
-    fast = cluster.service("fast", resources={"cpus": cpus, "memory": "64MiB"}, objective=objective).begin()
+    fast = cluster.service(name, resources={"cpus": cpus, "memory": "64MiB"}, objective=objective).begin()
     for number in range(3):
-        cluster.submit(f"greedy-{number}", "burn", cpus, resources={"cpus": cpus})
+        cluster.submit(f"{name}-greedy-{number}", "burn", cpus, resources={"cpus": cpus})
     with Load(fast.endpoint, "/burn/10", rate=12.5 * cpus) as load:
         time.sleep(3)
         load.rate *= 4
@@ -75,7 +75,7 @@ def step_load(cluster: Cluster, seconds: float) -> tuple[Load, float]:
 def latency(cluster: Cluster) -> None:
     """After a fourfold step in load a service is soon within its objective, and an admitted deadline is still met."""
     cluster.submit("due", "burn", 1, 3, objective={"cpuTime": "4s", "deadline": "20s"})
-    load, recovery = step_load(cluster, 8)
+    load, recovery = step_load(cluster, "fast", 8)
     load.expect_no_loss()
     expect_in_time("the return to the objective", recovery, 5)
     cluster.godwit("job", "wait", "due", "--timeout", "60s")
@@ -84,7 +84,7 @@ def latency(cluster: Cluster) -> None:
 
 
 def instances(cluster: Cluster) -> None:
-    """Requests in flight add instances, `service scale` removes them without loss, and more CPU is not offered in vain."""
+    """Requests in flight add instances, `service scale` removes them without loss, and a slow backend gets none."""
     wide = cluster.service("wide", instances={"min": 1, "max": 3}, objective={"requests": 4}).begin()
     stuck = cluster.service("stuck", instances={"min": 1, "max": 3}, objective={"latency": "50ms"}).begin()
     with Load(wide.endpoint, "/slow/500", "POST", rate=40) as load, Load(stuck.endpoint, "/slow/200", rate=20):
