@@ -292,6 +292,7 @@ let layers: [[Target]] = [
         tests("QueueingTests", ["Queueing"]),
         tests("ElasticityTests", ["Elasticity"]),
         tests("PlacementTests", ["Placement"]),
+        tests("ServicePlanningTests", ["ServicePlanning"]),
         tests("SWIMTests", ["ClusterSim"]),
         tests("RaftTests", ["Raft"], data: ["Scripts"]),
         tests("ResourceSamplesTests", ["ResourceSamples"], data: ["Fixtures"]),

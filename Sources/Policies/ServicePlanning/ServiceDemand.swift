@@ -57,8 +57,13 @@ struct ServiceReading {
 struct LatencyModel {
     /// The CPU seconds that a request takes.
     var cost = 0.0
-    /// The vCPUs that an instance used when it was too slow, which may be far below its width (a global lock).
-    var ceiling = Double.infinity
+    /// The most vCPUs that an instance has used.
+    var peak = 0.0
+    /// Whether busy instances have been too slow with their full guarantee.
+    var wasOverloaded = false
+
+    /// The vCPUs that an instance can use, which may be far below its width (a global lock).
+    var ceiling: Double { wasOverloaded ? peak : .infinity }
 }
 
 /// What a service's load asks for at one moment, before delays and bounds.
@@ -107,6 +112,7 @@ struct ServiceDemand {
         _ model: inout LatencyModel
     ) {
         value = reading.traffic.latency(percentile: percentile) ?? 0
+        model.peak = max(model.peak, reading.peak)
         // A request cannot have used more CPU than its duration allows; the rest is background work.
         if let cost = reading.cost { model.cost = min(cost, value * reading.width) }
         // In an M/M/1 queue, a percentile of the response time is -ln(1 - p) * cost / (CPU given - CPU used).
@@ -129,7 +135,7 @@ struct ServiceDemand {
         } else if !isBusy {
             limit = .notCPUBound
         } else if reading.guarantee >= reading.width {
-            model.ceiling = max(reading.peak, 0.5 * min(1, reading.width))
+            (model.peak, model.wasOverloaded) = (max(model.peak, 0.5 * min(1, reading.width)), true)
             if busiest >= 0.85, reading.width > 1.1 { limitAtMaximum = .singleThread }
         }
         let helps = limit == nil || limit == .noCapacity

@@ -60,7 +60,7 @@ package struct ServiceScaler: Sendable {
 
         let reading = ServiceReading(service, load: load, now: now)
         let demand = ServiceDemand(reading, target: service.settings.target, model: &memory.model)
-        let guarantee = Self.guarantee(for: demand, reading, &memory, now: now)
+        var guarantee = Self.guarantee(for: demand, reading, &memory, now: now)
         var (desired, limit) = Self.instances(of: service, demand, reading, &memory, now: now)
         var cause = ServiceCommand.ScalingCause.measured(demand.value)
         if case .range(0, let maximum) = service.bounds {
@@ -70,6 +70,11 @@ package struct ServiceScaler: Sendable {
             } else if Self.isIdle(service, load: load, now: now) {
                 (desired, limit, cause) = (0, nil, .idle)
             }
+        }
+        if desired > 0, desired < status.desired {
+            // The remaining instances take over the load at once.
+            guarantee = min(reading.width, guarantee * Double(status.desired) / Double(desired))
+            memory.guarantee = Surplus()
         }
         guard desired != status.desired || guarantee != reading.guarantee || limit != status.limit else { return nil }
         if limit != status.limit { memory.limitChanged = now }

@@ -1,0 +1,182 @@
+import ClusterState
+import JobModel
+import ServicePlanning
+import Testing
+
+@testable import JobRules
+
+/// A service whose instances are queues beside greedy jobs, so that each gets exactly its allocation.
+private struct QueueModel {
+    private static let tick = 0.25
+
+    /// Requests a second, and the CPU seconds and other seconds that each takes.
+    var (rate, cost, delay) = (20.0, 0.01, 0.0)
+    /// The vCPUs that an instance can use, and that its node has left for it.
+    var (threads, room) = (8.0, 8.0)
+    var waiting = 0
+    private(set) var view: ServiceView
+    private(set) var latency = 0.0
+    private(set) var commands = 0
+    private var now = Timestamp(seconds: 1_700_000_000)
+    private var backlog = 0.0
+    private var scaler = ServiceScaler()
+    private var load: ServiceLoad
+
+    var status: ServiceStatus { view.status }
+
+    init(_ target: ScalingTarget?, instances: ClosedRange<Int> = 1...6, cpus: VCPUCount = 2) throws {
+        var specification = JobSpecification(name: "shop", kind: .batch, image: .rootFolder(path: "/r"))
+        specification.resources.cpus = cpus
+        let (id, user) = (JobID(rawValue: "shopaaaaaaaa"), UserID(rawValue: "ada"))
+        var (state, settings) = (ClusterState(), ServiceSettings())
+        _ = state.apply(.job(.submit(Submission(id: id, specification: specification, submitter: user, time: now))))
+        settings.target = target
+        settings.instances = .range(minimum: instances.lowerBound, maximum: instances.upperBound)
+        view = ServiceView(record: try #require(state.job(id)), settings: settings, status: .init(), instances: [])
+        view.status.desired = 1
+        load = ServiceLoad(since: now)
+    }
+
+    mutating func elect() { (scaler, load) = (ServiceScaler(), ServiceLoad(since: now)) }
+
+    mutating func run(_ seconds: Double) {
+        for _ in 0..<Int(seconds / Self.tick) {
+            follow()
+            now = now + .seconds(Self.tick)
+            load.receive(serve(), from: NodeID(rawValue: "node"), now: now)
+            load.prune(keeping: [view.record.id], now: now)
+            let command = scaler.command(for: view, load: load, now: now)
+            guard case .scaleService(_, let desired, let guarantee, let limit, _, _) = command else { continue }
+            (view.status.desired, view.status.guarantee, view.status.limit) = (desired, guarantee, limit)
+            commands += 1
+        }
+    }
+
+    private mutating func follow() {
+        view.instances = Array(view.instances.prefix(status.desired))
+        while view.instances.count < status.desired {
+            var (record, flow) = (view.record, Flow())
+            flow.instance = InstanceStatus(version: 1)
+            flow.instance?.readySince = now
+            (record.id, record.flow) = (JobID(rawValue: "instance\(view.instances.count)"), flow)
+            view.instances.append(record)
+        }
+    }
+
+    /// One tick of an M/M/1 queue in each instance, with a backlog while it is overloaded.
+    private mutating func serve() -> ServiceReport {
+        var (report, proxy) = (ServiceReport(), ProxyTraffic())
+        let count = Double(max(1, view.instances.count))
+        let allocation = min(room, max(0.01, status.guarantee.rawValue))
+        let (speed, demand) = (min(allocation, threads), rate * cost / count)
+        let used = min(speed, demand + backlog / Self.tick)
+        // Clients give up after a second.
+        backlog = min(speed, backlog + (demand - used) * Self.tick)
+        latency = delay + backlog / speed + 3 * cost / max(0.02, min(1, speed - demand))
+        for instance in view.instances {
+            var (usage, server) = (InstanceUsage(), ProxyTraffic.Server())
+            (usage.used, usage.allocation) = (VCPUCount(used), VCPUCount(allocation))
+            usage.busiestThread = VCPUCount(used / threads)
+            server.requests = Int((used / cost * Self.tick).rounded())
+            server.inFlight = Int((rate / count * latency).rounded())
+            (report.usage[instance.id], proxy.servers[instance.id]) = (usage, server)
+            if server.requests > 0 { proxy.latencies[Int(latency * 1000), default: 0] += server.requests }
+        }
+        proxy.waiting = waiting
+        (report.period, report.proxy) = (.seconds(Self.tick), [view.record.id: proxy])
+        return report
+    }
+}
+
+struct ServiceScalerTests {
+    private static let objective = ScalingTarget.latency(limit: .milliseconds(200), percentile: 95)
+
+    /// A service that has been within its objective for long.
+    private func settled(instances: ClosedRange<Int> = 1...6) throws -> QueueModel {
+        var model = try QueueModel(Self.objective, instances: instances)
+        model.run(120)
+        try #require(model.latency <= 0.2 && model.status.desired == 1)
+        return model
+    }
+
+    @Test func `A steady load keeps a small guarantee and causes no writes`() throws {
+        var model = try settled()
+        let commands = model.commands
+        model.run(300)
+        #expect(model.commands == commands)
+        #expect(model.status.guarantee < 0.7)
+    }
+
+    @Test func `A fourfold step is met with CPU in two seconds, which is given back later`() throws {
+        var model = try settled()
+        model.rate *= 4
+        model.run(2)
+        #expect(model.latency <= 0.2)
+        model.run(20)
+        #expect(model.status.desired == 1 && model.status.limit == nil)
+        let raised = model.status.guarantee
+        model.rate /= 4
+        model.run(20)
+        #expect(model.status.guarantee == raised)
+        model.run(60)
+        #expect(model.status.guarantee < 0.7 && model.latency <= 0.2)
+    }
+
+    @Test(arguments: [8.0, 1.0])
+    func `Instances are added when CPU is not enough, and removed without flapping`(threads: Double) throws {
+        var model = try settled()
+        (model.rate, model.threads) = (300, threads)
+        model.run(20)
+        for _ in 0..<200 {
+            model.run(2)
+            try #require(model.latency <= 0.2, "with \(model.status)")
+        }
+        #expect(model.status.desired > 1)
+        model.rate = 20
+        model.run(400)
+        #expect(model.status.desired == 1)
+    }
+
+    @Test func `A slow database gets no instances, and is named`() throws {
+        var model = try settled()
+        model.delay = 0.5
+        model.run(30)
+        #expect(model.status.limit == .notCPUBound && model.status.desired == 1)
+        model.delay = 0
+        model.run(15)
+        #expect(model.status.limit == nil)
+    }
+
+    @Test(arguments: [(1.0, 8.0, ScalingLimit.singleThread), (8, 8, .maximumInstances), (8, 0.5, .noCapacity)])
+    func `A service that cannot be helped says why`(threads: Double, room: Double, limit: ScalingLimit) throws {
+        var model = try settled(instances: 1...2)
+        (model.rate, model.threads, model.room) = (1000, threads, room)
+        model.run(40)
+        #expect(model.status.limit == limit && model.status.desired == 2)
+    }
+
+    @Test func `CPU use and requests in flight give their number of instances`() throws {
+        var byCPU = try QueueModel(.cpuUse(0.5), cpus: 1)
+        byCPU.rate = 190
+        byCPU.run(200)
+        #expect(byCPU.status.desired == 4)
+        var byRequests = try QueueModel(.requestsInFlight(10))
+        (byRequests.rate, byRequests.cost, byRequests.delay) = (24, 0.001, 1)
+        byRequests.run(200)
+        #expect(byRequests.status.desired == 3)
+    }
+
+    @Test func `An idle service sleeps, counted from the present leader, and a request wakes it`() throws {
+        var model = try settled(instances: 0...6)
+        model.rate = 0
+        model.run(200)
+        model.elect()
+        model.run(290)
+        #expect(model.status.desired == 1)
+        model.run(20)
+        #expect(model.status.desired == 0)
+        model.waiting = 1
+        model.run(0.25)
+        #expect(model.status.desired == 1)
+    }
+}
