@@ -75,7 +75,6 @@ static void *converse(void *connection) {
     char line[1024], path[256] = "", client[64] = "", body[512];
     setsockopt(peer, IPPROTO_TCP, TCP_NODELAY, &(int){1}, sizeof(int));
     while (fgets(line, sizeof line, input)) {
-        if (sscanf(line, "PROXY %*s %63s", client) == 1) continue;
         if (!*path && sscanf(line, "%*s %255s HTTP", path) == 1) continue;
         if (strncasecmp(line, "x-forwarded-for:", 16) == 0) sscanf(line + 16, "%63s", client);
         if (strncasecmp(line, "upgrade:", 8) == 0) is_upgraded = 1;
