@@ -198,8 +198,9 @@ let layers: [[Target]] = [
             module(
                 "Control",
                 [
-                    "JobFile", "ResourceSamples", "Checkpointing", "Queueing", "Placement", "SWIM", "YAML", "Storage",
-                    "ImageStore", "GPU", "Gossip", "Secrets", "Copies", "Jobs", "Cluster", "Certificates",
+                    "JobFile", "ResourceSamples", "Checkpointing", "Queueing", "Placement", "ServicePlanning", "SWIM",
+                    "YAML", "Storage", "ImageStore", "GPU", "Gossip", "Secrets", "Copies", "Jobs", "Cluster",
+                    "Certificates",
                 ]
             ),
             module(

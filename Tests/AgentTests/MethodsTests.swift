@@ -40,7 +40,7 @@ struct MethodsTests {
 
     /// Whatever is not named here is refused to them, so a new method is closed until somebody decides otherwise.
     private static let forReaders: Set<WireMethod> = [
-        .siteRuleList, .guestList, .scaleShow,
+        .serviceList, .serviceShow, .siteRuleList, .guestList, .scaleShow,
         .echo, .status, .nodeList, .nodeShow, .jobPlan, .jobList, .jobShow, .jobWatch, .jobExplain, .jobLogs, .jobGraph,
         .clusterMembers, .clusterVoters, .sharesShow, .clusterEvents, .revocationList, .authorityList, .checkpointList,
         .checkpointShow, .accessShow, .siteList, .siteShow, .siteTrace, .networkShow,
@@ -49,7 +49,7 @@ struct MethodsTests {
     private static let forSubmitters = forReaders.union([
         .jobSubmit, .jobCheckpoint, .jobRestore, .jobResize, .jobCancel, .jobMigrate, .jobSteer, .checkpointVerify,
         .checkpointExport, .checkpointImport, .checkpointRemove, .portOpen, .portConnect, .jobRestart, .jobTrigger,
-        .jobExec,
+        .jobExec, .serviceApply, .servicePlan, .serviceChange,
         .secretSet, .secretList, .secretRemove, .fileUpload, .imageFind,
         .keptList, .keptFetch, .keptRetry, .keptDiscard,
     ])

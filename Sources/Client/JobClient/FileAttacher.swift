@@ -41,7 +41,9 @@ final class FileAttacher {
                     continue
                 }
                 let key = "\(need) \(path)"
-                if known[key] == nil { known[key] = .some(try await attachment(need, path)) }
+                if known[key] == nil {
+                    known[key] = .some(try await attachment(need, path, isService: job.service != nil))
+                }
                 guard case let attachment?? = known[key] else { continue }
                 if need == .input, digests.contains(where: { $0 ?? attachment.sha256 != attachment.sha256 }) {
                     throw RPCFailure.local(
@@ -61,7 +63,11 @@ final class FileAttacher {
         return (try? JobSpecificationParser.parse(root, folder: folder, now: now)).map { [$0] } ?? []
     }
 
-    private func attachment(_ need: JobSpecification.Need, _ path: String) async throws -> WireEnclosure? {
+    private func attachment(
+        _ need: JobSpecification.Need,
+        _ path: String,
+        isService: Bool
+    ) async throws -> WireEnclosure? {
         var attachment = WireEnclosure()
         attachment.path = path
         switch need {
@@ -74,7 +80,9 @@ final class FileAttacher {
             }
             return attachment
         case .image:
-            guard try await isLacking(image: path) else { return nil }
+            guard files.exists(path), !files.isRootFolder(path) else { return nil }
+            // A service's version must keep its image when the file is replaced.
+            if !isService, try await !isLacking(image: path) { return nil }
             attachment.need = .image
         case .input: attachment.need = .input
         }
@@ -91,10 +99,9 @@ final class FileAttacher {
         return attachment
     }
 
-    /// Whether the submitter has an image that the leader lacks; an older leader takes none.
+    /// Whether the leader lacks an image; an older leader takes none.
     private func isLacking(image path: String) async throws -> Bool {
-        guard files.exists(path), !files.isRootFolder(path) else { return false }
-        return try await submission.unlessRefused {
+        try await submission.unlessRefused {
             try await !$0.call(.imageFind, .with { $0.path = path }).isOnNode
         } ?? false
     }

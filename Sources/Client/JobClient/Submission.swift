@@ -26,7 +26,7 @@ package struct Submission {
     /// Runs the reading of a path for its digest, which can take long.
     package var whileReading: (String, () async throws -> Void) async throws -> Void = { try await $1() }
 
-    let source: WireDocument
+    var source: WireDocument
     let submitter: SubmitterContext
     let now: () -> Double
     let sleep: (Duration) async throws -> Void

@@ -50,6 +50,7 @@ struct Godwit: ParsableCommand {
         [
             "job": JobGroup.self,
             "run": RunCommand.self,
+            "service": ServiceGroup.self,
             "secret": SecretGroup.self,
             "output": OutputGroup.self,
             "checkpoint": CheckpointGroup.self,

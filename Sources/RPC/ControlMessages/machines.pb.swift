@@ -476,6 +476,11 @@ package nonisolated struct WireCertifyRequest: Sendable {
   /// the organizational unit of that identity
   package var probeUnit: String = String()
 
+  /// with a host name of its routes: asks for a chain and its new key
+  package var service: String = String()
+
+  package var host: String = String()
+
   package var unknownFields = SwiftProtobuf.UnknownStorage()
 
   package init() {}
@@ -1207,7 +1212,7 @@ nonisolated extension WireEnrolRequest: SwiftProtobuf.Message, SwiftProtobuf._Me
 
 nonisolated extension WireCertifyRequest: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
   package static let protoMessageName: String = _protobuf_package + ".CertifyRequest"
-  package static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}request\0\u{1}machine\0\u{1}token\0\u{3}is_newcomer\0\u{1}invitation\0\u{3}probe_identity\0\u{3}probe_unit\0")
+  package static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}request\0\u{1}machine\0\u{1}token\0\u{3}is_newcomer\0\u{1}invitation\0\u{3}probe_identity\0\u{3}probe_unit\0\u{1}service\0\u{1}host\0")
 
   package mutating func decodeMessage<D: SwiftProtobuf.Decoder>(decoder: inout D) throws {
     while let fieldNumber = try decoder.nextFieldNumber() {
@@ -1222,6 +1227,8 @@ nonisolated extension WireCertifyRequest: SwiftProtobuf.Message, SwiftProtobuf._
       case 5: try { try decoder.decodeSingularStringField(value: &self.invitation) }()
       case 6: try { try decoder.decodeSingularStringField(value: &self.probeIdentity) }()
       case 7: try { try decoder.decodeSingularStringField(value: &self.probeUnit) }()
+      case 8: try { try decoder.decodeSingularStringField(value: &self.service) }()
+      case 9: try { try decoder.decodeSingularStringField(value: &self.host) }()
       default: break
       }
     }
@@ -1249,6 +1256,12 @@ nonisolated extension WireCertifyRequest: SwiftProtobuf.Message, SwiftProtobuf._
     if !self.probeUnit.isEmpty {
       try visitor.visitSingularStringField(value: self.probeUnit, fieldNumber: 7)
     }
+    if !self.service.isEmpty {
+      try visitor.visitSingularStringField(value: self.service, fieldNumber: 8)
+    }
+    if !self.host.isEmpty {
+      try visitor.visitSingularStringField(value: self.host, fieldNumber: 9)
+    }
     try unknownFields.traverse(visitor: &visitor)
   }
 
@@ -1260,6 +1273,8 @@ nonisolated extension WireCertifyRequest: SwiftProtobuf.Message, SwiftProtobuf._
     if lhs.invitation != rhs.invitation {return false}
     if lhs.probeIdentity != rhs.probeIdentity {return false}
     if lhs.probeUnit != rhs.probeUnit {return false}
+    if lhs.service != rhs.service {return false}
+    if lhs.host != rhs.host {return false}
     if lhs.unknownFields != rhs.unknownFields {return false}
     return true
   }

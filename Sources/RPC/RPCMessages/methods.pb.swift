@@ -294,6 +294,24 @@ package nonisolated enum WireMethod: SwiftProtobuf.Enum, Swift.CaseIterable {
   /// ClusterBackupRequest -> stream of ClusterBackupReply; in backup.proto
   case clusterBackup // = 233
 
+  /// ServiceApplyRequest -> ServiceApplyReply; these five in services.proto
+  case serviceApply // = 240
+
+  /// ServiceApplyRequest -> ServiceApplyReply
+  case servicePlan // = 241
+
+  /// ServiceListRequest -> ServiceListReply
+  case serviceList // = 242
+
+  /// ServiceShowRequest -> ServiceReply
+  case serviceShow // = 243
+
+  /// ServiceChangeRequest -> ServiceReply
+  case serviceChange // = 244
+
+  /// AccessClaimRequest -> AccessReply
+  case accessClaim // = 245
+
   /// 100 to 139: what agents ask each other; messages in peer.proto. Users are refused.
   case raft // = 100
 
@@ -344,6 +362,9 @@ package nonisolated enum WireMethod: SwiftProtobuf.Enum, Swift.CaseIterable {
 
   /// ServiceReportRequest -> ServiceReportReply
   case serviceReport // = 118
+
+  /// RouteCertificateRequest -> RouteCertificateReply; in services.proto
+  case routeCertificate // = 119
 
   /// TrustFetchRequest -> TrustFetchReply
   case trustFetch // = 120
@@ -465,6 +486,7 @@ package nonisolated enum WireMethod: SwiftProtobuf.Enum, Swift.CaseIterable {
     case 116: self = .checkpointKey
     case 117: self = .jobSecrets
     case 118: self = .serviceReport
+    case 119: self = .routeCertificate
     case 120: self = .trustFetch
     case 126: self = .pathCheck
     case 128: self = .nodeMetrics
@@ -515,6 +537,12 @@ package nonisolated enum WireMethod: SwiftProtobuf.Enum, Swift.CaseIterable {
     case 220: self = .invitationList
     case 221: self = .invitationRevoke
     case 233: self = .clusterBackup
+    case 240: self = .serviceApply
+    case 241: self = .servicePlan
+    case 242: self = .serviceList
+    case 243: self = .serviceShow
+    case 244: self = .serviceChange
+    case 245: self = .accessClaim
     default: self = .UNRECOGNIZED(rawValue)
     }
   }
@@ -592,6 +620,7 @@ package nonisolated enum WireMethod: SwiftProtobuf.Enum, Swift.CaseIterable {
     case .checkpointKey: return 116
     case .jobSecrets: return 117
     case .serviceReport: return 118
+    case .routeCertificate: return 119
     case .trustFetch: return 120
     case .pathCheck: return 126
     case .nodeMetrics: return 128
@@ -642,6 +671,12 @@ package nonisolated enum WireMethod: SwiftProtobuf.Enum, Swift.CaseIterable {
     case .invitationList: return 220
     case .invitationRevoke: return 221
     case .clusterBackup: return 233
+    case .serviceApply: return 240
+    case .servicePlan: return 241
+    case .serviceList: return 242
+    case .serviceShow: return 243
+    case .serviceChange: return 244
+    case .accessClaim: return 245
     case .UNRECOGNIZED(let i): return i
     }
   }
@@ -738,6 +773,12 @@ package nonisolated enum WireMethod: SwiftProtobuf.Enum, Swift.CaseIterable {
     .invitationList,
     .invitationRevoke,
     .clusterBackup,
+    .serviceApply,
+    .servicePlan,
+    .serviceList,
+    .serviceShow,
+    .serviceChange,
+    .accessClaim,
     .raft,
     .propose,
     .join,
@@ -755,6 +796,7 @@ package nonisolated enum WireMethod: SwiftProtobuf.Enum, Swift.CaseIterable {
     .jobEnvironment,
     .checkpointKey,
     .serviceReport,
+    .routeCertificate,
     .trustFetch,
     .pathCheck,
     .nodeMetrics,
@@ -776,5 +818,5 @@ package nonisolated enum WireMethod: SwiftProtobuf.Enum, Swift.CaseIterable {
 // MARK: - Code below here is support for the SwiftProtobuf runtime.
 
 nonisolated extension WireMethod: SwiftProtobuf._ProtoNameProviding {
-  package static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{2}\0METHOD_UNSPECIFIED\0\u{1}METHOD_STATUS\0\u{1}METHOD_NODE_LIST\0\u{1}METHOD_NODE_SHOW\0\u{1}METHOD_NODE_CORDON\0\u{1}METHOD_NODE_DRAIN\0\u{1}METHOD_NODE_UNDRAIN\0\u{1}METHOD_NODE_REMOVE\0\u{1}METHOD_NODE_LEAVE\0\u{1}METHOD_NODE_LOGS\0\u{2}\u{7}METHOD_JOB_SUBMIT\0\u{1}METHOD_JOB_PLAN\0\u{1}METHOD_JOB_LIST\0\u{1}METHOD_JOB_SHOW\0\u{1}METHOD_JOB_WATCH\0\u{1}METHOD_JOB_EXPLAIN\0\u{1}METHOD_JOB_LOGS\0\u{1}METHOD_JOB_CHECKPOINT\0\u{1}METHOD_JOB_RESTORE\0\u{1}METHOD_JOB_RESIZE\0\u{1}METHOD_JOB_CANCEL\0\u{1}METHOD_JOB_MIGRATE\0\u{2}\u{5}METHOD_CLUSTER_MEMBERS\0\u{1}METHOD_CLUSTER_VOTERS\0\u{1}METHOD_CLUSTER_EVENTS\0\u{1}METHOD_KEYRING_LIST\0\u{1}METHOD_KEYRING_ROTATE\0\u{1}METHOD_CERTIFICATE_REVOKE\0\u{1}METHOD_REVOCATION_LIST\0\u{1}METHOD_AUTHORITY_ADD\0\u{1}METHOD_AUTHORITY_REMOVE\0\u{1}METHOD_AUTHORITY_LIST\0\u{1}METHOD_ACCESS_SHOW\0\u{1}METHOD_ACCESS_GATES\0\u{1}METHOD_ACCESS_PATH\0\u{1}METHOD_ACCESS_ACCOUNT\0\u{1}METHOD_ACCESS_VOTERS\0\u{1}METHOD_ACCESS_SCRIPTS\0\u{1}METHOD_CHECKPOINT_LIST\0\u{1}METHOD_CHECKPOINT_SHOW\0\u{1}METHOD_CHECKPOINT_VERIFY\0\u{1}METHOD_CHECKPOINT_EXPORT\0\u{1}METHOD_CHECKPOINT_IMPORT\0\u{1}METHOD_CHECKPOINT_REMOVE\0\u{2}\u{b}METHOD_ECHO\0\u{2}\u{6}METHOD_SITE_LIST\0\u{1}METHOD_SITE_SHOW\0\u{1}METHOD_SITE_TRACE\0\u{2}\u{3}METHOD_SITE_SET\0\u{2}\u{3}METHOD_PORT_OPEN\0\u{1}METHOD_PORT_CONNECT\0\u{1}METHOD_ACCESS_ADDRESS\0\u{1}METHOD_JOB_EXEC\0\u{2}\u{13}METHOD_RAFT\0\u{1}METHOD_PROPOSE\0\u{1}METHOD_JOIN\0\u{2}\u{2}METHOD_GOSSIP_EXCHANGE\0\u{1}METHOD_PEER_PING\0\u{1}METHOD_FORWARD\0\u{1}METHOD_RENEW\0\u{1}METHOD_COPY_FETCH\0\u{1}METHOD_COPY_CHECK\0\u{1}METHOD_MIGRATION_FETCH\0\u{1}METHOD_MIGRATION_PAGES\0\u{1}METHOD_MIGRATION_FRAMES\0\u{1}METHOD_COPY_OFFER\0\u{1}METHOD_SEALING_KEY\0\u{1}METHOD_JOB_ENVIRONMENT\0\u{1}METHOD_CHECKPOINT_KEY\0\u{1}METHOD_JOB_SECRETS\0\u{1}METHOD_SERVICE_REPORT\0\u{2}\u{2}METHOD_TRUST_FETCH\0\u{2}\u{6}METHOD_PATH_CHECK\0\u{2}\u{2}METHOD_NODE_METRICS\0\u{2}\u{2}METHOD_CERTIFY\0\u{1}METHOD_PROVIDER_CALL\0\u{1}METHOD_OUTPUT_FETCH\0\u{1}METHOD_KEPT_ORDER\0\u{1}METHOD_KEPT_READ\0\u{1}METHOD_PORT_PASS\0\u{1}METHOD_ARCHIVE_FETCH\0\u{1}METHOD_FILE_FIND\0\u{1}METHOD_FILE_FETCH\0\u{1}METHOD_IMAGE_OFFER\0\u{1}METHOD_NETWORK_SHOW\0\u{1}METHOD_NETWORK_SET\0\u{2}\u{9}METHOD_SITE_ROUTES\0\u{1}METHOD_SITE_LINKS\0\u{1}METHOD_PACKET_TRACE\0\u{2}\u{8}METHOD_SITE_RULE_ADD\0\u{1}METHOD_SITE_RULE_LIST\0\u{1}METHOD_SITE_RULE_REMOVE\0\u{1}METHOD_GUEST_ADD\0\u{1}METHOD_GUEST_LIST\0\u{1}METHOD_GUEST_REMOVE\0\u{2}\u{a}METHOD_SHARES_SHOW\0\u{1}METHOD_ACCOUNT_SET\0\u{1}METHOD_QUEUE_SET\0\u{1}METHOD_QUEUE_RESERVE\0\u{1}METHOD_NODE_LABEL\0\u{1}METHOD_JOB_STEER\0\u{2}\u{a}METHOD_JOB_RESTART\0\u{1}METHOD_JOB_GRAPH\0\u{1}METHOD_JOB_TRIGGER\0\u{2}\u{8}METHOD_SCALE_SHOW\0\u{1}METHOD_SCALE_SET\0\u{1}METHOD_SCALE_ACT\0\u{1}METHOD_ENROL\0\u{2}\u{7}METHOD_SECRET_SET\0\u{1}METHOD_SECRET_LIST\0\u{1}METHOD_SECRET_REMOVE\0\u{1}METHOD_FILE_UPLOAD\0\u{1}METHOD_IMAGE_FIND\0\u{1}METHOD_KEPT_LIST\0\u{1}METHOD_KEPT_FETCH\0\u{1}METHOD_KEPT_RETRY\0\u{1}METHOD_KEPT_DISCARD\0\u{1}METHOD_INVITE\0\u{1}METHOD_INVITATION_LIST\0\u{1}METHOD_INVITATION_REVOKE\0\u{2}\u{c}METHOD_CLUSTER_BACKUP\0")
+  package static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{2}\0METHOD_UNSPECIFIED\0\u{1}METHOD_STATUS\0\u{1}METHOD_NODE_LIST\0\u{1}METHOD_NODE_SHOW\0\u{1}METHOD_NODE_CORDON\0\u{1}METHOD_NODE_DRAIN\0\u{1}METHOD_NODE_UNDRAIN\0\u{1}METHOD_NODE_REMOVE\0\u{1}METHOD_NODE_LEAVE\0\u{1}METHOD_NODE_LOGS\0\u{2}\u{7}METHOD_JOB_SUBMIT\0\u{1}METHOD_JOB_PLAN\0\u{1}METHOD_JOB_LIST\0\u{1}METHOD_JOB_SHOW\0\u{1}METHOD_JOB_WATCH\0\u{1}METHOD_JOB_EXPLAIN\0\u{1}METHOD_JOB_LOGS\0\u{1}METHOD_JOB_CHECKPOINT\0\u{1}METHOD_JOB_RESTORE\0\u{1}METHOD_JOB_RESIZE\0\u{1}METHOD_JOB_CANCEL\0\u{1}METHOD_JOB_MIGRATE\0\u{2}\u{5}METHOD_CLUSTER_MEMBERS\0\u{1}METHOD_CLUSTER_VOTERS\0\u{1}METHOD_CLUSTER_EVENTS\0\u{1}METHOD_KEYRING_LIST\0\u{1}METHOD_KEYRING_ROTATE\0\u{1}METHOD_CERTIFICATE_REVOKE\0\u{1}METHOD_REVOCATION_LIST\0\u{1}METHOD_AUTHORITY_ADD\0\u{1}METHOD_AUTHORITY_REMOVE\0\u{1}METHOD_AUTHORITY_LIST\0\u{1}METHOD_ACCESS_SHOW\0\u{1}METHOD_ACCESS_GATES\0\u{1}METHOD_ACCESS_PATH\0\u{1}METHOD_ACCESS_ACCOUNT\0\u{1}METHOD_ACCESS_VOTERS\0\u{1}METHOD_ACCESS_SCRIPTS\0\u{1}METHOD_CHECKPOINT_LIST\0\u{1}METHOD_CHECKPOINT_SHOW\0\u{1}METHOD_CHECKPOINT_VERIFY\0\u{1}METHOD_CHECKPOINT_EXPORT\0\u{1}METHOD_CHECKPOINT_IMPORT\0\u{1}METHOD_CHECKPOINT_REMOVE\0\u{2}\u{b}METHOD_ECHO\0\u{2}\u{6}METHOD_SITE_LIST\0\u{1}METHOD_SITE_SHOW\0\u{1}METHOD_SITE_TRACE\0\u{2}\u{3}METHOD_SITE_SET\0\u{2}\u{3}METHOD_PORT_OPEN\0\u{1}METHOD_PORT_CONNECT\0\u{1}METHOD_ACCESS_ADDRESS\0\u{1}METHOD_JOB_EXEC\0\u{2}\u{13}METHOD_RAFT\0\u{1}METHOD_PROPOSE\0\u{1}METHOD_JOIN\0\u{2}\u{2}METHOD_GOSSIP_EXCHANGE\0\u{1}METHOD_PEER_PING\0\u{1}METHOD_FORWARD\0\u{1}METHOD_RENEW\0\u{1}METHOD_COPY_FETCH\0\u{1}METHOD_COPY_CHECK\0\u{1}METHOD_MIGRATION_FETCH\0\u{1}METHOD_MIGRATION_PAGES\0\u{1}METHOD_MIGRATION_FRAMES\0\u{1}METHOD_COPY_OFFER\0\u{1}METHOD_SEALING_KEY\0\u{1}METHOD_JOB_ENVIRONMENT\0\u{1}METHOD_CHECKPOINT_KEY\0\u{1}METHOD_JOB_SECRETS\0\u{1}METHOD_SERVICE_REPORT\0\u{1}METHOD_ROUTE_CERTIFICATE\0\u{1}METHOD_TRUST_FETCH\0\u{2}\u{6}METHOD_PATH_CHECK\0\u{2}\u{2}METHOD_NODE_METRICS\0\u{2}\u{2}METHOD_CERTIFY\0\u{1}METHOD_PROVIDER_CALL\0\u{1}METHOD_OUTPUT_FETCH\0\u{1}METHOD_KEPT_ORDER\0\u{1}METHOD_KEPT_READ\0\u{1}METHOD_PORT_PASS\0\u{1}METHOD_ARCHIVE_FETCH\0\u{1}METHOD_FILE_FIND\0\u{1}METHOD_FILE_FETCH\0\u{1}METHOD_IMAGE_OFFER\0\u{1}METHOD_NETWORK_SHOW\0\u{1}METHOD_NETWORK_SET\0\u{2}\u{9}METHOD_SITE_ROUTES\0\u{1}METHOD_SITE_LINKS\0\u{1}METHOD_PACKET_TRACE\0\u{2}\u{8}METHOD_SITE_RULE_ADD\0\u{1}METHOD_SITE_RULE_LIST\0\u{1}METHOD_SITE_RULE_REMOVE\0\u{1}METHOD_GUEST_ADD\0\u{1}METHOD_GUEST_LIST\0\u{1}METHOD_GUEST_REMOVE\0\u{2}\u{a}METHOD_SHARES_SHOW\0\u{1}METHOD_ACCOUNT_SET\0\u{1}METHOD_QUEUE_SET\0\u{1}METHOD_QUEUE_RESERVE\0\u{1}METHOD_NODE_LABEL\0\u{1}METHOD_JOB_STEER\0\u{2}\u{a}METHOD_JOB_RESTART\0\u{1}METHOD_JOB_GRAPH\0\u{1}METHOD_JOB_TRIGGER\0\u{2}\u{8}METHOD_SCALE_SHOW\0\u{1}METHOD_SCALE_SET\0\u{1}METHOD_SCALE_ACT\0\u{1}METHOD_ENROL\0\u{2}\u{7}METHOD_SECRET_SET\0\u{1}METHOD_SECRET_LIST\0\u{1}METHOD_SECRET_REMOVE\0\u{1}METHOD_FILE_UPLOAD\0\u{1}METHOD_IMAGE_FIND\0\u{1}METHOD_KEPT_LIST\0\u{1}METHOD_KEPT_FETCH\0\u{1}METHOD_KEPT_RETRY\0\u{1}METHOD_KEPT_DISCARD\0\u{1}METHOD_INVITE\0\u{1}METHOD_INVITATION_LIST\0\u{1}METHOD_INVITATION_REVOKE\0\u{2}\u{c}METHOD_CLUSTER_BACKUP\0\u{2}\u{7}METHOD_SERVICE_APPLY\0\u{1}METHOD_SERVICE_PLAN\0\u{1}METHOD_SERVICE_LIST\0\u{1}METHOD_SERVICE_SHOW\0\u{1}METHOD_SERVICE_CHANGE\0\u{1}METHOD_ACCESS_CLAIM\0")
 }

@@ -17,19 +17,27 @@ package enum AccessCommand: SubsystemCommand {
     case allowVoters([NodeID], by: UserID, time: Timestamp)
     /// Says where files run that name no image.
     case setScripts(ScriptRules, by: UserID, time: Timestamp)
+    /// Allows host names or ports for routes, or withdraws that.
+    case setClaim(RouteClaim, isAllowed: Bool, by: UserID, time: Timestamp)
 
     /// The names in the stored form.
     package enum CodingKeys: String, CodingKey, CaseIterable {
-        case setGates, allowPath, withdrawPath, setAccount, setAddress, allowVoters, setScripts
+        case setGates, allowPath, withdrawPath, setAccount, setAddress, allowVoters, setScripts, setClaim
     }
 
-    package var requiredVersion: Int { if case .setScripts = self { 9 } else { 8 } }
+    package var requiredVersion: Int {
+        switch self {
+        case .setClaim: 10
+        case .setScripts: 9
+        default: 8
+        }
+    }
 
     package var time: Timestamp? {
         switch self {
         case .setGates(_, _, _, let time), .allowPath(_, _, let time), .withdrawPath(_, _, _, let time),
             .setAccount(_, _, _, let time), .setAddress(_, _, _, let time), .allowVoters(_, _, let time),
-            .setScripts(_, _, let time):
+            .setScripts(_, _, let time), .setClaim(_, _, _, let time):
             time
         }
     }

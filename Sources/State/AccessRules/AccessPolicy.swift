@@ -41,6 +41,8 @@ package struct AccessPolicy: Sendable, Codable, Equatable {
     package private(set) var voters: [NodeID] = []
     /// Left out of the stored form until one is opened.
     private var addresses: [OpenAddress]?
+    /// Left out of the stored form until one is allowed.
+    private var claims: [RouteClaim]?
     /// Nil until an administrator says something.
     package private(set) var scripts: ScriptRules?
 
@@ -60,6 +62,9 @@ package struct AccessPolicy: Sendable, Codable, Equatable {
 
     /// Where users may forward to, the oldest first.
     package var openAddresses: [OpenAddress] { addresses ?? [] }
+
+    /// The host names and ports that users may claim, the oldest first.
+    package var routeClaims: [RouteClaim] { claims ?? [] }
 
     /// Whether administrators let a node vote.
     package func mayVote(_ node: NodeID) -> Bool { voters.isEmpty || voters.contains(node) }
@@ -84,6 +89,8 @@ package struct AccessPolicy: Sendable, Codable, Equatable {
             audit.add(try set(account, of: user), by: by.rawValue, at: time)
         case .setAddress(let address, let isOpen, let by, let time):
             audit.add(try set(address, isOpen: isOpen), by: by.rawValue, at: time)
+        case .setClaim(let claim, let isAllowed, let by, let time):
+            audit.add(try set(claim, isAllowed: isAllowed), by: by.rawValue, at: time)
         case .setScripts(let rules, let by, let time):
             scripts = rules == ScriptRules() ? nil : rules
             let image = rules.image.map { "The default image is \($0)" } ?? "There is no default image"
@@ -101,6 +108,26 @@ package struct AccessPolicy: Sendable, Codable, Equatable {
     }
 
     // MARK: Changes, each with its sentence for the audit
+
+    private mutating func set(_ claim: RouteClaim, isAllowed: Bool) throws(Refusal) -> String {
+        try claim.check()
+        let (others, whom) = (routeClaims.filter { $0 != claim }, Self.name(claim.user))
+        guard isAllowed else {
+            guard others.count < routeClaims.count else {
+                throw Refusal(.notFound, "The list has no \(claim) for \(whom); `godwit access show` has the list.")
+            }
+            claims = others.isEmpty ? nil : others
+            return "Services of \(whom) may no longer claim \(claim)."
+        }
+        guard others.count < Self.entryLimit else {
+            throw Refusal(
+                .exhausted,
+                "\(Self.entryLimit) hosts and ports are allowed already; use *.DOMAIN or a range."
+            )
+        }
+        claims = others + [claim]
+        return "Services of \(whom) may claim \(claim)."
+    }
 
     private mutating func allow(_ wanted: AllowedPath) throws(Refusal) -> String {
         let (path, bytes) = (NodePath(wanted.path), wanted.path.utf8)

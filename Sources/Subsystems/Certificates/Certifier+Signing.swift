@@ -1,5 +1,5 @@
 import SubsystemCore
-import ClusterModel
+import JobModel
 import ClusterState
 import ControlMessages
 import Digests
@@ -39,6 +39,14 @@ extension Certifier {
                     vouchesFor: PeerIdentity(uri: order.probeIdentity, organizationalUnit: order.probeUnit)
                 )
                 return try .with { $0.certificates = Data(try issuer.root.pem.utf8) }
+            }
+            if !order.host.isEmpty {
+                _ = try await replica.state(on: facts.node) {
+                    $0.service(JobID(rawValue: order.service))?.certificate(for: order.host) == .cluster
+                }
+                let pem = try issuer.issue(host: order.host, now: now()).pem
+                logger.notice("certificate.issued", metadata: ["host": "\(order.host)"])
+                return .with { $0.certificates = Data(pem.utf8) }
             }
             let pem = [UInt8](order.request)
             let key = try publicKey(inRequest: pem)

@@ -23,6 +23,7 @@ extension Subsystem {
         controller: NodeController,
         gossip: GossipService? = nil,
         link: (any PeerLink)? = nil,
+        services: ServiceSources = ServiceSources(),
         metrics: AgentMetrics,
         now: @escaping @Sendable () -> Timestamp
     ) -> Subsystem {
@@ -56,7 +57,11 @@ extension Subsystem {
             deadlines: DeadlineGuard(replica: replica, controller: controller, now: now),
             now: now
         )
-        return Subsystem("submissions", routes: submit.routes + restart.routes, controllers: [ScheduleController()])
+        return Subsystem(
+            "submissions",
+            routes: submit.routes + restart.routes + ServiceHandler(jobs: submit, sources: services).routes,
+            controllers: [ScheduleController()]
+        )
     }
 
     /// Cancels, holds, pauses, resizes, migrates, checkpoints and restores jobs.

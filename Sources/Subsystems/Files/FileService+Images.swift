@@ -10,6 +10,7 @@ import Methods
 import Peers
 import Placement
 import Replication
+import Secrets
 import SwiftProtobuf
 import TLS
 import Transport
@@ -32,6 +33,16 @@ extension FileService {
         }
         let isOnNode = await host?.images.has(job.image, under: securityContext, ImageAccess()) == true
         return .with { $0.isOnNode = isOnNode }
+    }
+
+    /// Adds the present digest to the reference of an image in a registry, on the leader.
+    package func pinned(_ reference: String, login: (name: String, owner: String)?) async throws -> String {
+        var access = ImageAccess()
+        access.probe = { [registries] in await registries.digest(of: $0, logins: $1) }
+        if let (name, owner) = login {
+            access.login = (name, { [secrets] in try await secrets.secret(name, of: UserID(rawValue: owner)) })
+        }
+        return try await host?.images.pinned(reference, access) ?? reference
     }
 
     // MARK: Giving

@@ -12,12 +12,7 @@ extension ImageCache {
         let fallback = access.pull == .always ? nil : known?.image
         return try await inTemporaryFolder { temporary in
             try FileSystem.createFolder(temporary, mode: 0o700)
-            var (options, logins): ([String], [UInt8]?) = ([], nil)
-            if let login = access.login {
-                let content = try ImageAccess.logins(try await login.value(), for: reference)
-                try FileSystem.writeAtomically(content, to: temporary + "/logins.json", mode: 0o600)
-                (options, logins) = (["--authfile", temporary + "/logins.json"], content)
-            }
+            let (options, logins) = try await login(to: reference, access, in: temporary)
             // As it is written otherwise: a signature may have to be of that tag.
             let source = named.flatMap { Self.exactReference(.registry(reference: reference), $0) } ?? reference
             do {
@@ -45,6 +40,29 @@ extension ImageCache {
                 return fallback
             }
         }
+    }
+
+    /// The reference with the digest that it means now; no layer is downloaded.
+    package func pinned(_ reference: String, _ access: ImageAccess) async throws -> String {
+        guard reference.hasPrefix("docker://"), Self.digest(in: reference) == nil else { return reference }
+        return try await inTemporaryFolder { temporary in
+            try FileSystem.createFolder(temporary, mode: 0o700)
+            let (options, logins) = try await login(to: reference, access, in: temporary)
+            if case .digest(let digest) = await access.probe?(reference, logins) { return "\(reference)@\(digest)" }
+            return try await reference + "@" + manifestDigest(of: reference, named: reference, in: temporary, options)
+        }
+    }
+
+    /// Writes the file of logins into a folder; returns the options for skopeo, and the file's content.
+    private func login(
+        to reference: String,
+        _ access: ImageAccess,
+        in folder: String
+    ) async throws -> (options: [String], logins: [UInt8]?) {
+        guard let login = access.login else { return ([], nil) }
+        let content = try ImageAccess.logins(try await login.value(), for: reference)
+        try FileSystem.writeAtomically(content, to: folder + "/logins.json", mode: 0o600)
+        return (["--authfile", folder + "/logins.json"], content)
     }
 
     /// What a reference meant when this node last asked with the same login.

@@ -315,7 +315,7 @@ package actor ImageCache {
         return (identity(of: path, status), { file })
     }
 
-    func inTemporaryFolder(_ body: (String) async throws -> PreparedImage) async throws -> PreparedImage {
+    func inTemporaryFolder<Value: Sendable>(_ body: (String) async throws -> Value) async throws -> Value {
         let temporary = temporaryFolder()
         defer { try? FileSystem.removeAll(temporary) }
         return try await body(temporary)

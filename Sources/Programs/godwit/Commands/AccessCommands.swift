@@ -11,7 +11,8 @@ struct AccessGroup: ParsableCommand {
         abstract: "Control which node paths jobs may use, and which nodes may vote.",
         subcommands: [
             AccessShow.self, AccessEnforce.self, AccessRelax.self, AccessPathsGroup.self, AccessUnixUsersGroup.self,
-            AccessAddressesGroup.self, AccessScripts.self, AccessVoters.self,
+            AccessAddressesGroup.self, AccessHostsGroup.self, AccessPortsGroup.self, AccessScripts.self,
+            AccessVoters.self,
         ]
     )
 }
@@ -390,7 +391,7 @@ struct AccessVoters: GodwitCommand {
 }
 
 extension ClusterOptions {
-    fileprivate func printAccess<Request>(
+    func printAccess<Request>(
         _ method: Method<Request, WireAccessReply>,
         _ request: Request,
         in context: CommandContext

@@ -30,6 +30,25 @@ struct SubmitOptions {
             return reply
         } catch { throw CommandFailure.rendering(error, outcome: outcome, options: options.outputOptions, in: context) }
     }
+
+    /// Applies or plans each service of a file.
+    func applyServices(
+        _ document: DocumentArgument,
+        isPlan: Bool,
+        in context: CommandContext,
+        receive: (WireServiceApplyReply) throws -> Void
+    ) async throws {
+        let source = try document.load(in: context)
+        let submission = document.submission(of: source, accepting: accepted, options: options, in: context)
+        var outcome = isPlan ? "there is nothing to plan" : "nothing was applied"
+        do {
+            try await submission.applyServices(isPlan: isPlan, allowInfeasible: allowInfeasible) { reply in
+                reply.warnings.forEach(context.warn)
+                if !isPlan { outcome = "it and the services after it were not applied" }
+                try receive(reply)
+            }
+        } catch { throw CommandFailure.rendering(error, outcome: outcome, options: options.outputOptions, in: context) }
+    }
 }
 
 // The command line as the arguments of JobClient, and its events and failures as text.

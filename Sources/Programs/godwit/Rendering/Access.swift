@@ -27,6 +27,12 @@ extension Presentation {
             "\($0.network):\($0.port) (from \($0.node.isEmpty ? "any node" : $0.node))"
         }
         if !addresses.isEmpty { add("addresses", lines: addresses) }
+        let claims = reply.claims.map { claim in
+            let ports = claim.firstPort == claim.lastPort ? "port " : "ports \(claim.firstPort)-"
+            let what = claim.hosts.isEmpty ? "\(ports)\(claim.lastPort)" : claim.hosts
+            return "\(what) (for \(claim.user.isEmpty ? "all users" : claim.user))"
+        }
+        if !claims.isEmpty { add("routes", lines: claims) }
         fields.add("default image", reply.defaultImage)
         fields.add("node software", reply.runsOnNodes ? "available to jobs" : "")
         add("may vote", names: reply.allowedVoters.isEmpty ? ["any node"] : reply.allowedVoters, .plain)

@@ -101,6 +101,7 @@ struct Assembly: Sendable {
             parts.upkeep(),
             trust.map(parts.certificates),
             .enrolment(parts.certifier),
+            .ingressCertificates(parts.ingressCertificates),
             parts.scaling(),
             .access(of: base.node, replica: base.replica, now: base.now),
             .ports(
@@ -113,11 +114,14 @@ struct Assembly: Sendable {
             .monitoring(base.registry),
             .nodeLogs(base.recentLines, of: base.node, replica: base.replica),
         ]
+        var serviceSources = ServiceSources()
+        serviceSources.load = { await serviceLoads.current }
+        serviceSources.pin = { try await files.pinned($0, login: $1) }
         let others = listed.compactMap(\.self) + networking.subsystems
         problems = AgentProblems(node: settings.facts, replica: base.replica, controller: controller) {
             await others.problems()
         }
-        subsystems = others + parts.control(controller, leadership, gossip, departure, keeper, problems)
+        subsystems = others + parts.control(controller, leadership, gossip, departure, keeper, problems, serviceSources)
 
         leader = LeaderLoop(
             subsystems.flatMap(\.controllers),

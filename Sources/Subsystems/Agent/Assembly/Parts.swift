@@ -180,6 +180,10 @@ struct Parts: Sendable {
         return certifier
     }
 
+    var ingressCertificates: IngressCertificates {
+        IngressCertificates(certifier: certifier) { [secrets] in try await secrets.secret($0, of: $1) }
+    }
+
     func scaling() -> Subsystem {
         var means = ScalingMeans(
             facts: settings.facts,
@@ -274,7 +278,8 @@ struct Parts: Sendable {
         _ gossip: GossipService,
         _ departure: DepartureService,
         _ keeper: CopyKeeper,
-        _ problems: AgentProblems
+        _ problems: AgentProblems,
+        _ services: ServiceSources
     ) -> [Subsystem] {
         let (node, replica, now) = (settings.facts, base.replica, base.now)
         let lookup = JobLookup(replica: replica, hub: base.hub)
@@ -312,6 +317,7 @@ struct Parts: Sendable {
                 controller: controller,
                 gossip: gossip,
                 link: dependencies.link,
+                services: services,
                 metrics: base.metrics,
                 now: now
             ),

@@ -34,6 +34,15 @@ struct AccessService: Sendable {
             .with { ($0.network, $0.port, $0.node) = ("\(open.network)", UInt32(open.port), open.node?.rawValue ?? "") }
         }
         (reply.defaultImage, reply.runsOnNodes) = (policy.scripts?.image ?? "", policy.scripts?.runsOnNodes ?? false)
+        reply.claims = policy.routeClaims.map { claim in
+            .with { wire in
+                wire.user = claim.user?.rawValue ?? ""
+                switch claim.target {
+                case .hosts(let pattern): wire.hosts = pattern
+                case .ports(let first, let last): (wire.firstPort, wire.lastPort) = (UInt32(first), UInt32(last))
+                }
+            }
+        }
         reply.allowedVoters = policy.voters.map(\.rawValue)
         let unconfined = state.jobs(in: .live).filter { $0.account == nil && !$0.specification.pathsOnNode.isEmpty }
         reply.unconfinedJobs = unconfined.prefix(1000).map(\.specification.name)
@@ -81,6 +90,16 @@ struct AccessService: Sendable {
         }
         let address = OpenAddress(network, port: port, node: from)
         return try await change(call) { .setAddress(address, isOpen: !request.remove, by: $0, time: $1) }
+    }
+
+    func setClaim(_ request: WireAccessClaimRequest, _ call: RPCCall) async throws -> WireAccessReply {
+        let wanted = request.claim
+        let claim = RouteClaim(
+            wanted.hosts.isEmpty
+                ? .ports(first: Int(wanted.firstPort), last: Int(wanted.lastPort)) : .hosts(wanted.hosts),
+            user: wanted.user.isEmpty ? nil : try Self.user(wanted.user)
+        )
+        return try await change(call) { .setClaim(claim, isAllowed: !request.remove, by: $0, time: $1) }
     }
 
     func setScripts(_ request: WireAccessScriptsRequest, _ call: RPCCall) async throws -> WireAccessReply {

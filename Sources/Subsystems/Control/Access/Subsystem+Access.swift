@@ -16,6 +16,7 @@ extension Subsystem {
             routes: [
                 Route(.accessAccount, service.setAccount),
                 Route(.accessAddress, service.setAddress),
+                Route(.accessClaim, service.setClaim),
                 Route(.accessGates, service.setGates),
                 Route(.accessPath, service.setPath),
                 Route(.accessScripts, service.setScripts),

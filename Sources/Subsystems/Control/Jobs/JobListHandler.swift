@@ -53,7 +53,7 @@ struct JobListHandler: Sendable {
         }
         func isWanted(_ job: JobRecord) -> Bool {
             // An array speaks for its tasks that have no container.
-            states.contains(job.shownState)
+            states.contains(job.shownState) && !job.isServiceVersion
                 && (array.map { job.parent == $0 } ?? (!job.isTask || job.state.mayHaveContainer || job.isOnHold))
         }
         func add(_ group: JobGroup, limit: Int) {

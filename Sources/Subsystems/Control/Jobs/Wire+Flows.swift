@@ -8,6 +8,7 @@ extension JobRecord {
     /// Adds its parent to a summary, and how far its children have come.
     func addFlow(to summary: inout WireJobSummary) {
         summary.parentID = parent?.rawValue ?? ""
+        if service != nil { summary.state = shownState.rawValue }
         guard let counts else { return }
         summary.counts = .with {
             ($0.done, $0.failed) = (UInt32(clamping: counts.done), UInt32(clamping: counts.failed))
@@ -21,8 +22,11 @@ extension JobRecord {
 
     /// To users a parent runs from the start of its first child, as long as one is left.
     var shownState: JobState {
-        state == .queued && firstStarted != nil && counts?.left ?? 0 > 0 ? .running : state
+        state == .queued && (service != nil || firstStarted != nil && counts?.left ?? 0 > 0) ? .running : state
     }
+
+    /// Whether it only holds a version of a service, which `service history` lists.
+    var isServiceVersion: Bool { flow?.isTemplate == true && specification.service != nil }
 
     /// The tasks that did not succeed, by how they ended.
     var wireFailedTasks: [WireFailedTasks] {

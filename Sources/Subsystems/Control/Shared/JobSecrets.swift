@@ -32,6 +32,9 @@ package struct JobSecrets: Sendable {
         try await keeper?.specification(of: record, within: .seconds(2)) ?? record.specification
     }
 
+    /// A user's secret, on the leader; nil where nothing is encrypted.
+    func secret(_ name: String, of owner: UserID) async throws -> [UInt8]? { try await keeper?.secret(name, of: owner) }
+
     /// A job's specification as a caller may see it.
     func specification(of record: JobRecord, for caller: PeerIdentity) async -> JobSpecification {
         guard Self.showsSecrets(of: record, to: caller) else {

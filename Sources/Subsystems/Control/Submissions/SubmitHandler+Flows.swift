@@ -86,7 +86,7 @@ extension SubmitHandler {
     }
 
     /// About the first job that is larger than every node; empty when none is.
-    private func sizeWarning(_ work: Work) async -> String {
+    func sizeWarning(_ work: Work) async -> String {
         let state = await replica.state
         return work.jobs.compactMap { controller.sizeWarning($0, state) }.first ?? ""
     }
@@ -110,8 +110,7 @@ extension SubmitHandler {
     }
 
     /// Why one of these cannot start however long it waits, as far as can be known now.
-    private func obstacle(to submissions: [Submission], searches: Bool) async -> (cause: Reason.Code, message: String)?
-    {
+    func obstacle(to submissions: [Submission], searches: Bool) async -> (cause: Reason.Code, message: String)? {
         // A workflow has many jobs, and each check may wait for other nodes.
         let searchEnd = ContinuousClock.now + PathCheck.timeout
         var checked: Set<[String]> = []

@@ -1,0 +1,60 @@
+import ControlMessages
+import Methods
+import SwiftProtobuf
+
+/// A service as the cluster knows it.
+public struct ServiceSummary: Sendable, Hashable {
+    /// Unique in the cluster.
+    public let id: String
+    /// As in its file.
+    public let name: String
+    /// `waiting`, `starting`, `running`, `updating`, `canary`, `paused`, `asleep` or `removing`; more may be added.
+    public let state: String
+    /// What it waits for, or what is wrong; empty when all is well.
+    public let message: String
+    /// Whether nothing is under way: it is ready, sleeps, or its canaries wait to be promoted.
+    public let isSettled: Bool
+    /// The version that new instances get.
+    public let targetVersion: Int
+    /// The last version whose update has finished; nil before the first has.
+    public let stableVersion: Int?
+    /// How many instances should be ready.
+    public let desiredCount: Int
+    /// How many are.
+    public let readyCount: Int
+
+    init(_ wire: WireService) {
+        (id, name, state, message, isSettled) = (wire.id, wire.name, wire.state, wire.message, wire.isSettled)
+        (targetVersion, stableVersion) = (
+            Int(wire.targetVersion), wire.stableVersion == 0 ? nil : Int(wire.stableVersion)
+        )
+        (desiredCount, readyCount) = (Int(wire.desired), Int(wire.ready))
+    }
+}
+
+extension GodwitClient {
+    /// Creates or updates the service in a file of Godwit, without reading any local file.
+    ///
+    /// A file that changes nothing makes no version, so the call can be repeated.
+    public func apply(service document: JobDocument) async throws -> ServiceSummary {
+        let request = WireServiceApplyRequest.with { $0.document = document.wire }
+        return ServiceSummary(try await withPublicErrors { try await control.call(.serviceApply, request) }.service)
+    }
+
+    /// The cluster's services, by name.
+    public func services() async throws -> [ServiceSummary] {
+        try await withPublicErrors { try await control.call(.serviceList) }.services.map(ServiceSummary.init)
+    }
+
+    /// One service, by its name or ID.
+    public func service(_ name: String) async throws -> ServiceSummary {
+        let request = WireServiceShowRequest.with { $0.service = name }
+        return ServiceSummary(try await withPublicErrors { try await control.call(.serviceShow, request) }.service)
+    }
+
+    /// Begins to remove a service; its instances finish their requests first.
+    public func remove(service name: String) async throws {
+        let request = WireServiceChangeRequest.with { ($0.service, $0.remove) = (name, true) }
+        _ = try await withPublicErrors { try await control.call(.serviceChange, request) }
+    }
+}

@@ -1,0 +1,218 @@
+import Reports
+import JobClient
+import ArgumentParser
+import ClusterModel
+import ControlMessages
+import Methods
+import SwiftProtobuf
+
+/// `--wait` of the commands that change a service.
+struct ServiceWait: ParsableArguments {
+    @Flag(
+        help: """
+            Wait until the change is complete, or canaries wait to be promoted. The exit status is 1 if an update is \
+            rolled back or paused. --timeout limits the wait.
+            """
+    )
+    var wait = false
+
+    /// Sends a change, waits if that was asked for, and prints the service.
+    func send(
+        _ change: WireServiceChangeRequest.OneOf_Change,
+        to name: ServiceArgument,
+        options: ClusterOptions,
+        in context: CommandContext
+    ) async throws -> ExitStatus {
+        let request = WireServiceChangeRequest.with { ($0.service, $0.change) = (name.service, change) }
+        var reply = try await options.withConnection(in: context) { try await $0.call(.serviceChange, request) }
+        var failure: CommandFailure?
+        if wait {
+            let before = reply.service
+            reply.service = try await settled(before, since: context.now(), options: options, in: context)
+            if before.state != "removing" { failure = Self.failure(of: reply.service, version: before.targetVersion) }
+        }
+        try options.print(reply, in: context) { failure == nil ? [$0.serviceLine(reply.service)] : [] }
+        if let failure { throw failure }
+        return .success
+    }
+
+    /// The service when its change is complete or has failed; it outlasts restarts of agents and elections.
+    func settled(
+        _ first: WireService,
+        since start: Double,
+        options: ClusterOptions,
+        in context: CommandContext
+    ) async throws -> WireService {
+        context.onInterrupt("godwit: the change goes on; see 'godwit service show \(first.name)'\n")
+        var (service, attempts, told) = (first, 0, Set<String>())
+        func isOver() -> Bool {
+            first.state != "removing"
+                && (service.isSettled && service.targetVersion == first.targetVersion
+                    || Self.failure(of: service, version: first.targetVersion) != nil)
+        }
+        return try await context.keepingConnection { context in
+            while !isOver() {
+                let waited = context.now() - start
+                if let limit = options.timeout, waited > limit.inSeconds {
+                    let why = service.message.isEmpty ? "" : " (\(withoutStop(service.message)))"
+                    throw CommandFailure(.timedOut, "service \(first.name) is still \(service.state)\(why)")
+                }
+                // What holds up a start is news only once it takes long.
+                if waited > 5, !service.message.isEmpty, told.count < 100, told.insert(service.message).inserted {
+                    context.diagnostics.write("godwit: \(oneLine(service.message))\n")
+                }
+                try await context.sleep(attempts > 0 ? .seconds(1) : .milliseconds(waited < 10 ? 100 : 500))
+                do {
+                    (service, attempts) = (try await options.service(first.id, in: context).service, 0)
+                } catch let failure as CommandFailure where failure.status == .notFound && first.state == "removing" {
+                    return .with { ($0.id, $0.name, $0.state) = (first.id, first.name, "removed") }
+                } catch let failure as CommandFailure
+                    where failure.status == .unreachable && attempts < JobFollower.reconnectLimit
+                {
+                    attempts += 1
+                }
+            }
+            return service
+        }
+    }
+
+    /// Why a version will not run; nil while it may.
+    static func failure(of service: WireService, version: UInt32) -> CommandFailure? {
+        let subject = "version \(version) of service \(service.name)"
+        let cause = withoutStop(service.versions.first { $0.number == version }?.failure ?? "")
+        if service.state == "removing" { return CommandFailure(.failure, "service \(service.name) is being removed") }
+        if service.targetVersion != version {
+            // During an election an agent answers from its own state, which may not have the version yet.
+            guard service.versions.contains(where: { $0.number >= version }) else { return nil }
+            let fate = cause.isEmpty ? "was replaced by" : "has failed (\(cause)), and is rolled back to"
+            return CommandFailure(.failure, "\(subject) \(fate) version \(service.targetVersion)")
+        }
+        guard service.state == "paused" else { return nil }
+        return CommandFailure(
+            .failure,
+            "\(subject) has failed (\(cause)); see 'godwit service logs \(service.name)', and apply a corrected file"
+        )
+    }
+}
+
+/// `godwit service scale`.
+struct ServiceScale: GodwitCommand {
+    static let configuration = CommandConfiguration.ofCommand(
+        commandName: "scale",
+        abstract: "Set the number of instances, or its bounds.",
+        discussion: """
+            This makes no version, and holds until a file with other `instances` is applied. JSON: ServiceReply.
+
+              godwit service scale shop 3
+              godwit service scale shop 0-6
+            """
+    )
+
+    @OptionGroup var name: ServiceArgument
+
+    @Argument(help: ArgumentHelp("A number, MIN-MAX, or everyNode.", valueName: "instances"), transform: Self.bounds)
+    var instances: WireServiceChangeRequest.Bounds
+
+    @OptionGroup var waiting: ServiceWait
+    @OptionGroup(title: "Global options") var options: ClusterOptions
+
+    private static func bounds(_ text: String) throws -> WireServiceChangeRequest.Bounds {
+        if text == "everyNode" { return .with { $0.everyNode = true } }
+        guard let range = parseRange(text) else {
+            throw ArgumentProblem(description: "write a number, MIN-MAX such as 2-6, or everyNode")
+        }
+        return .with { ($0.minimum, $0.maximum) = (range.lowerBound, range.upperBound) }
+    }
+
+    func run(in context: CommandContext) async throws -> ExitStatus {
+        try await waiting.send(.scale(instances), to: name, options: options, in: context)
+    }
+}
+
+/// Reads `3` or `2-6`.
+func parseRange(_ text: String) -> ClosedRange<UInt32>? {
+    let ends = text.split(separator: "-", omittingEmptySubsequences: false).map { UInt32($0) }
+    guard ends.count <= 2, let first = ends[0], let last = ends[ends.count - 1], first <= last else { return nil }
+    return first...last
+}
+
+/// `godwit service restart`.
+struct ServiceRestart: GodwitCommand {
+    static let configuration = CommandConfiguration.ofCommand(
+        commandName: "restart",
+        abstract: "Replace all instances, as an update to a copy of the present version does.",
+        discussion: "The new instances read their secrets again. JSON: ServiceReply."
+    )
+
+    @OptionGroup var name: ServiceArgument
+    @OptionGroup var waiting: ServiceWait
+    @OptionGroup(title: "Global options") var options: ClusterOptions
+
+    func run(in context: CommandContext) async throws -> ExitStatus {
+        try await waiting.send(.restart(true), to: name, options: options, in: context)
+    }
+}
+
+/// `godwit service rollback`.
+struct ServiceRollback: GodwitCommand {
+    static let configuration = CommandConfiguration.ofCommand(
+        commandName: "rollback",
+        abstract: "Return to an earlier version.",
+        discussion: "'godwit service history' lists the versions. JSON: ServiceReply."
+    )
+
+    @OptionGroup var name: ServiceArgument
+
+    @Option(
+        help: ArgumentHelp(
+            "The version. Default: the stable one during an update, otherwise the one before it.",
+            valueName: "version"
+        )
+    )
+    var to: UInt32?
+
+    @OptionGroup var waiting: ServiceWait
+    @OptionGroup(title: "Global options") var options: ClusterOptions
+
+    func validate() throws {
+        if to == 0 { throw ValidationError("Versions are numbered from 1") }
+    }
+
+    func run(in context: CommandContext) async throws -> ExitStatus {
+        try await waiting.send(.rollBackTo(to ?? 0), to: name, options: options, in: context)
+    }
+}
+
+/// `godwit service promote`.
+struct ServicePromote: GodwitCommand {
+    static let configuration = CommandConfiguration.ofCommand(
+        commandName: "promote",
+        abstract: "End the canary phase, and update the remaining instances.",
+        discussion: "JSON: ServiceReply."
+    )
+
+    @OptionGroup var name: ServiceArgument
+    @OptionGroup var waiting: ServiceWait
+    @OptionGroup(title: "Global options") var options: ClusterOptions
+
+    func run(in context: CommandContext) async throws -> ExitStatus {
+        try await waiting.send(.promote(true), to: name, options: options, in: context)
+    }
+}
+
+/// `godwit service remove`.
+struct ServiceRemove: GodwitCommand {
+    static let configuration = CommandConfiguration.ofCommand(
+        commandName: "remove",
+        abstract: "Stop a service and forget its versions.",
+        discussion: "Its instances finish their requests first. JSON: ServiceReply."
+    )
+
+    @OptionGroup var name: ServiceArgument
+    @OptionGroup var waiting: ServiceWait
+    @OptionGroup(title: "Global options") var options: ClusterOptions
+
+    func run(in context: CommandContext) async throws -> ExitStatus {
+        try await waiting.send(.remove(true), to: name, options: options, in: context)
+    }
+}

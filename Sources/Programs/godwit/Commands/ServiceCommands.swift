@@ -1,0 +1,276 @@
+import Reports
+import JobClient
+import ArgumentParser
+import ControlMessages
+import Methods
+import SwiftProtobuf
+
+/// `godwit service`.
+struct ServiceGroup: ParsableCommand {
+    static let configuration = CommandConfiguration(
+        commandName: "service",
+        abstract: "Keep programs running, update them without losing requests, and scale them.",
+        discussion:
+            "Instances are jobs named NAME[N], so 'godwit job exec' works on them. See using/services.md in the manual.",
+        subcommands: [
+            ServiceApply.self, ServicePlan.self, ServiceList.self, ServiceShow.self, ServiceLogs.self,
+            ServiceExplain.self, ServiceScale.self, ServiceRestart.self, ServiceHistory.self, ServiceRollback.self,
+            ServicePromote.self, ServiceRemove.self,
+        ]
+    )
+}
+
+/// The service that a command is about.
+struct ServiceArgument: ParsableArguments {
+    @Argument(help: ArgumentHelp("The service's name or ID.", valueName: "service"))
+    var service: String
+}
+
+extension ClusterOptions {
+    /// Asks for one service.
+    func service(_ reference: String, in context: CommandContext) async throws -> WireServiceReply {
+        try await withConnection(in: context) { try await $0.call(.serviceShow, .with { $0.service = reference }) }
+    }
+}
+
+/// `godwit service apply`.
+struct ServiceApply: GodwitCommand {
+    static let configuration = CommandConfiguration.ofCommand(
+        commandName: "apply",
+        abstract: "Create a service, or update it to a new version.",
+        discussion: """
+            For the file format, see: godwit help job-file. A file that changes nothing makes no version. An image in a \
+            registry is pinned to its present digest, and an image file is uploaded, so a new image is a change.
+
+            Files of Marathon, Kubernetes, Nomad and Compose are accepted too. Several services in one file are applied \
+            in order, stopping at the first failure. JSON: one ServiceApplyReply for each.
+
+              godwit service apply shop.yaml --wait
+            """
+    )
+
+    @OptionGroup var document: DocumentArgument
+    @OptionGroup var accepted: AcceptedDifferences
+
+    @Flag(help: "Accept the service even if a path is missing or the image's digest cannot be found.")
+    var allowInfeasible = false
+
+    @OptionGroup var waiting: ServiceWait
+    @OptionGroup(title: "Global options") var options: ClusterOptions
+
+    func run(in context: CommandContext) async throws -> ExitStatus {
+        let submission = SubmitOptions(options: options, accepted: accepted.all, allowInfeasible: allowInfeasible)
+        // JSON tells how each service is at the end of the wait.
+        let printsAtOnce = !waiting.wait || options.outputOptions.output == .table
+        var replies: [WireServiceApplyReply] = []
+        try await submission.applyServices(document, isPlan: false, in: context) { reply in
+            replies.append(reply)
+            if printsAtOnce { try options.print(reply, in: context) { $0.serviceApplied(reply, isPlan: false) } }
+        }
+        guard waiting.wait else { return .success }
+        var status = ExitStatus.success
+        let start = context.now()
+        for var reply in replies {
+            reply.service = try await waiting.settled(reply.service, since: start, options: options, in: context)
+            let failure = ServiceWait.failure(of: reply.service, version: reply.version)
+            try options.print(reply, in: context) { failure == nil ? [$0.serviceLine(reply.service)] : [] }
+            failure?.tell(in: context)
+            status = failure?.status ?? status
+        }
+        return status
+    }
+}
+
+/// `godwit service plan`.
+struct ServicePlan: GodwitCommand {
+    static let configuration = CommandConfiguration.ofCommand(
+        commandName: "plan",
+        abstract: "Check a service file and show what applying it would change.",
+        discussion: "Nothing is uploaded or changed. JSON: one ServiceApplyReply for each service."
+    )
+
+    @OptionGroup var document: DocumentArgument
+    @OptionGroup var accepted: AcceptedDifferences
+    @OptionGroup(title: "Global options") var options: ClusterOptions
+
+    func run(in context: CommandContext) async throws -> ExitStatus {
+        let submission = SubmitOptions(options: options, accepted: accepted.all)
+        try await submission.applyServices(document, isPlan: true, in: context) { reply in
+            try options.print(reply, in: context) { $0.serviceApplied(reply, isPlan: true) }
+        }
+        return .success
+    }
+}
+
+/// `godwit service list`.
+struct ServiceList: GodwitCommand {
+    static let configuration = CommandConfiguration.ofCommand(
+        commandName: "list",
+        abstract: "List the services.",
+        discussion: "JSON: ServiceListReply."
+    )
+
+    @OptionGroup var watch: WatchOptions
+    @OptionGroup(title: "Global options") var options: ClusterOptions
+
+    func run(in context: CommandContext) async throws -> ExitStatus {
+        try await options.printRepeatedly(every: watch.period, in: context) {
+            try await $0.call(.serviceList)
+        } table: {
+            $1.serviceTable($0.services)
+        }
+        return .success
+    }
+}
+
+/// `godwit service show`.
+struct ServiceShow: GodwitCommand {
+    static let configuration = CommandConfiguration.ofCommand(
+        commandName: "show",
+        abstract: "Show a service with its instances and its recent load.",
+        discussion: "JSON: ServiceReply."
+    )
+
+    @OptionGroup var name: ServiceArgument
+    @OptionGroup var watch: WatchOptions
+    @OptionGroup(title: "Global options") var options: ClusterOptions
+
+    func run(in context: CommandContext) async throws -> ExitStatus {
+        try await options.printRepeatedly(every: watch.period, in: context) {
+            try await $0.call(.serviceShow, .with { $0.service = name.service })
+        } table: {
+            $1.serviceDetails($0.service)
+        }
+        return .success
+    }
+}
+
+/// `godwit service history`.
+struct ServiceHistory: GodwitCommand {
+    static let configuration = CommandConfiguration.ofCommand(
+        commandName: "history",
+        abstract: "List the versions of a service that are kept.",
+        discussion: "JSON: ServiceReply."
+    )
+
+    @OptionGroup var name: ServiceArgument
+    @OptionGroup(title: "Global options") var options: ClusterOptions
+
+    func run(in context: CommandContext) async throws -> ExitStatus {
+        let reply = try await options.service(name.service, in: context)
+        try options.print(reply, in: context) { $0.versionTable(reply.service) }
+        return .success
+    }
+}
+
+/// `godwit service explain`.
+struct ServiceExplain: GodwitCommand {
+    static let configuration = CommandConfiguration.ofCommand(
+        commandName: "explain",
+        abstract: "Show why a service was updated, scaled or put to sleep, and what is wrong with it.",
+        discussion: "For one instance, use 'godwit job explain'. JSON: JobExplainReply."
+    )
+
+    @OptionGroup var name: ServiceArgument
+
+    @Option(help: ArgumentHelp("Only the newest decisions, at most this many; 0 for all.", valueName: "count"))
+    var limit: UInt32 = 0
+
+    @OptionGroup(title: "Global options") var options: ClusterOptions
+
+    func run(in context: CommandContext) async throws -> ExitStatus {
+        let service = try await options.service(name.service, in: context).service
+        let request = WireJobExplainRequest.with { ($0.job.nameOrID, $0.limit) = (service.id, limit) }
+        let reply = try await options.withConnection(in: context) { try await $0.call(.jobExplain, request) }
+        try options.print(reply, in: context) { $0.story(reply, tellsAll: true) + [""] + $0.serviceDiagnosis(service) }
+        return .success
+    }
+}
+
+/// `godwit service logs`.
+struct ServiceLogs: GodwitCommand {
+    /// Each instance that is followed takes a connection.
+    private static let followLimit = 64
+
+    static let configuration = CommandConfiguration.ofCommand(
+        commandName: "logs",
+        abstract: "Print the output of a service's instances.",
+        discussion: """
+            Each line begins with the name of its instance. For an instance that has ended, use 'godwit job logs'. JSON: \
+            one LogLine on each line, with the field job.
+            """
+    )
+
+    @OptionGroup var name: ServiceArgument
+
+    @Flag(name: [.customShort("f"), .long], help: "Keep printing, also from new instances, up to 64 at once.")
+    var follow = false
+
+    @Option(
+        name: [.customShort("n"), .long],
+        help: ArgumentHelp("Only this many lines from the end of each instance's output.", valueName: "count")
+    )
+    var tail: UInt32?
+
+    @Flag(name: [.customShort("t"), .long], help: "Put the time before each line.")
+    var timestamps = false
+
+    @OptionGroup(title: "Global options") var options: ClusterOptions
+
+    func validate() throws {
+        if tail == 0 { throw ValidationError("--tail 0 would print nothing; leave it out to print all") }
+    }
+
+    func run(in context: CommandContext) async throws -> ExitStatus {
+        var service = try await options.service(name.service, in: context).service
+        guard follow else {
+            var status = ExitStatus.success
+            for job in Self.started(service) { status = try await print(job, of: service, in: context) ?? status }
+            return status
+        }
+        context.onInterrupt("")
+        try await withThrowingTaskGroup(of: Bool.self) { group in
+            var (followed, isRemoved) = (Set<String>(), false)
+            while !isRemoved {
+                followed.formIntersection(service.instances.map(\.name))
+                for job in Self.started(service)
+                where followed.count < Self.followLimit && followed.insert(job).inserted {
+                    group.addTask { [service] in
+                        _ = try await print(job, of: service, in: context)
+                        return false
+                    }
+                }
+                // The pause is a task, so that a reader's error, such as a closed pipe, ends the command.
+                group.addTask {
+                    try await context.sleep(.seconds(1))
+                    return true
+                }
+                while try await group.next() == false {}
+                do { service = try await options.service(service.id, in: context).service } catch let failure
+                    as CommandFailure where [.notFound, .unreachable].contains(failure.status)
+                {
+                    isRemoved = failure.status == .notFound
+                }
+            }
+            try await group.waitForAll()
+        }
+        return .success
+    }
+
+    private static func started(_ service: WireService) -> [String] {
+        service.instances.filter { $0.state != "queued" || $0.restarts > 0 }.map(\.name)
+    }
+
+    /// Returns the status of a failure, which it has told; the other instances are still printed.
+    private func print(_ job: String, of service: WireService, in context: CommandContext) async throws -> ExitStatus? {
+        let request = WireJobLogsRequest.with { ($0.follow, $0.tailLines) = (follow, tail ?? 0) }
+        var reader = LogReader(request: request, options: options, showsTimes: timestamps)
+        reader.nameWidth = service.instances.map { printable($0.name).count }.max()
+        do { try await reader.print(job, in: context) } catch let failure as CommandFailure {
+            try Task.checkCancellation()
+            CommandFailure(failure.status, "\(job): \(failure.message)").tell(in: context)
+            return failure.status
+        }
+        return nil
+    }
+}

@@ -1,0 +1,135 @@
+import Reports
+import ClusterModel
+import ControlMessages
+
+extension Presentation {
+    /// What `service apply` has done, or would do.
+    func serviceApplied(_ reply: WireServiceApplyReply, isPlan: Bool) -> [String] {
+        let (name, keys) = (reply.service.name, reply.changedKeys.joined(separator: ", "))
+        let text =
+            switch reply.change {
+            case "unchanged": "service \(name) is unchanged, at version \(reply.version)"
+            case "created": "service \(name) \(isPlan ? "would be" : "is") created, as version \(reply.version)"
+            default: "service \(name) \(isPlan ? "would be" : "is being") updated to version \(reply.version): \(keys)"
+            }
+        return [printable(text)]
+    }
+
+    /// A service in one line.
+    func serviceLine(_ service: WireService) -> String {
+        let name = "service \(service.name)"
+        let ready = "\(service.ready) of \(count(service.desired, "instance")) ready"
+        switch service.state {
+        case "removed": return printable("\(name) is removed")
+        case "removing": return printable("\(name) is being removed")
+        case "canary" where service.isSettled: return printable("\(name): \(service.message)")
+        default:
+            let facts = "version \(service.targetVersion), instances \(bounds(service)), \(ready)"
+            return printable("\(name) is \(service.state == "canary" ? "testing canaries" : service.state): \(facts)")
+        }
+    }
+
+    /// The table of `service list`.
+    func serviceTable(_ services: [WireService]) -> [String] {
+        guard !services.isEmpty else { return ["no services; 'godwit service apply' creates one"] }
+        var table = Table(columns: [
+            .init(title: "NAME"), .init(title: "STATE"), .init(title: "READY", isRight: true),
+            .init(title: "INSTANCES", dropOrder: 2), .init(title: "VERSION"), .init(title: "USER", dropOrder: 1),
+            .init(title: "ROUTES", minimumWidth: 12, isOptional: true),
+        ])
+        table.rows = services.map { service in
+            [
+                .init(service.name, .strong), .init(service.state, tone(of: service)),
+                .init("\(service.ready)/\(service.desired)"), .init(bounds(service)), .init(version(service)),
+                .init(service.user), .init(service.routes.joined(separator: ", ")),
+            ]
+        }
+        return table.lines(self)
+    }
+
+    /// What `service show` prints.
+    func serviceDetails(_ service: WireService) -> [String] {
+        var fields = FieldList()
+        fields.add("state", service.state, tone(of: service))
+        fields.add("note", service.message)
+        fields.add("version", version(service))
+        fields.add("instances", "\(service.ready) of \(service.desired) ready; set to \(bounds(service))")
+        if service.guaranteeVcpus > 0 { fields.add("guarantee", "\(vcpus(service.guaranteeVcpus)) vCPUs each") }
+        fields.add("scaling", limit(service), .warning)
+        fields.add("routes", service.routes.joined(separator: ", "))
+        if service.hasLoad { fields.add("load", load(service.load)) }
+        fields.add("user", service.user)
+        fields.add("id", service.id)
+        var table = Table(columns: [
+            .init(title: "INSTANCE"), .init(title: "STATE"), .init(title: "VERSION", isRight: true),
+            .init(title: "NODE"), .init(title: "ADDRESS", dropOrder: 1), .init(title: "RESTARTS", isRight: true),
+            .init(title: "LAST FAILURE", minimumWidth: 12, isOptional: true),
+        ])
+        table.rows = service.instances.map { one in
+            [
+                .init(one.name, .strong), .init(one.state, one.state == "notReady" ? .bad : .plain),
+                .init("\(one.version)"), .init(one.node), .init(one.address), .init("\(one.restarts)"),
+                .init(oneLine(one.lastFailure)),
+            ]
+        }
+        return [paint(printable(service.name), .strong)] + fields.lines(self)
+            + (service.instances.isEmpty ? [] : [""] + table.lines(self))
+    }
+
+    /// The table of `service history`.
+    func versionTable(_ service: WireService) -> [String] {
+        let titles = ["VERSION", "STATE", "CREATED", "BY", "CAUSE", "IMAGE"]
+        var table = Table(columns: titles.map { .init(title: $0, minimumWidth: $0 == "IMAGE" ? 20 : nil) })
+        table.rows = service.versions.map { version in
+            let state =
+                version.number == service.stableVersion
+                ? "stable"
+                : !version.failure.isEmpty ? "failed" : version.number == service.targetVersion ? "target" : ""
+            let cause = version.secret.isEmpty ? version.cause : "secret \(version.secret) changed"
+            return [
+                .init("\(version.number)", .strong), .init(state, state == "failed" ? .bad : .plain),
+                .init(moment(version.createdUnixSeconds)), .init(version.createdBy), .init(cause), .init(version.image),
+            ]
+        }
+        let failures = service.versions.filter { !$0.failure.isEmpty }
+        return table.lines(self) + failures.map { "Version \($0.number) failed: \(oneLine($0.failure))" }
+    }
+
+    /// The present state, and what is wrong, for the end of `service explain`.
+    func serviceDiagnosis(_ service: WireService) -> [String] {
+        [serviceLine(service)] + [service.message, limit(service)].filter { !$0.isEmpty }.map { oneLine($0) }
+    }
+
+    private func tone(of service: WireService) -> Tone {
+        if service.state == "paused" { return .bad }
+        return service.isSettled ? .good : .warning
+    }
+
+    private func bounds(_ service: WireService) -> String {
+        if service.everyNode { return "everyNode" }
+        return service.minimum == service.maximum ? "\(service.minimum)" : "\(service.minimum)-\(service.maximum)"
+    }
+
+    private func version(_ service: WireService) -> String {
+        [0, service.targetVersion].contains(service.stableVersion)
+            ? "\(service.targetVersion)" : "\(service.stableVersion) -> \(service.targetVersion)"
+    }
+
+    private func limit(_ service: WireService) -> String {
+        switch service.scalingLimit {
+        case "singleThread": "More CPU will not help: one thread uses a whole CPU."
+        case "notCPUBound": "More CPU will not help: the instances wait for something else, such as a database."
+        case "maximumInstances": "It has its maximum of instances; raise that with 'godwit service scale'."
+        case "noCapacity": "The nodes have no CPU left beside the admitted deadlines."
+        default: service.scalingLimit
+        }
+    }
+
+    private func load(_ load: WireService.Load) -> String {
+        let open = "\(load.inFlight) in flight, \(load.waiting) waiting"
+        guard load.requests > 0 else { return "no recent requests; \(open)" }
+        let latency = "p\(load.percentile.text(decimals: 0)) \((load.latencySeconds * 1000).text(decimals: 0)) ms"
+        return
+            "\(count(load.requests, "request")) in \(length(load.seconds)), \(load.errors) failed, \(latency); \(open)"
+    }
+}

@@ -1,0 +1,65 @@
+package import ControlMessages
+import TLS
+
+extension Method<WireServiceApplyRequest, WireServiceApplyReply> {
+    /// Creates a service or adds a version to it, unless nothing has changed.
+    package static let serviceApply = Self(
+        .serviceApply,
+        place: .leader,
+        right: .user(.submit),
+        on: .ownJob,
+        since: 10,
+        repeated: { $0 },
+        timeout: { _ in .seconds(90) }
+    )
+
+    /// Says what `serviceApply` would change; it compares secret values, so it is not for readers.
+    package static let servicePlan = Self(
+        .servicePlan,
+        place: .leader,
+        right: .user(.submit),
+        on: .ownJob,
+        effect: .view,
+        since: 10,
+        repeated: { $0 },
+        timeout: { _ in .seconds(90) }
+    )
+}
+
+extension Method<WireServiceListRequest, WireServiceListReply> {
+    /// All services, without their instances and versions.
+    package static let serviceList = Self(
+        .serviceList,
+        place: .leaderElseHere,
+        right: .user(.read),
+        on: .anyJob,
+        repeated: { $0 }
+    )
+}
+
+extension Method<WireServiceShowRequest, WireServiceReply> {
+    /// One service with its instances, versions and load.
+    package static let serviceShow = Self(
+        .serviceShow,
+        place: .leaderElseHere,
+        right: .user(.read),
+        on: .anyJob,
+        repeated: { $0 }
+    )
+}
+
+extension Method<WireServiceChangeRequest, WireServiceReply> {
+    /// Scales, restarts, rolls back, promotes or removes a service.
+    package static let serviceChange = Self(
+        .serviceChange,
+        place: .leader,
+        right: .user(.submit),
+        on: .ownJob,
+        since: 10
+    )
+}
+
+extension Method<WireAccessClaimRequest, WireAccessReply> {
+    /// Allows users a host name or ports for their routes, or withdraws that.
+    package static let accessClaim = Self(.accessClaim, place: .leader, right: .user(.admin), since: 10)
+}

@@ -1,0 +1,56 @@
+import COpenSSL
+package import ClusterModel
+
+/// The certificate chain and key with which a proxy answers for a host name.
+package struct HostCertificate: Sendable {
+    /// The chain, then the key; written by libcrypto, so it holds nothing but those PEM blocks.
+    package let pem: String
+    /// When the first certificate expires.
+    package let notAfter: Timestamp
+
+    /// Reads a chain and its key in any order, but with the host's own certificate before the others.
+    ///
+    /// - Throws: `TLSError`, which never quotes the text.
+    package init(pem text: [UInt8]) throws {
+        let contents = try text.isEmpty ? nil : PEMContents(text)
+        guard let chain = contents?.certificates, let key = contents?.key, chain.first?.matches(key) == true else {
+            throw TLSError(
+                .argument,
+                "it must hold the host's certificate, then any intermediate ones, and the unencrypted key, in PEM"
+            )
+        }
+        try self.init(chain, key)
+    }
+
+    fileprivate init(_ chain: [Certificate], _ key: PrivateKey) throws {
+        pem = try chain.map { try $0.pem }.joined() + key.pem
+        notAfter = chain[0].notAfter
+    }
+}
+
+extension CertificateAuthority {
+    /// Issues a certificate for a host name, for 90 days.
+    ///
+    /// It has no URI name, so no agent or client of Godwit takes it for a node or user.
+    package func issue(host: String, now: Timestamp) throws -> HostCertificate {
+        // The name goes into the text of an extension, where a comma would begin another name.
+        guard host.split(separator: ".", omittingEmptySubsequences: false).allSatisfy({ isLabel(String($0)) }) else {
+            throw TLSError(.argument, "\(quoted(host)) is not a host name")
+        }
+        let own = try PrivateKey.random()
+        let issued = try CertificateDraft(
+            subject: [(NID_organizationName, cluster.rawValue), (NID_commonName, String(host.suffix(64)))],
+            notBefore: now - Self.clockTolerance,
+            notAfter: min(now + .seconds(90 * 86_400), certificate.notAfter),
+            extensions: [
+                (NID_basic_constraints, "critical,CA:FALSE"),
+                (NID_key_usage, "critical,digitalSignature"),
+                (NID_ext_key_usage, "serverAuth"),
+                (NID_subject_key_identifier, "hash"),
+                (NID_authority_key_identifier, "keyid:always"),
+                (NID_subject_alt_name, "DNS:\(host)"),
+            ]
+        ).signed(key: own, by: certificate, issuerKey: key)
+        return try HostCertificate([issued] + (above.isEmpty ? [] : [certificate]), own)
+    }
+}

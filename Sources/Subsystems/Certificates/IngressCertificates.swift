@@ -1,0 +1,93 @@
+package import SubsystemCore
+package import JobModel
+import ClusterState
+import ControlMessages
+import FoundationEssentials
+import Methods
+import Peers
+import Raft
+import Replication
+import SwiftProtobuf
+import TLS
+import Transport
+
+/// Gets the certificates of services' routes from the leader, which gives them only to ingress nodes.
+package struct IngressCertificates: Sendable {
+    /// Decrypts a user's secret on the leader.
+    package typealias SecretSource = @Sendable (_ name: String, _ owner: UserID) async throws -> [UInt8]
+
+    private let certifier: Certifier
+    private let secret: SecretSource
+
+    package init(certifier: Certifier, secret: @escaping SecretSource) {
+        (self.certifier, self.secret) = (certifier, secret)
+    }
+
+    /// The chain and then the key for a host name of a service; the text holds nothing but those PEM blocks.
+    package func fetch(service: JobID, host: String) async throws -> (pem: String, notAfter: Timestamp) {
+        let request = WireRouteCertificateRequest.with { ($0.service, $0.host) = (service.rawValue, host) }
+        let (replica, own) = (certifier.replica, certifier.facts.node)
+        let reply: WireRouteCertificateReply
+        if await replica.isUpToDate() {
+            reply = try await answer(request, of: own)
+        } else {
+            guard let member = await replica.status.leader,
+                let leader = await replica.state.node(withMember: member.rawValue)?.node, leader != own
+            else { throw RPCFailure(.unavailable, "the cluster has no leader", wasNotBegun: true) }
+            reply = try await certifier.link.call(.routeCertificate, request, on: leader, timeout: .seconds(15))
+        }
+        let certificate = try HostCertificate(pem: [UInt8](reply.pem))
+        return (certificate.pem, certificate.notAfter)
+    }
+
+    fileprivate func answer(
+        _ request: WireRouteCertificateRequest,
+        of caller: NodeID
+    ) async throws -> WireRouteCertificateReply {
+        guard await certifier.replica.isUpToDate() else {
+            throw RPCFailure(.unavailable, "node \(certifier.facts.node) does not lead; try again", wasNotBegun: true)
+        }
+        let state = await certifier.replica.state
+        guard let node = state.node(caller), node.isIngress, node.state.isLive else {
+            throw RPCFailure(.forbidden, "node \(caller) is not an ingress node, and only those get certificates")
+        }
+        guard let service = state.service(JobID(rawValue: request.service)),
+            let source = service.certificate(for: request.host)
+        else { throw RPCFailure(.notFound, "that service has no HTTPS route for \(quoted(request.host))") }
+        switch source {
+        case .cluster:
+            let order = WireCertifyRequest.with { ($0.service, $0.host) = (request.service, request.host) }
+            let pem = try await certifier.ask(order, near: node.site).certificates
+            return .with { $0.pem = pem }
+        case .secret(let name):
+            // Nothing else of the secret leaves the leader.
+            do {
+                let certificate = try await HostCertificate(pem: secret(name, service.record.submitter))
+                return .with { $0.pem = Data(certificate.pem.utf8) }
+            } catch let error as TLSError {
+                throw RPCFailure(.conflict, "the secret \(name) is not a certificate: \(error.message)")
+            }
+        }
+    }
+}
+
+extension ServiceView {
+    /// Where the certificate of one of its host names comes from; nil when it has no HTTPS there.
+    func certificate(for host: String) -> ServiceRoute.Certificate? {
+        for case .http(host, _, let source?) in settings.routes { return source }
+        return nil
+    }
+}
+
+extension Subsystem {
+    /// Gives ingress nodes the certificates of routes.
+    package static func ingressCertificates(_ certificates: IngressCertificates) -> Subsystem {
+        let route = Route(.routeCertificate) { try await certificates.answer($0, of: $1.request.callingNode()) }
+        return Subsystem("routeCertificates", routes: [route])
+    }
+}
+
+extension Method<WireRouteCertificateRequest, WireRouteCertificateReply> {
+    /// Asks the leader for the certificate of a route.
+    static let routeCertificate = Self(.routeCertificate, place: .here, right: .node, on: .caller)
+}

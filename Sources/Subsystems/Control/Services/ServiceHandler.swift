@@ -1,0 +1,247 @@
+import ClusterState
+import ControlMessages
+import JobFile
+import JobModel
+import Methods
+import Peers
+import Replication
+package import ServicePlanning
+import SwiftProtobuf
+import TLS
+import Transport
+
+/// What requests about services need from other subsystems.
+package struct ServiceSources: Sendable {
+    /// What the nodes have reported; nil unless this agent leads.
+    package var load: @Sendable () async -> ServiceLoad? = { nil }
+    /// Adds the present digest to the reference of an image in a registry, with the owner's login of that name.
+    package var pin: @Sendable (_ reference: String, _ login: (name: String, owner: String)?) async throws -> String = {
+        reference,
+        _ in reference
+    }
+
+    /// Knows no load, and pins nothing.
+    package init() {}
+}
+
+/// Answers `godwit service`; a file passes the same checks as that of a job.
+struct ServiceHandler: Sendable {
+    let jobs: SubmitHandler
+    let sources: ServiceSources
+    private var replica: Replica { jobs.replica }
+
+    var routes: [Route] {
+        [
+            Route(.serviceApply) { try await apply($0, $1, isPlan: false) },
+            Route(.servicePlan) { try await apply($0, $1, isPlan: true) },
+            Route(.serviceList, list), Route(.serviceShow, show), Route(.serviceChange, change),
+        ]
+    }
+
+    // MARK: Applying
+
+    func apply(_ request: WireServiceApplyRequest, _ call: RPCCall, isPlan: Bool) async throws -> WireServiceApplyReply
+    {
+        let written = try DocumentShell().service(request.document)
+        var state = await replica.state
+        guard state.network.settings != nil else {
+            throw RPCFailure(
+                .conflict,
+                "services need the cluster network; an administrator switches it on with `godwit network enable`"
+            )
+        }
+        let existing = state.service(named: written.name)
+        // The instances use the secrets and uploads of the owner, so not even an administrator can stand in.
+        let owner = existing?.record.submitter ?? call.user
+        guard owner == call.user else {
+            throw RPCFailure(
+                .forbidden,
+                "service '\(written.name)' belongs to \(owner), and only its owner can apply a file; an administrator "
+                    + "can scale, roll back or remove it"
+            )
+        }
+        try requireClaims(written.service?.routes ?? [], of: owner, call, state)
+        var (specification, account) = try await jobs.checks.admit(written, .submission, call)
+        try await requireCertificates(of: specification, owner: owner)
+        var reply = WireServiceApplyReply()
+        do { specification = try await pinned(specification, owner: owner) } catch {
+            guard request.allowInfeasible else { throw error }
+            reply.warnings.append("the image is not pinned by its digest: \(error)")
+        }
+        reply.warnings += await warnings(about: specification, state)
+        if let existing, let template = state.template(of: existing, version: existing.status.target) {
+            reply.changedKeys = try await changedKeys(from: template, to: specification, account: account)
+            guard !reply.changedKeys.isEmpty else { return reply.about(existing, "unchanged", state) }
+        }
+        var submission = jobs.submitter.submission(of: specification, by: owner)
+        submission.account = account
+        do { submission = try await jobs.submitter.tied(submission, after: []) } catch let refusal as Refusal
+            where isPlan && refusal.code == .notFound
+        {
+            // An earlier part of the same file may create it.
+            reply.warnings.append(refusal.message)
+            submission.specification.after = nil
+        }
+        if !request.allowInfeasible, let (cause, message) = await jobs.obstacle(to: [submission], searches: true) {
+            throw RPCFailure.infeasible(nil, cause: Reason(cause), message)
+        }
+        let command = Command.service(.applyService(try await jobs.secrets.sealed(submission)))
+        if isPlan {
+            try await replica.requireRoom(for: command)
+            if let refusal = state.apply(command).refusal { throw refusal }
+        } else {
+            _ = try await replica.commit(command)
+            state = await replica.state
+        }
+        return reply.about(try Self.service(written.name, in: state), existing == nil ? "created" : "updated", state)
+    }
+
+    private func requireClaims(
+        _ routes: [ServiceRoute],
+        of owner: UserID,
+        _ call: RPCCall,
+        _ state: ClusterState
+    ) throws {
+        guard call.peer.right != .admin, let refusal = state.access.refusal(of: routes, for: owner) else { return }
+        throw RPCFailure(.forbidden, refusal)
+    }
+
+    /// Refuses a route that no proxy could serve.
+    private func requireCertificates(of specification: JobSpecification, owner: UserID) async throws {
+        for case .http(let host, _, let source?) in specification.service?.routes ?? [] {
+            switch source {
+            case .cluster:
+                guard await !replica.state.nodes.contains(where: { $0.isIssuer && $0.state != .left }) else { continue }
+                throw RPCFailure(
+                    .conflict,
+                    "no agent can issue a certificate for \(host); set `identity.issuer` on one, or name a secret"
+                )
+            case .secret(let name):
+                guard let value = try await jobs.secrets.secret(name, of: owner) else { continue }
+                do { _ = try HostCertificate(pem: value) } catch {
+                    throw RPCFailure(.invalid, "the secret \(name) is not a certificate for \(host): \(error)")
+                }
+            }
+        }
+    }
+
+    private func pinned(_ specification: JobSpecification, owner: UserID) async throws -> JobSpecification {
+        guard case .registry(let reference) = specification.image else { return specification }
+        var result = specification
+        do {
+            let login = specification.files.registryLogin.map { (name: $0, owner: owner.rawValue) }
+            result.image = .registry(reference: try await sources.pin(reference, login))
+        } catch {
+            throw RPCFailure(
+                .conflict,
+                "the leader cannot find the digest of \(reference): \(error) Or write the digest yourself, as "
+                    + "NAME@sha256:..., or add --allow-infeasible"
+            )
+        }
+        return result
+    }
+
+    private func warnings(about specification: JobSpecification, _ state: ClusterState) async -> [String] {
+        let size = await jobs.sizeWarning(Work(jobs: [specification]))
+        let lacksIngress =
+            specification.service?.routes.isEmpty == false && !state.nodes.contains { $0.isIngress && $0.state.isLive }
+        let ingress = "no node serves its routes; an administrator sets `ingress.http` on one"
+        return (size.isEmpty ? [] : [size]) + (lacksIngress ? [ingress] : [])
+    }
+
+    /// The top-level keys in which a file differs from a version; none when it would make the same version again.
+    private func changedKeys(
+        from template: JobRecord,
+        to new: JobSpecification,
+        account: Account?
+    ) async throws -> [String] {
+        var old = try await jobs.secrets.unsealed(template)
+        old.name = new.name
+        guard old != new else { return template.account == account ? [] : ["user"] }
+        func entries(_ specification: JobSpecification) -> [String: DocumentNode.Content] {
+            guard case .mapping(let pairs) = specification.document.content else { return [:] }
+            return Dictionary(pairs.map { ($0.key.text, $0.value.content) }) { first, _ in first }
+        }
+        let (before, after) = (entries(old), entries(new))
+        let keys = Set(before.keys).union(after.keys).filter { before[$0] != after[$0] }.sorted()
+        guard keys.isEmpty else { return keys }
+        return [old.files.imageDigest == new.files.imageDigest ? "files" : "image"]
+    }
+
+    // MARK: Reading
+
+    func list(_ request: WireServiceListRequest, _ call: RPCCall) async throws -> WireServiceListReply {
+        let state = await replica.state
+        return .with { $0.services = state.services.map(\.wireSummary).sorted { $0.name < $1.name } }
+    }
+
+    func show(_ request: WireServiceShowRequest, _ call: RPCCall) async throws -> WireServiceReply {
+        let state = await replica.state
+        let service = try Self.service(request.service, in: state)
+        var wire = service.wire(in: state)
+        if let load = await sources.load(), !service.settings.routes.isEmpty {
+            wire.load = service.wireLoad(load, now: jobs.now())
+        }
+        return .with { $0.service = wire }
+    }
+
+    private static func service(_ reference: String, in state: ClusterState) throws -> ServiceView {
+        if let found = state.service(named: reference) ?? state.service(JobID(rawValue: reference)) { return found }
+        let closest = closestText(to: reference, among: state.services.map(\.record.specification.name))
+        let remedy = closest.map { "did you mean '\($0)'?" } ?? "`godwit service list` shows them all"
+        throw RPCFailure(.notFound, "there is no service \(quoted(reference)); \(remedy)")
+    }
+
+    // MARK: Changing
+
+    func change(_ request: WireServiceChangeRequest, _ call: RPCCall) async throws -> WireServiceReply {
+        var state = await replica.state
+        let service = try Self.service(request.service, in: state)
+        try call.request.requireOwner(of: service.record)
+        let command = try command(for: request, of: service, by: call.user)
+        if case .rollBackTo = request.change {
+            // An earlier version may have routes that are no longer allowed.
+            if let refusal = state.apply(command).refusal { throw refusal }
+            let added = state.service(service.record.id)?.settings.routes.filter {
+                !service.settings.routes.contains($0)
+            }
+            try requireClaims(added ?? [], of: service.record.submitter, call, state)
+        }
+        _ = try await replica.commit(command)
+        state = await replica.state
+        // One without instances is gone at once.
+        var wire = (state.service(service.record.id) ?? service).wire(in: state)
+        if case .remove = request.change { wire.state = "removing" }
+        return .with { $0.service = wire }
+    }
+
+    private func command(
+        for request: WireServiceChangeRequest,
+        of service: ServiceView,
+        by user: UserID
+    ) throws -> Command {
+        let (id, time) = (service.record.id, jobs.now())
+        switch request.change {
+        case .scale(let bounds):
+            let instances: ServiceSettings.Instances =
+                bounds.everyNode ? .everyNode : .range(minimum: Int(bounds.minimum), maximum: Int(bounds.maximum))
+            return .service(.boundService(service: id, instances: instances, by: user, time: time))
+        case .restart: return .service(.restartService(service: id, secret: nil, by: user, time: time))
+        case .rollBackTo(let version):
+            return .service(.rollBackService(service: id, to: version == 0 ? nil : Int(version), by: user, time: time))
+        case .promote:
+            return .service(.promoteService(service: id, version: service.status.target, by: user, time: time))
+        case .remove: return .job(.requestCancel(job: id, grace: nil, by: user, time: time))
+        case nil: throw RPCFailure(.invalid, "the request names no change that this agent knows; upgrade the agent")
+        }
+    }
+}
+
+extension WireServiceApplyReply {
+    fileprivate func about(_ service: ServiceView, _ change: String, _ state: ClusterState) -> Self {
+        var reply = self
+        (reply.service, reply.change) = (service.wire(in: state), change)
+        reply.version = UInt32(clamping: service.status.target)
+        return reply
+    }
+}

@@ -1,0 +1,148 @@
+import ClusterState
+import ControlMessages
+import JobModel
+import ServicePlanning
+import SwiftProtobuf
+
+extension ServiceView {
+    /// The time over which `service show` counts requests.
+    private static let loadWindow = Duration.seconds(10)
+
+    /// The service without its instances and versions.
+    var wireSummary: WireService {
+        var wire = WireService()
+        (wire.id, wire.name, wire.user) = (record.id.rawValue, record.specification.name, record.submitter.rawValue)
+        (wire.state, wire.message, wire.isSettled) = (shownState, shownMessage, isSettled)
+        (wire.desired, wire.ready) = (UInt32(clamping: desired), UInt32(clamping: readyCount))
+        switch bounds {
+        case .range(let minimum, let maximum):
+            (wire.minimum, wire.maximum) = (UInt32(clamping: minimum), UInt32(clamping: maximum))
+        case .everyNode: wire.everyNode = true
+        }
+        wire.targetVersion = UInt32(clamping: status.target)
+        wire.stableVersion = UInt32(clamping: status.stable ?? 0)
+        (wire.guaranteeVcpus, wire.scalingLimit) = (status.guarantee.rawValue, status.limit?.rawValue ?? "")
+        wire.routes = settings.routes.map { route in
+            switch route {
+            case .http(let host, let path, let certificate): "\(certificate == nil ? "http" : "https")://\(host)\(path)"
+            case .tcp(let port, _): "tcp:\(port)"
+            }
+        }
+        return wire
+    }
+
+    func wire(in state: ClusterState) -> WireService {
+        var wire = wireSummary
+        wire.instances = instances.map(\.wireInstance)
+        wire.versions = status.versions.map { version in
+            .with { wire in
+                (wire.number, wire.createdBy) = (UInt32(clamping: version.number), version.by.rawValue)
+                (wire.createdUnixSeconds, wire.failure) = (version.created.seconds, version.failure?.text ?? "")
+                wire.image = state.job(version.template)?.specification.pinnedImageText ?? ""
+                switch version.cause {
+                case .applied: wire.cause = "applied"
+                case .restarted: wire.cause = "restarted"
+                case .secretChanged(let name): (wire.cause, wire.secret) = ("secretChanged", name)
+                }
+            }
+        }
+        return wire
+    }
+
+    func wireLoad(_ load: ServiceLoad, now: Timestamp) -> WireService.Load {
+        let traffic = load.traffic(of: record.id, within: Self.loadWindow, now: now)
+        let percentile = if case .latency(_, let percentile) = settings.target { percentile } else { 95.0 }
+        return .with {
+            ($0.seconds, $0.percentile) = (traffic.seconds, percentile)
+            ($0.requests, $0.errors) = (UInt64(clamping: traffic.requests), UInt64(clamping: traffic.errors))
+            $0.inFlight = UInt32(clamping: load.inFlight(of: record.id))
+            $0.waiting = UInt32(clamping: load.waiting(for: record.id))
+            $0.latencySeconds = traffic.latency(percentile: percentile) ?? 0
+        }
+    }
+
+    private var readyCount: Int { instances.count(where: \.isServing) }
+
+    private var desired: Int {
+        bounds == .everyNode ? instances.count { $0.instance?.retirement == nil } : status.desired
+    }
+
+    private var shownState: String {
+        if isRemoving { return "removing" }
+        if instances.isEmpty, !mayAddInstances { return "waiting" }
+        switch status.update?.phase {
+        case .paused: return "paused"
+        case _ where status.stable == nil: return "starting"
+        case .canary: return "canary"
+        case .rolling: return "updating"
+        case nil: return desired == 0 && readyCount == 0 && bounds != .everyNode ? "asleep" : "running"
+        }
+    }
+
+    /// Whether nothing is under way that would go on without a user.
+    private var isSettled: Bool {
+        guard !isRemoving, status.stable != nil else { return false }
+        if let update = status.update {
+            let canaries = instances.count { $0.isServing && $0.instance?.version == status.target }
+            return update.phase == .canary && settings.update.promoteAfter == nil
+                && canaries >= settings.update.canaries
+        }
+        if case .range(let minimum, let maximum) = bounds, status.desired < minimum || status.desired > maximum {
+            return false
+        }
+        return readyCount == desired && instances.allSatisfy { $0.isServing || $0.isAsleep }
+    }
+
+    /// The most useful thing to know now; empty when all is well.
+    private var shownMessage: String {
+        if shownState == "waiting" { return record.message }
+        if status.update?.phase == .paused, let version = status.versions.first(where: { $0.number == status.target }) {
+            return "The update to version \(version.number) has failed: \(version.failure?.text ?? "see its history")"
+        }
+        if isSettled, status.update != nil {
+            return "The canaries are ready; run `godwit service promote \(record.specification.name)` to go on."
+        }
+        let unready = instances.filter { !$0.isServing && !$0.isAsleep && $0.instance?.retirement == nil }
+        guard let job = unready.last(where: { $0.instance?.lastFailure != nil }) ?? unready.last else { return "" }
+        return "\(job.specification.name) is not ready: \(job.instance?.lastFailure ?? job.message)"
+    }
+}
+
+extension UpdateFailure {
+    fileprivate var text: String {
+        switch self {
+        case .noProgress(let time, let cause): "no instance became ready within \(time.text): \(cause)"
+        case .restarts(let count, let cause): "an instance was restarted \(count) times: \(cause)"
+        case .errors(let new, let old):
+            "\((new * 100).text(decimals: 1)) % of its requests failed, against \((old * 100).text(decimals: 1)) % before"
+        }
+    }
+}
+
+extension JobSpecification {
+    fileprivate var pinnedImageText: String {
+        switch image {
+        case .registry(let reference): String(reference.trimmingPrefix("docker://"))
+        case .ociFolder(let path, _), .ociArchive(let path, _), .rootFolder(let path), .rootArchive(let path):
+            path + (files.imageDigest.map { "@sha256:\($0)" } ?? "")
+        }
+    }
+}
+
+extension JobRecord {
+    fileprivate var wireInstance: WireService.Instance {
+        .with { wire in
+            (wire.id, wire.name, wire.message) = (id.rawValue, specification.name, message)
+            wire.node = (state == .queued ? assignedNode : node)?.rawValue ?? ""
+            wire.address = address.map { "\($0.address)" } ?? ""
+            wire.version = UInt32(clamping: instance?.version ?? 0)
+            (wire.restarts, wire.lastFailure) = (UInt32(clamping: instance?.restarts ?? 0), instance?.lastFailure ?? "")
+            wire.state =
+                if isAsleep { "asleep" } else if instance?.retirement != nil { "retiring" } else if isServing {
+                    "ready"
+                } else if state == .queued { "queued" } else if instance?.wasReady == true && state == .running {
+                    "notReady"
+                } else { "starting" }
+        }
+    }
+}
