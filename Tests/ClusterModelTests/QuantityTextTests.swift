@@ -34,13 +34,13 @@ struct QuantityTextTests {
     }
 
     @Test(arguments: [
-        ("", "it is empty"), ("-5s", "not a length"), ("-5", "negative"), ("5 parsecs", "'parsecs' is not a unit"),
-        ("30m1h", "large units to small"), ("1h1h", "large units to small"), ("s", "not a length"), ("P", "ISO 8601"),
+        ("", "it is empty"), ("-5s", "not a duration"), ("-5", "negative"), ("5 parsecs", "'parsecs' is not a unit"),
+        ("30m1h", "large units to small"), ("1h1h", "large units to small"), ("s", "not a duration"), ("P", "ISO 8601"),
         ("PT", "ISO 8601"), ("P1M", "years or months"), ("P1Y", "years or months"), ("PT1S1M", "ISO 8601"),
-        ("P1H", "ISO 8601"), ("PTT1H", "ISO 8601"), ("101000d", "longer than 100 years"), ("nan", "not a length"),
+        ("P1H", "ISO 8601"), ("PTT1H", "ISO 8601"), ("101000d", "longer than 100 years"), ("nan", "not a duration"),
         ("1e400", "'e' is not a unit"), ("5M", "not a unit"), ("10:30", "write 10h30m or 10m30s"),
-        ("1:60:00", "not a length"), ("1:00:0", "not a length"), (":00:00", "not a length"),
-        ("1:2:3:4", "not a length"),
+        ("1:60:00", "not a duration"), ("1:00:0", "not a duration"), (":00:00", "not a duration"),
+        ("1:2:3:4", "not a duration"),
     ])
     func refusesOtherTexts(text: String, reason: String) {
         let error = #expect(throws: QuantityTextError.self) { try Duration(text: text) }
