@@ -128,6 +128,7 @@ let layers: [[Target]] = [
             ),
             module("ImageStore", ["Checkpointing", "COpenSSL", "CLZ4", "LinuxSystem", "Digests"]),
             module("Tunnels", ["Overlay", "LinuxSystem"]),
+            module("HAProxy", ["LinuxSystem"]),
             module("HTTPClient", ["CCurl", "LinuxSystem"]),
             module("Providers", ["CExpat", "LinuxSystem", "HTTPClient"]),
             module("GPU", ["ResourceSamples", "CNVML", "LinuxSystem"]),
@@ -193,6 +194,7 @@ let layers: [[Target]] = [
             module("Scaling", ["Placement", "Providers", "Jobs", "Certificates"]),
             module("Monitoring", ["HTTPServer", http]),
             module("Services", ["ServicePlanning", "Storage"]),
+            module("Ingress", ["HAProxy", "Services"]),
             module("Notifications", ["HTTPClient"]),
             module("Files", ["Placement", "Digests", "Containers", "HTTPClient", "Secrets", "Jobs"]),
             module(
@@ -207,9 +209,9 @@ let layers: [[Target]] = [
                 "Agent",
                 [
                     "ResourceSamples", "QoS", "Placement", "YAML", "Storage", "Containers", "ImageStore", "Tunnels",
-                    "Providers", "GPU", "Joining", "HTTPServer", "Gossip", "Secrets", "Sites", "Network", "Copies",
-                    "Jobs", "Cluster", "Certificates", "Ports", "Scaling", "Monitoring", "Services", "Notifications",
-                    "Files", "Control", unixSignals,
+                    "HAProxy", "Providers", "GPU", "Joining", "HTTPServer", "Gossip", "Secrets", "Sites", "Network",
+                    "Copies", "Jobs", "Cluster", "Certificates", "Ports", "Scaling", "Monitoring", "Services",
+                    "Ingress", "Notifications", "Files", "Control", unixSignals,
                 ]
             ),
         ]
@@ -309,7 +311,7 @@ let layers: [[Target]] = [
         tests("NetworkTests", ["Network"]),
         tests("SitesTests", ["Sites", logging, nio, protobuf]),
         tests("AgentTestSupport", ["Agent", "ControlAPI", lifecycle, logging, nio, protobuf]),
-        tests("RuntimeTests", ["AgentTestSupport", logging, metrics, nio, protobuf]),
+        tests("RuntimeTests", ["AgentTestSupport", http, logging, metrics, nio, protobuf]),
         tests("JobsTests", ["AgentTestSupport", logging, nio]),
         tests("SubsystemsTests", ["AgentTestSupport", logging, nio, protobuf]),
         tests("ControlTests", ["AgentTestSupport", nio, protobuf]),

@@ -16,6 +16,7 @@ package struct AgentConfiguration: Sendable, Equatable {
     package var programs = ProgramConfiguration()
     package var metrics = MetricsConfiguration()
     package var https = HTTPSConfiguration()
+    package var ingress = IngressConfiguration()
     package var sampling = SamplingConfiguration()
     package var qos = AllocationConfiguration()
     package var checkpoints = CheckpointConfiguration()
@@ -137,6 +138,16 @@ package struct MetricsConfiguration: Sendable, Equatable {
     package var address = "127.0.0.1"
     /// TCP port; 0 takes a free one and prints it.
     package var port = 7421
+}
+
+/// The proxy through which clients outside the cluster reach services.
+package struct IngressConfiguration: Sendable, Equatable {
+    /// An IP address of this node.
+    package var address = "0.0.0.0"
+    /// TCP port; 0 is off.
+    package var httpPort = 0
+    /// TCP port; 0 is off.
+    package var httpsPort = 0
 }
 
 /// The HTTPS port, at which Prometheus scrapes the whole cluster.

@@ -276,6 +276,23 @@ extension ConfigurationField {
         ),
         .address(.https, "address", \.https.address, "The address to listen on; \"::\" is all of IPv4 and IPv6."),
         .integer(.https, "port", \.https.port, 0...65535, "TCP port", "The port, such as 7443; 0 turns HTTPS off."),
+        .address(.ingress, "address", \.ingress.address, "The address to listen on; \"::\" is all of IPv4 and IPv6."),
+        .integer(
+            .ingress,
+            "http",
+            \.ingress.httpPort,
+            0...65535,
+            "TCP port",
+            "The port for HTTP, such as 80; 0 is none."
+        ),
+        .integer(
+            .ingress,
+            "https",
+            \.ingress.httpsPort,
+            0...65535,
+            "TCP port",
+            "The port for HTTPS, such as 443; 0 is none."
+        ),
     ]
 }
 

@@ -1,9 +1,7 @@
 /// A section of the configuration, in the order of the file.
 package enum ConfigurationSection: String, Sendable, CaseIterable {
-    case identity, listen, cluster, gossip, folders, cgroup, network, programs, metrics, https, sampling, qos,
-        checkpoints,
-        images,
-        containerLogs, log
+    case identity, listen, cluster, gossip, folders, cgroup, network, programs, metrics, https, ingress, sampling
+    case qos, checkpoints, images, containerLogs, log
     case machines, notify, shutdown, limits
 
     /// How variables of the environment for this section begin: `GODWIT_CONTAINER_LOGS_`.
@@ -22,6 +20,7 @@ package enum ConfigurationSection: String, Sendable, CaseIterable {
         case .programs: "Programs that the agent runs. A name without / is looked up in PATH."
         case .metrics: "Prometheus metrics. They are not protected: keep them on a loopback address."
         case .https: "Metrics of the whole cluster over HTTPS, for Prometheus with a user's certificate."
+        case .ingress: "With either port set, this node runs HAProxy and serves the routes of all services."
         case .sampling: "How often CPU time, memory and devices are sampled."
         case .qos: "How CPU is allocated to jobs."
         case .checkpoints: "Checkpoints that are kept on this node."

@@ -1,3 +1,4 @@
+import HAProxy
 import AgentConfiguration
 package import JobModel
 import Containers
@@ -60,7 +61,7 @@ package enum AgentProgram {
     }
 
     static func capabilities(_ configuration: AgentConfiguration) async -> [CapabilityReport] {
-        await probe(configuration).capabilities + NetworkPrograms.capabilities()
+        await probe(configuration).capabilities + NetworkPrograms.capabilities() + [ProxyProcess.capability]
     }
 
     /// What this machine can do, with the programs that the configuration names.

@@ -1,3 +1,5 @@
+import Ingress
+import HAProxy
 import HTTPServer
 import Monitoring
 import AgentConfiguration
@@ -111,6 +113,12 @@ struct SystemAgent: Sendable {
             limit: configuration.limits.fileCache
         )
         dependencies.systemHost = host
+        dependencies.proxy = ProxySettings(
+            folder: configuration.folders.runtime + "/ingress",
+            address: configuration.ingress.address,
+            httpPort: configuration.ingress.httpPort,
+            httpsPort: configuration.ingress.httpsPort
+        )
         assembly = try await Assembly(base, dependencies)
         var serving = AgentProgram.serverConfiguration(configuration, handler: assembly.handler, logger: base.logger)
         serving.isStarting = { [gate = assembly.gate] in gate.isStarting }
@@ -166,7 +174,10 @@ struct SystemAgent: Sendable {
         } else {
             await server.shutdown(grace: .zero)
         }
-        if assembly.departure.reason != nil { await assembly.network.remove() }
+        if assembly.departure.reason != nil {
+            await assembly.ingress?.remove()
+            await assembly.network.remove()
+        }
         await base.replica.close()
         await peers.shutdown()
         linking.cancel()

@@ -1,3 +1,4 @@
+import HAProxy
 import AgentConfiguration
 import Certificates
 import Cluster
@@ -52,6 +53,8 @@ struct AgentDependencies: Sendable {
     var fileStore = FileStore(folder: "/dev/null/files", limit: .zero)
     /// The host again, where it is the real one: only that takes files, and lends images.
     var systemHost: SystemContainerHost?
+    /// Where and on which ports HAProxy runs; nil in memory.
+    var proxy: ProxySettings?
     /// The links between sites; nil on a network in memory.
     var relay: Relay?
 }

@@ -1,3 +1,4 @@
+import Ingress
 import Monitoring
 import SubsystemCore
 import Certificates
@@ -33,6 +34,7 @@ struct Assembly: Sendable {
     let departure: DepartureService
     let sites: SiteService
     let network: NetworkService
+    let ingress: IngressService?
     let trust: TrustService?
     let problems: AgentProblems
     let monitoring: ClusterEndpoint
@@ -64,13 +66,14 @@ struct Assembly: Sendable {
         // Before any port opens.
         await trust?.reconcile()
 
+        ingress = parts.ingress()
         let serviceReporter = ServiceReporter(
             node: base.node,
             loads: serviceLoads,
             hub: base.hub,
             directory: base.directory,
             link: dependencies.link,
-            proxy: nil,
+            proxy: ingress,
             logger: base.logger,
             usage: { [controller] in await controller.takeInstanceUsage() }
         )
@@ -111,6 +114,7 @@ struct Assembly: Sendable {
                 group: dependencies.group,
                 containers: dependencies.containers
             ),
+            ingress.map(Subsystem.ingress),
             .monitoring(base.registry),
             .nodeLogs(base.recentLines, of: base.node, replica: base.replica),
         ]

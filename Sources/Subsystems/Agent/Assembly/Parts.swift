@@ -1,3 +1,5 @@
+import Ingress
+import HAProxy
 import SubsystemCore
 import Certificates
 import Cluster
@@ -138,6 +140,7 @@ struct Parts: Sendable {
             isIssuer: settings.issuerFolder != nil,
             passingLabels: {
                 keeper.labels + machineLabels + LinuxCapability.labels(allowing: node.allowedCapabilities)
+                    + (dependencies.proxy?.isEnabled == true ? [NodeRecord.ingressLabel] : [])
                     + [NodeRecord.label(containerLimit: node.containerLimit)]
                     + (node.disk.map { [NodeRecord.label(disk: $0)] } ?? [])
                     + (dependencies.systemHost?.keptOutputProblem == nil ? [] : [NodeRecord.keptOutputLabel])
@@ -195,6 +198,19 @@ struct Parts: Sendable {
         )
         (means.providers, means.output) = (dependencies.providers, dependencies.outputFolders)
         return .scaling(means, notice: dependencies.reclaimNotice)
+    }
+
+    func ingress() -> IngressService? {
+        guard let proxy = dependencies.proxy else { return nil }
+        return IngressService(
+            node: base.node,
+            settings: proxy,
+            replica: base.replica,
+            hub: base.hub,
+            logger: base.logger,
+            now: base.now,
+            fetch: { [ingressCertificates] in try await ingressCertificates.fetch(service: $0, host: $1) }
+        )
     }
 
     func sites() -> SiteService {

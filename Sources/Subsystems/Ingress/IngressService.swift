@@ -1,0 +1,154 @@
+import ClusterState
+package import HAProxy
+package import JobModel
+package import Logging
+package import Replication
+import ServiceLifecycle
+import Services
+package import SubsystemCore
+import Synchronization
+
+/// Makes this node's proxy serve the routes of all services, and tells what it has seen.
+package actor IngressService: Service, ProxyTrafficSource {
+    package nonisolated let news: AsyncStream<Void>
+
+    private let node: NodeID
+    private let isEnabled: Bool
+    private let replica: Replica
+    private let hub: ChangeHub
+    private let certificates: RouteCertificates
+    private let logger: Logger
+    private let proxy: ProxyProcess
+    private let signals: Signals
+    /// What the proxy was last told to serve, or is being told now.
+    private var configuration = ProxyConfiguration()
+    private var problemLines: [String] = []
+    /// Whether to apply the configuration even if it has not changed.
+    private var isRetryDue = true
+
+    /// What the proxy's threads set off.
+    private final class Signals: Sendable {
+        let news = AsyncStream<Void>.makeStream(bufferingPolicy: .bufferingNewest(1))
+        let ends = AsyncStream<Void>.makeStream(bufferingPolicy: .bufferingNewest(1))
+        /// Whether the last sample had no traffic, so that the reporter does not come back by itself.
+        let isQuiet = Atomic(true)
+    }
+
+    /// `fetch` gives the certificate of a service's host name.
+    package init(
+        node: NodeID,
+        settings: ProxySettings,
+        replica: Replica,
+        hub: ChangeHub,
+        logger: Logger,
+        now: @escaping @Sendable () -> Timestamp,
+        fetch: @escaping @Sendable (JobID, String) async throws -> (pem: String, notAfter: Timestamp)
+    ) {
+        (self.node, self.replica, self.hub, self.logger) = (node, replica, hub, logger)
+        isEnabled = settings.isEnabled
+        certificates = RouteCertificates(isEnabled: settings.httpsPort != 0, now: now, fetch: fetch)
+        let signals = Signals()
+        (self.signals, news) = (signals, signals.news.stream)
+        proxy = ProxyProcess(settings) { event in
+            if event == .ended {
+                signals.ends.continuation.yield()
+            } else if signals.isQuiet.exchange(false, ordering: .relaxed) || event == .waiting {
+                signals.news.continuation.yield()
+            }
+        }
+    }
+
+    package func run() async {
+        guard isEnabled else {
+            // An earlier configuration may have had ingress.
+            await proxy.stop()
+            try? await gracefulShutdown()
+            return
+        }
+        let subscription = hub.subscribe(toAll: true)
+        defer { subscription.end() }
+        await cancelWhenGracefulShutdown {
+            await withDiscardingTaskGroup { tasks in
+                tasks.addTask(name: "ingress.follow") { await self.follow(subscription) }
+                tasks.addTask(name: "ingress.certificates") { await self.certificates.run { subscription.wake() } }
+                for await _ in self.signals.ends.stream {
+                    await self.proxyEnded()
+                    subscription.wake()
+                }
+            }
+        }
+        await proxy.detach()
+    }
+
+    /// Ends the proxy, when the node has left the cluster.
+    package func remove() async { await proxy.stop() }
+
+    package func takeTraffic() async -> [JobID: ProxyTraffic]? {
+        guard isEnabled else { return nil }
+        // Before the sample, so that a request during it is not missed.
+        signals.isQuiet.store(true, ordering: .relaxed)
+        let before = configuration
+        guard let samples = await proxy.sample() else { return nil }
+        var traffic: [JobID: ProxyTraffic] = [:]
+        for service in await replica.state.services where !service.settings.routes.isEmpty {
+            let sample = samples[service.record.id.rawValue] ?? PoolSample()
+            traffic[service.record.id] = ProxyTraffic(of: service, sample, told: before)
+        }
+        if traffic.values.contains(where: { $0.servers.values.contains { $0.requests > 0 } }) {
+            signals.isQuiet.store(false, ordering: .relaxed)
+        }
+        return traffic
+    }
+
+    fileprivate func problems() async -> [Problem] {
+        (problemLines + (await certificates.problems)).prefix(20).map {
+            Problem(Reason(.ingressProblem, node: node), message: "Ingress: \($0)")
+        }
+    }
+
+    private func proxyEnded() {
+        logger.warning("ingress.proxy.ended")
+        isRetryDue = true
+    }
+
+    private func follow(_ subscription: ChangeHub.Subscription) async {
+        var timer: Task<Void, any Error>?
+        defer { timer?.cancel() }
+        var pause = Duration.milliseconds(50)
+        subscription.wake()
+        for await _ in subscription.changes {
+            _ = subscription.take()
+            let state = await replica.state
+            let services = state.services
+            let wanted = ProxyConfiguration(services, certificates: await certificates.want(services, state.secrets))
+            guard wanted != configuration || isRetryDue else { continue }
+            timer?.cancel()
+            (configuration, isRetryDue) = (wanted, false)
+            let result = await proxy.apply(wanted)
+            for problem in result.problems where !problemLines.contains(problem) {
+                logger.error("ingress.problem", metadata: ["reason": "\(problem)"])
+            }
+            problemLines = result.problems
+            signals.news.continuation.yield()
+            pause = result.isSettled ? .milliseconds(50) : min(pause * 2, .seconds(5))
+            guard !result.isSettled else { continue }
+            timer = Task(name: "ingress.retry") { [pause] in
+                try await Task.sleep(for: pause)
+                isRetryDue = true
+                subscription.wake()
+            }
+        }
+    }
+}
+
+extension Subsystem {
+    /// Runs the proxy of an ingress node.
+    package static func ingress(_ service: IngressService) -> Subsystem {
+        Subsystem("ingress", services: [service]) { await service.problems() }
+    }
+}
+
+extension Reason.Code {
+    /// The proxy of an ingress node does not serve a route.
+    static let ingressProblem = Self(rawValue: "ingressProblem")
+}

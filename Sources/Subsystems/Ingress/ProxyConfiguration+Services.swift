@@ -1,0 +1,67 @@
+import ClusterState
+import HAProxy
+import JobModel
+
+extension ProxyConfiguration {
+    /// What a proxy serves for these services; `certificates` has those that were fetched, by host name.
+    init(_ services: [ServiceView], certificates fetched: [String: String]) {
+        self.init()
+        var ports = Set<Int>()
+        for service in services {
+            let owner = service.record.id.rawValue
+            let servers = service.instances.compactMap { instance -> Server? in
+                // An instance of an older version may listen on another port.
+                guard instance.state.mayHaveContainer, let address = instance.address?.address,
+                    let port = instance.specification.service?.port ?? service.settings.port
+                else { return nil }
+                return Server(
+                    name: instance.id.rawValue,
+                    address: address,
+                    port: port,
+                    isEnabled: instance.isServing && instance.state != .stopping
+                )
+            }
+            var servesHTTP = false
+            for route in service.settings.routes {
+                switch route {
+                case .http(let host, let path, let certificate):
+                    servesHTTP = true
+                    routes.append(Route(host: host, path: path, owner: owner))
+                    if certificate != nil { certificates.updateValue(fetched[host], forKey: host) }
+                case .tcp(let port, let sendsProxyProtocol):
+                    guard ports.insert(port).inserted else { continue }
+                    pools.append(
+                        Pool(owner: owner, tcpPort: port, sendsProxyProtocol: sendsProxyProtocol, servers: servers)
+                    )
+                }
+            }
+            if servesHTTP { pools.append(Pool(owner: owner, servers: servers)) }
+        }
+    }
+}
+
+extension ProxyTraffic {
+    /// The traffic of a service; nil if there is nothing to say.
+    ///
+    /// A retiring instance is always listed, as drained if the proxy neither has it nor was `told` to enable it.
+    init?(of service: ServiceView, _ sample: PoolSample, told: ProxyConfiguration) {
+        self.init()
+        (waiting, latencies) = (sample.waiting, sample.latencies)
+        for instance in service.instances {
+            let seen = sample.servers[instance.id.rawValue] ?? PoolSample.Server()
+            let isRetiring = instance.instance?.retirement != nil && instance.state.mayHaveContainer
+            guard isRetiring || seen.inFlight + seen.requests + seen.errors > 0 else { continue }
+            var server = Server()
+            server.inFlight = seen.inFlight
+            server.isEnabled =
+                seen.isEnabled
+                || told.pools.contains { pool in
+                    pool.owner == service.record.id.rawValue
+                        && pool.servers.contains { $0.isEnabled && $0.name == instance.id.rawValue }
+                }
+            (server.requests, server.errors) = (seen.requests, seen.errors)
+            servers[instance.id] = server
+        }
+        if self == ProxyTraffic() { return nil }
+    }
+}

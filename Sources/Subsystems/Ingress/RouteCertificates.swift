@@ -1,0 +1,94 @@
+import ClusterState
+import JobModel
+
+/// Fetches the certificates of routes, and again when their secrets change or half of their remaining life is over.
+actor RouteCertificates {
+    /// What a host name's certificate depends on.
+    private struct Source: Equatable {
+        var service: JobID
+        var certificate: ServiceRoute.Certificate
+        var secretChanged: Timestamp?
+    }
+
+    private struct Entry {
+        var source: Source
+        var pem: String?
+        /// Nil is at once.
+        var due: Timestamp?
+        var failures = 0
+        var problem: String?
+    }
+
+    private let isEnabled: Bool
+    private let now: @Sendable () -> Timestamp
+    private let fetch: @Sendable (JobID, String) async throws -> (pem: String, notAfter: Timestamp)
+    private let passes = AsyncStream<Void>.makeStream(bufferingPolicy: .bufferingNewest(1))
+    private var entries: [String: Entry] = [:]
+
+    init(
+        isEnabled: Bool,
+        now: @escaping @Sendable () -> Timestamp,
+        fetch: @escaping @Sendable (JobID, String) async throws -> (pem: String, notAfter: Timestamp)
+    ) {
+        (self.isEnabled, self.now, self.fetch) = (isEnabled, now, fetch)
+    }
+
+    /// The certificates that could not be fetched several times, or have expired.
+    var problems: [String] { entries.sorted { $0.key < $1.key }.compactMap(\.value.problem) }
+
+    /// Notes which certificates these services need, and gives those that are here, by host name.
+    func want(_ services: [ServiceView], _ secrets: SecretTable) -> [String: String] {
+        guard isEnabled else { return [:] }
+        var wanted: [String: Entry] = [:]
+        for service in services {
+            for case .http(let host, _, let certificate?) in service.settings.routes where wanted[host] == nil {
+                var source = Source(service: service.record.id, certificate: certificate)
+                if case .secret(let name) = certificate {
+                    source.secretChanged = secrets.secret(name, of: service.record.submitter)?.time
+                }
+                let known = entries[host]
+                wanted[host] = known?.source == source ? known : Entry(source: source, pem: known?.pem)
+                if known?.source != source { passes.continuation.yield() }
+            }
+        }
+        entries = wanted
+        return entries.compactMapValues(\.pem)
+    }
+
+    /// Fetches what is due until the task is cancelled; `changed` is called once for all that one pass has fetched.
+    func run(changed: @Sendable () -> Void) async {
+        var timer: Task<Void, any Error>?
+        defer { timer?.cancel() }
+        for await _ in passes.stream {
+            timer?.cancel()
+            let due = entries.filter { $0.value.due.map { $0 <= now() } ?? true }
+            for (host, entry) in due where !Task.isCancelled { await refresh(host, from: entry.source) }
+            if !due.isEmpty { changed() }
+            guard let next = entries.values.compactMap(\.due).min() else { continue }
+            // The wall clock may be set meanwhile.
+            let pause = min(next - now(), .seconds(3600))
+            timer = Task(name: "ingress.renewal") { [passes] in
+                try await Task.sleep(for: pause)
+                passes.continuation.yield()
+            }
+        }
+    }
+
+    private func refresh(_ host: String, from source: Source) async {
+        do {
+            let (pem, notAfter) = try await fetch(source.service, host)
+            guard entries[host]?.source == source else { return }
+            var entry = Entry(source: source, pem: pem, due: now() + max((notAfter - now()) / 2, .seconds(60)))
+            if notAfter < now() {
+                entry.problem = "The certificate of \(host) expired at \(notAfter); replace its secret."
+            }
+            entries[host] = entry
+        } catch {
+            guard var entry = entries[host], entry.source == source else { return }
+            entry.failures = min(entry.failures + 1, 8)
+            entry.due = now() + .milliseconds(100 << entry.failures)
+            if entry.failures > 3 { entry.problem = "The certificate of \(host) cannot be fetched: \(error)" }
+            entries[host] = entry
+        }
+    }
+}

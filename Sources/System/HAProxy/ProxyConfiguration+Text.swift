@@ -1,0 +1,173 @@
+// The files and runtime commands that make HAProxy serve a sanitized configuration.
+extension ProxyConfiguration {
+    /// haproxy.cfg; users' host names and paths are only in ``routeMap`` and ``certificateList(in:)``.
+    func text(_ settings: ProxySettings, user: String, threads: Int) -> String {
+        let folder = settings.folder
+        func bind(_ port: Int) -> String {
+            "bind \(settings.address):\(port)" + (settings.address == "::" ? " v4v6" : "")
+        }
+        let binds =
+            (settings.httpPort == 0 ? [] : [bind(settings.httpPort)])
+            + (settings.httpsPort == 0
+                ? [] : [bind(settings.httpsPort) + " ssl crt-list \(folder)/crt-list strict-sni"])
+        var text = """
+            # Written by godwitd, which overwrites any change.
+            global
+              user \(user)
+              gid 65534
+              chroot \(folder)/jail
+              nbthread \(threads)
+              fd-hard-limit 32768
+              noreuseport
+              mworker-max-reloads 50
+              ssl-load-extra-files none
+              stats socket \(folder)/admin mode 600 level admin
+              log fd@3 format raw local0 info
+              lua-load \(folder)/hold.lua
+            defaults
+              mode http
+              log global
+              balance leastconn
+              option dontlognull
+              option redispatch 1
+              option tcpka
+              retries 5
+              timeout connect 1s
+              timeout client 60s
+              timeout server 300s
+              timeout tunnel 24h
+            frontend entry
+              \(binds.joined(separator: "\n  "))
+              bind \(folder)/jail/relay name relay mode 600 user \(user)
+              log-format "%b %Tw %Tc %Tr %Ta"
+              option idle-close-on-response
+              timeout http-request 10s
+              timeout http-keep-alive 60s
+              acl relayed so_name -m str relay
+              http-request set-header X-Forwarded-For %[src] unless relayed
+              http-request set-header X-Forwarded-Proto %[ssl_fc,iif(https,http)] unless relayed
+              http-request del-header Forwarded
+              http-request set-var(txn.path) path,concat(/)
+              http-request set-var(txn.backend) req.hdr(host),field(1,:),field(1,/),lower,concat(,txn.path),map_beg(\(folder)/routes)
+              http-request return status 404 content-type text/plain string "No service has this host name and path.\\n" unless { var(txn.backend) -m found }
+              http-request lua.hold if { var(txn.backend),nbsrv eq 0 } !{ stopping }
+              use_backend successor if { stopping }
+              use_backend %[var(txn.backend)]
+            backend successor
+              option http-server-close
+              server next unix@/relay
+
+            """
+        for pool in pools {
+            if let port = pool.tcpPort {
+                text += """
+                    listen \(pool.name)
+                      mode tcp
+                      \(bind(port))
+                      log-format "%b"
+                      tcp-request inspect-delay 65s
+                      tcp-request content set-var(txn.backend) fe_name
+                      tcp-request content lua.hold if { nbsrv eq 0 }
+
+                    """
+            } else {
+                text += """
+                    backend \(pool.name)
+                      retry-on conn-failure empty-response
+                      http-request disable-l7-retry unless METH_GET
+
+                    """
+            }
+            // Without `linger` each check ends with a reset, which many servers log.
+            text += "  option tcp-check\n  tcp-check connect default linger\n"
+            for server in pool.servers {
+                text += "  server \(server.name) \(pool.options(of: server))\(server.isEnabled ? "" : " disabled")\n"
+            }
+        }
+        return text
+    }
+
+    /// Prefixes of `HOST/PATH/` with their backends, the longest first.
+    var routeMap: String {
+        routes.map { (key: $0.host + $0.path + ($0.path.hasSuffix("/") ? "" : "/"), owner: $0.owner) }
+            .sorted { ($1.key.utf8.count, $0.key) < ($0.key.utf8.count, $1.key) }
+            .map { "\($0.key) \(BackendName(owner: $0.owner))\n" }.joined()
+    }
+
+    /// Each certificate serves only its route's host name, whichever other names it has.
+    func certificateList(in folder: String) -> String {
+        certificates.keys.sorted().map { "\(folder)/\($0) \($0)\n" }.joined()
+    }
+
+    /// The runtime commands that turn the servers of a running process into ours: additions before removals.
+    func commands(from present: [ServerStatistics]) -> [String] {
+        let byBackend = Dictionary(grouping: present, by: \.backend)
+        var (additions, removals) = ([String](), [String]())
+        for pool in pools {
+            var left = Dictionary((byBackend[pool.name] ?? []).map { ($0.name, $0) }) { first, _ in first }
+            for server in pool.servers {
+                let (id, known) = ("\(pool.name)/\(server.name)", left.removeValue(forKey: server.name))
+                if known == nil {
+                    additions.append("add server \(id) \(pool.options(of: server))")
+                } else if known?.endpoint != server.endpoint {
+                    additions.append("set server \(id) addr \(server.address) port \(server.port)")
+                }
+                guard server.isEnabled != (known?.isEnabled ?? false) else { continue }
+                if server.isEnabled {
+                    additions += ["enable health \(id)", "enable server \(id)"]
+                } else {
+                    removals.append("disable server \(id)")
+                }
+            }
+            for id in left.keys.sorted().map({ "\(pool.name)/\($0)" }) {
+                removals += ["disable server \(id)", "shutdown sessions server \(id)", "del server \(id)"]
+            }
+        }
+        return additions + removals
+    }
+
+    /// Holds a request while its backend has no server: at most 512 per backend, for at most 60 s.
+    static let holdScript = """
+        local waiters, last = {}, 0
+
+        -- HAProxy may end a script without notice, so each waiter notes the time at which it last ran.
+        local function count(backend)
+          local found, now = 0, core.now().sec
+          for id, seen in pairs(waiters[backend] or {}) do
+            if now - seen > 5 then waiters[backend][id] = nil else found = found + 1 end
+          end
+          return found
+        end
+
+        core.register_action("hold", {"http-req", "tcp-req"}, function(txn)
+          local backend = txn:get_var("txn.backend")
+          if count(backend) >= 512 then return end
+          last = last + 1
+          local id, own, began = last, waiters[backend] or {}, core.now().sec
+          local now = began
+          waiters[backend], own[id] = own, now
+          txn:Info("wait " .. backend)
+          while txn.f:nbsrv(backend) == 0 and txn.f:stopping() == 0 and now - began < 60 do
+            core.msleep(now - began < 3 and 5 or 50)
+            now = core.now().sec
+            own[id] = now
+          end
+          own[id] = nil
+        end)
+
+        core.register_cli({"show", "waiting"}, "show waiting", function(applet)
+          local lines = {}
+          for backend in pairs(waiters) do lines[#lines + 1] = backend .. " " .. count(backend) .. "\\n" end
+          applet:send(table.concat(lines))
+        end)
+
+        """
+}
+
+extension ProxyConfiguration.Pool {
+    /// The proxy checks each server itself, so that it avoids a dead one while the agent or the leader is down.
+    fileprivate func options(of server: ProxyConfiguration.Server) -> String {
+        server.endpoint + (sendsProxyProtocol ? " send-proxy-v2" : "")
+            + " check inter 2s fastinter 200ms downinter 200ms rise 1 fall 2"
+    }
+}

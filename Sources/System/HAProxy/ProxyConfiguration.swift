@@ -1,0 +1,118 @@
+package import ClusterModel
+
+/// What the proxy should serve.
+package struct ProxyConfiguration: Sendable, Equatable {
+    /// One instance of a service.
+    package struct Server: Sendable, Equatable {
+        package var name: String
+        package var address: IPv4Address
+        package var port: Int
+        /// Whether it gets new requests; a disabled server finishes those that it has.
+        package var isEnabled: Bool
+
+        package init(name: String, address: IPv4Address, port: Int, isEnabled: Bool) {
+            (self.name, self.address, self.port, self.isEnabled) = (name, address, port, isEnabled)
+        }
+
+        var endpoint: String { "\(address):\(port)" }
+    }
+
+    /// Servers that share the requests of some routes, or the connections to a port.
+    package struct Pool: Sendable, Equatable {
+        /// Who the pool belongs to; statistics are added up by this name.
+        package var owner: String
+        /// Nil for HTTP.
+        package var tcpPort: Int?
+        package var sendsProxyProtocol: Bool
+        package var servers: [Server]
+
+        package init(owner: String, tcpPort: Int? = nil, sendsProxyProtocol: Bool = false, servers: [Server]) {
+            (self.owner, self.tcpPort, self.servers) = (owner, tcpPort, servers)
+            self.sendsProxyProtocol = sendsProxyProtocol
+        }
+
+        var name: BackendName { BackendName(owner: owner, tcpPort: tcpPort) }
+    }
+
+    /// Sends the requests for a host name at or below a path to the HTTP pool of `owner`.
+    package struct Route: Sendable, Equatable {
+        package var host: String
+        package var path: String
+        package var owner: String
+
+        package init(host: String, path: String, owner: String) {
+            (self.host, self.path, self.owner) = (host, path, owner)
+        }
+    }
+
+    package var pools: [Pool] = []
+    package var routes: [Route] = []
+    /// The chain and key in PEM, by host name; a nil value keeps what an earlier agent has stored for the host.
+    package var certificates: [String: String?] = [:]
+
+    /// Serves nothing.
+    package init() {}
+
+    /// All that only a reload can change: everything but the servers.
+    var structure: Self {
+        var structure = self
+        for index in pools.indices { structure.pools[index].servers = [] }
+        return structure
+    }
+
+    /// Without any name that could be read as syntax or as a path; parsers have refused those already.
+    var sanitized: Self {
+        func isPlain(_ text: String, also marks: String) -> Bool {
+            (1...2000).contains(text.utf8.count) && text.utf8.first != UInt8(ascii: ".")
+                && text.utf8.allSatisfy {
+                    (48...57).contains($0) || (97...122).contains($0 | 32) && $0 >= 65 || marks.utf8.contains($0)
+                }
+        }
+        var clean = self
+        clean.pools.removeAll { !isPlain($0.owner, also: "-") || !(1...65535).contains($0.tcpPort ?? 1) }
+        for index in clean.pools.indices {
+            clean.pools[index].servers.removeAll { !isPlain($0.name, also: "-") || !(1...65535).contains($0.port) }
+        }
+        let owners = Set(clean.pools.filter { $0.tcpPort == nil }.map(\.owner))
+        clean.routes.removeAll {
+            !isPlain($0.host, also: ".-") || !$0.path.hasPrefix("/") || !isPlain($0.path, also: "._~/-")
+                || !owners.contains($0.owner)
+        }
+        clean.certificates = certificates.filter { isPlain($0.key, also: ".-") }
+        return clean
+    }
+}
+
+/// The name of a pool in HAProxy: `s-OWNER`, or `s-OWNER.PORT` for TCP.
+struct BackendName: Hashable, CustomStringConvertible {
+    var owner: String
+    var tcpPort: Int?
+
+    var description: String { "s-\(owner)" + (tcpPort.map { ".\($0)" } ?? "") }
+}
+
+extension BackendName {
+    /// Nil for a backend that is no pool.
+    init?(_ text: Substring) {
+        let parts = text.dropFirst(2).split(separator: ".")
+        guard text.hasPrefix("s-"), let owner = parts.first else { return nil }
+        self.init(owner: String(owner), tcpPort: parts.dropFirst().first.flatMap { Int($0) })
+    }
+}
+
+/// What the administrator has configured.
+package struct ProxySettings: Sendable {
+    /// Where the proxy's files and sockets are; only root may enter it.
+    package var folder: String
+    package var address: String
+    /// 0 is off, as for ``httpsPort``.
+    package var httpPort: Int
+    package var httpsPort: Int
+
+    package init(folder: String, address: String, httpPort: Int, httpsPort: Int) {
+        (self.folder, self.address, self.httpPort, self.httpsPort) = (folder, address, httpPort, httpsPort)
+    }
+
+    /// Whether this node runs a proxy.
+    package var isEnabled: Bool { httpPort != 0 || httpsPort != 0 }
+}

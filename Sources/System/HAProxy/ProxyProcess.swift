@@ -1,0 +1,240 @@
+package import ClusterModel
+internal import Glibc
+import LinuxSystem
+
+/// Starts, reloads and adopts the node's HAProxy, which outlives the agent.
+///
+/// One task calls ``apply(_:)``, ``detach()`` and ``stop()``; any task may call ``sample()``.
+package actor ProxyProcess {
+    /// What the proxy tells without being asked.
+    package enum Event: Sendable {
+        /// Requests have ended.
+        case traffic
+        /// A request is being held.
+        case waiting
+        /// The proxy has ended; the next ``ProxyProcess/apply(_:)`` starts it again.
+        case ended
+    }
+
+    /// How far ``ProxyProcess/apply(_:)`` has come.
+    package struct Outcome: Sendable, Equatable {
+        /// What is not served, one sentence each.
+        package var problems: [String] = []
+        /// Whether another attempt could change nothing.
+        package var isSettled = true
+    }
+
+    private let settings: ProxySettings
+    private let notify: @Sendable (Event) -> Void
+    private let sockets: ProxySockets
+    private var log: ProxyLog?
+    private var watching: (master: ProcessIdentity, task: Task<Void, any Error>)?
+    /// The structure that the current worker has; nil for an adopted one.
+    private var loaded: ProxyConfiguration?
+    private var failure: (structure: ProxyConfiguration, message: String, count: Int, until: ContinuousClock.Instant)?
+    /// The certificates that were tried, by host name, and whether HAProxy accepts them.
+    private var verdicts: [String: (pem: String, isUsable: Bool)] = [:]
+    private var counters = CounterHistory()
+
+    /// Starts nothing yet.
+    package init(_ settings: ProxySettings, notify: @escaping @Sendable (Event) -> Void) {
+        (self.settings, self.notify, sockets) = (settings, notify, ProxySockets(folder: settings.folder))
+    }
+
+    /// Whether HAProxy is installed, for `godwitd doctor`.
+    package static var capability: CapabilityReport {
+        program.map { .present("haproxy", $0) }
+            ?? .absent("haproxy", "not installed", cost: "This node cannot be an ingress node.", remedy: remedy)
+    }
+
+    private static let remedy = "Install it: apt-get install haproxy"
+    private static var program: String? {
+        ProcessRunner.find("haproxy") ?? ProcessRunner.find("haproxy", in: "/usr/sbin")
+    }
+    private var folder: String { settings.folder }
+    private var certificateFolder: String { folder + "/certificates" }
+
+    /// Makes the proxy serve a configuration: servers change at run time, and anything else by a reload.
+    package func apply(_ wanted: ProxyConfiguration) async -> Outcome {
+        var (configuration, outcome) = (wanted.sanitized, Outcome())
+        do {
+            try prepare()
+            outcome.problems = try await dropUnusableCertificates(&configuration)
+            // A reload fails as a whole for one port that is taken.
+            let taken = takenPorts(of: configuration)
+            configuration.pools.removeAll { $0.tcpPort.map(taken.contains) == true }
+            outcome.problems += taken.map { "TCP port \($0) is in use by another program, so its route is not served." }
+            outcome.isSettled = taken.isEmpty
+            if master == nil || loaded != configuration.structure, let message = await load(configuration) {
+                outcome = Outcome(problems: outcome.problems + [message], isSettled: false)
+            }
+            guard let master else { return outcome }
+            watch(master)
+            // Also after a failed reload: the old worker must not keep a server that is gone.
+            let isDone = try await tryOnThread { [sockets, configuration] in
+                let commands = configuration.commands(from: try sockets.servers())
+                try sockets.run(commands)
+                return try commands.isEmpty || configuration.commands(from: sockets.servers()).isEmpty
+            }
+            outcome.isSettled = outcome.isSettled && isDone
+        } catch {
+            outcome = Outcome(problems: outcome.problems + ["\(error)"], isSettled: false)
+        }
+        return outcome
+    }
+
+    /// The traffic since the last sample, by owner; empty while no proxy runs, and nil while it does not answer.
+    package func sample() async -> [String: PoolSample]? {
+        guard master != nil else { return [:] }
+        guard
+            let (tables, waiting) = try? await tryOnThread({ [sockets] in try (sockets.allServers(), sockets.waiting())
+                })
+        else { return nil }
+        var samples = counters.sample(tables)
+        for (owner, count) in waiting { samples[owner, default: PoolSample()].waiting = count }
+        for (owner, counts) in log?.takeLatencies() ?? [:] { samples[owner, default: PoolSample()].latencies = counts }
+        return samples
+    }
+
+    /// Stops watching the proxy, and leaves it running.
+    package func detach() {
+        log?.close()
+        watching?.task.cancel()
+        (log, watching) = (nil, nil)
+    }
+
+    /// Ends the proxy and its connections, also if an earlier agent started it, and removes its files.
+    package func stop() {
+        detach()
+        if let master { try? Pidfd(of: master).signal(SIGTERM) }
+        try? FileSystem.removeAll(folder)
+        (loaded, verdicts) = (nil, [:])
+    }
+
+    /// Known by its arguments, since another process may have the number by now.
+    private var master: ProcessIdentity? {
+        if let master = watching?.master, master.isAlive { return master }
+        guard let number = try? Int32(FileSystem.readLine(folder + "/pid")), let identity = ProcessIdentity(of: number),
+            let words = try? FileSystem.readText("/proc/\(number)/cmdline")
+        else { return nil }
+        return words.split(separator: "\0").contains("\(folder)/haproxy.cfg") ? identity : nil
+    }
+
+    private func watch(_ master: ProcessIdentity) {
+        guard watching?.master != master else { return }
+        watching?.task.cancel()
+        let task = Task(name: "proxy.watch") { [notify] in
+            _ = try await ProcessWatcher().exit(of: master)
+            notify(.ended)
+        }
+        watching = (master, task)
+    }
+
+    private func prepare() throws {
+        guard log == nil else { return }
+        // The folder appears unquoted in the configuration, and in the addresses of sockets.
+        guard folder.utf8.count <= 85, folder.allSatisfy({ $0.isLetter || $0.isNumber || "/._-".contains($0) }) else {
+            throw ProxyFailure("HAProxy cannot use \(folder): set folders.runtime to a short path of plain characters.")
+        }
+        for path in [folder, certificateFolder, folder + "/jail"] { try FileSystem.createFolder(path, mode: 0o700) }
+        // It is the root of the worker, which connects to a socket in it.
+        guard unsafe chmod(folder + "/jail", 0o711) == 0 else {
+            throw SystemError.last("set the mode of", folder + "/jail")
+        }
+        try FileSystem.replace(folder + "/hold.lua", with: ProxyConfiguration.holdScript)
+        log = try ProxyLog(path: folder + "/log") { [notify] in notify($0 ? .waiting : .traffic) }
+    }
+
+    private func takenPorts(of configuration: ProxyConfiguration) -> [Int] {
+        // From the file, which also tells the ports of an adopted proxy.
+        let own = master == nil ? [] : ((try? FileSystem.readText(folder + "/ports")) ?? "").split(separator: " ")
+        return configuration.pools.compactMap(\.tcpPort).filter { port in
+            [settings.httpPort, settings.httpsPort].contains(port)
+                || !own.contains("\(port)") && !ProxySockets.isFree(port, at: settings.address)
+        }
+    }
+
+    /// Stores the certificates that HAProxy accepts; a host whose new one it refuses keeps its old one.
+    private func dropUnusableCertificates(_ configuration: inout ProxyConfiguration) async throws -> [String] {
+        if settings.httpsPort == 0 { configuration.certificates = [:] }
+        verdicts = verdicts.filter { configuration.certificates.keys.contains($0.key) }
+        var problems: [String] = []
+        for (host, pem) in configuration.certificates.sorted(by: { $0.key < $1.key }) {
+            let path = "\(certificateFolder)/\(host)"
+            if let pem, verdicts[host]?.pem != pem {
+                let trial = folder + "/trial"
+                defer { for file in [".pem", ".cfg"] { try? FileSystem.removeAll(trial + file) } }
+                try FileSystem.writeAtomically(pem, to: trial + ".pem", mode: 0o600)
+                try FileSystem.writeAtomically(
+                    "frontend trial\n  bind 127.0.0.1:1 ssl crt \(trial).pem\n",
+                    to: trial + ".cfg"
+                )
+                let isUsable = try await run(["-c", "-f", trial + ".cfg"]).isSuccess
+                if isUsable { try FileSystem.move(trial + ".pem", to: path) }
+                verdicts[host] = (pem, isUsable)
+            }
+            if verdicts[host]?.isUsable == false {
+                problems.append(
+                    "HAProxy refuses the certificate of \(host): it needs the chain and the matching, unencrypted key in PEM."
+                )
+            }
+            if !FileSystem.exists(path) { configuration.certificates.removeValue(forKey: host) }
+        }
+        return problems
+    }
+
+    /// Starts or reloads the proxy; says why if it cannot.
+    private func load(_ configuration: ProxyConfiguration) async -> String? {
+        let structure = configuration.structure
+        if let failure, failure.structure == structure, .now < failure.until { return failure.message }
+        do {
+            let user = unsafe getpwnam("haproxy") == nil ? "nobody" : "haproxy"
+            let text = configuration.text(
+                settings,
+                user: user,
+                threads: min(4, max(1, sysconf(Int32(_SC_NPROCESSORS_ONLN))))
+            )
+            try FileSystem.replace(folder + "/haproxy.cfg", with: text)
+            try FileSystem.replace(folder + "/routes", with: configuration.routeMap)
+            try FileSystem.replace(folder + "/crt-list", with: configuration.certificateList(in: certificateFolder))
+            try await startOrReload()
+            let ports = configuration.pools.compactMap(\.tcpPort).map(String.init)
+            try FileSystem.replace(folder + "/ports", with: ports.joined(separator: " "))
+            for host in try FileSystem.list(certificateFolder) where !configuration.certificates.keys.contains(host) {
+                try FileSystem.removeAll("\(certificateFolder)/\(host)")
+            }
+            (loaded, failure) = (structure, nil)
+            return nil
+        } catch {
+            let count = min(8, (failure?.count ?? 0) + 1)
+            failure = (structure, "\(error)", count, .now + .milliseconds(100 << count))
+            return "\(error)"
+        }
+    }
+
+    private func startOrReload() async throws {
+        let file = ["-f", folder + "/haproxy.cfg"]
+        let result: ProgramResult
+        if master == nil {
+            counters.reset()
+            // It goes into the background when it listens.
+            result = try await run(["-W", "-D", "-S", folder + "/master,mode,600", "-p", folder + "/pid"] + file)
+            if result.isSuccess { return }
+        } else {
+            if try await tryOnThread({ [sockets] in try sockets.reload() }) { return }
+            result = try await run(["-c"] + file)
+        }
+        let alerts = result.errorText.split(separator: "\n").filter { $0.hasPrefix("[ALERT]") }.prefix(2)
+        throw ProxyFailure(
+            "HAProxy could not load its configuration. " + alerts.map { $0.prefix(300) + " " }.joined()
+                + "Check that no other program has the ports of `ingress`, and that HAProxy is 2.6 or newer."
+        )
+    }
+
+    /// Runs HAProxy with the log's pipe as its descriptor 3.
+    private func run(_ arguments: [String]) async throws -> ProgramResult {
+        guard let program = Self.program else { throw ProxyFailure("There is no haproxy. \(Self.remedy)") }
+        let words = ["-c", #"exec "$@" 3<>"$0""#, folder + "/log", program] + arguments
+        return try await ProcessRunner.run(.tool("/bin/sh", words), timeout: .seconds(30))
+    }
+}

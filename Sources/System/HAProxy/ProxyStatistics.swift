@@ -1,0 +1,124 @@
+/// What the proxy has seen of one owner's pools since the last sample.
+package struct PoolSample: Sendable, Equatable {
+    /// The traffic of one server, in all pools and processes.
+    package struct Server: Sendable, Equatable {
+        /// Whether the current process sends it new requests.
+        package var isEnabled = false
+        package var inFlight = 0
+        package var requests = 0
+        /// Failed connections and responses, and responses with a status from 500.
+        package var errors = 0
+
+        /// A server that the proxy does not have.
+        package init() {}
+    }
+
+    package var servers: [String: Server] = [:]
+    /// Requests that are held now.
+    package var waiting = 0
+    /// How many responses began after how many milliseconds, rounded up to two significant digits.
+    package var latencies: [Int: Int] = [:]
+
+    /// No traffic.
+    package init() {}
+}
+
+/// One row of `show stat`.
+struct ServerStatistics: Equatable {
+    var backend: BackendName
+    var name: String
+    var endpoint: String
+    var isEnabled: Bool
+    var inFlight = 0
+    /// Since the server was added to its process, as is ``errors``.
+    var requests = 0
+    var errors = 0
+
+    /// Reads the servers of pools; nil unless the text is such a table.
+    static func parse(_ text: String) -> [Self]? {
+        let rows = text.utf8.split(separator: 10).map { $0.split(separator: 44, omittingEmptySubsequences: false) }
+        guard text.hasPrefix("# pxname,svname,"), let head = rows.first else { return nil }
+        let columns = Dictionary(head.enumerated().map { (String(Substring($1)), $0) }) { first, _ in first }
+        return rows.dropFirst().compactMap { row in
+            func field(_ name: String) -> Substring {
+                columns[name].flatMap { $0 < row.count ? Substring(row[$0]) : nil } ?? ""
+            }
+            func number(_ name: String) -> Int { Int(field(name)) ?? 0 }
+            guard let backend = BackendName(field("# pxname")) else { return nil }
+            return Self(
+                backend: backend,
+                name: String(field("svname")),
+                endpoint: String(field("addr")),
+                isEnabled: !field("status").hasPrefix("MAINT"),
+                inFlight: number("scur") + number("qcur"),
+                requests: number("stot"),
+                errors: number("hrsp_5xx") + number("econ") + number("eresp")
+            )
+        }
+    }
+}
+
+/// Turns the counters of the proxy's processes into differences between samples.
+struct CounterHistory {
+    private struct Key: Hashable {
+        var worker: Int32
+        var backend: BackendName
+        var server: String
+    }
+
+    /// Nil while the counters of an adopted process are not known.
+    private var last: [Key: ServerStatistics]?
+
+    /// Notes that a new proxy has started, whose counters begin at zero.
+    mutating func reset() { last = [:] }
+
+    /// Takes the tables of all processes, the current one first; gives the samples by owner.
+    mutating func sample(_ tables: [(worker: Int32, rows: [ServerStatistics])]) -> [String: PoolSample] {
+        var samples: [String: PoolSample] = [:]
+        var seen: [Key: ServerStatistics] = [:]
+        for (worker, rows) in tables {
+            for row in rows {
+                let key = Key(worker: worker, backend: row.backend, server: row.name)
+                // A counter that has shrunk belongs to a server that was removed and added again.
+                let before = last == nil ? row : last?[key].flatMap { $0.requests <= row.requests ? $0 : nil }
+                var server = samples[row.backend.owner]?.servers[row.name] ?? PoolSample.Server()
+                server.isEnabled = server.isEnabled || row.isEnabled && worker == tables[0].worker
+                server.inFlight += row.inFlight
+                server.requests += row.requests - (before?.requests ?? 0)
+                server.errors += max(0, row.errors - (before?.errors ?? 0))
+                samples[row.backend.owner, default: PoolSample()].servers[row.name] = server
+                seen[key] = row
+            }
+        }
+        last = seen
+        return samples
+    }
+}
+
+/// A line of the proxy's log that concerns a pool.
+enum ProxyLogLine: Equatable {
+    /// A request is being held.
+    case waiting
+    /// A request or a connection has ended; the time is nil for TCP, and when no server was reached.
+    case ended(owner: String, milliseconds: Int?)
+
+    init?(_ line: Substring) {
+        let words = line.split(separator: " ")
+        if words.count == 2, words[0] == "wait" {
+            self = .waiting
+            return
+        }
+        guard let backend = words.first.flatMap(BackendName.init) else { return nil }
+        // The times in the queue, to connect, until the response's head, and in all; -1 for a step that failed.
+        let times = words.dropFirst().compactMap { Int($0) }
+        var latency: Int?
+        if times.count == 4, times[1] >= 0 { latency = times[2] < 0 ? times[3] : times[0] + times[1] + times[2] }
+        self = .ended(owner: backend.owner, milliseconds: latency.map(Self.roundedUp))
+    }
+
+    private static func roundedUp(_ value: Int) -> Int {
+        var step = 1
+        while value / step >= 100 { step *= 10 }
+        return max(1, (value + step - 1) / step * step)
+    }
+}

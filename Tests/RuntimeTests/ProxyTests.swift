@@ -1,0 +1,125 @@
+import ClusterModel
+import Foundation
+import LinuxSystem
+import NIOCore
+import NIOHTTP1
+import NIOPosix
+import Testing
+
+@testable import AgentTestSupport
+@testable import HAProxy
+@testable import HTTPServer
+
+/// HAProxy's configuration and statistics, and a real HAProxy, which needs root.
+@Suite(.timeLimit(.minutes(5)))
+struct ProxyTests {
+    private func server(_ name: String, port: Int = 80, isEnabled: Bool = true) -> ProxyConfiguration.Server {
+        .init(name: name, address: IPv4Address(rawValue: 0x7F00_0001), port: port, isEnabled: isEnabled)
+    }
+
+    @Test func `Text that could be syntax is dropped, and longer paths come first`() {
+        var configuration = ProxyConfiguration()
+        configuration.pools = [
+            .init(owner: "a", servers: [server("x;y"), server("x")]), .init(owner: "b c", servers: []),
+        ]
+        configuration.routes = [
+            ("a.org", "/"), ("a.org", "/api"), ("a.org\nb", "/"), ("a.org", "/x s-b"), ("a.org", "x"), ("", "/"),
+        ].map { .init(host: $0, path: $1, owner: "a") }
+        configuration.certificates = ["a.org": nil, "../pid": "", "..": ""]
+        let clean = configuration.sanitized
+        #expect(clean.routeMap == "a.org/api/ s-a\na.org/ s-a\n")
+        #expect(clean.pools == [.init(owner: "a", servers: [server("x")])])
+        #expect(clean.certificateList(in: "/c") == "/c/a.org a.org\n")
+    }
+
+    @Test func `New servers are enabled before old ones are disabled`() {
+        var configuration = ProxyConfiguration()
+        configuration.pools = [
+            .init(owner: "a", servers: [server("old", isEnabled: false), server("new"), server("same")])
+        ]
+        let present = ["old", "same", "gone"].map {
+            ServerStatistics(backend: BackendName(owner: "a"), name: $0, endpoint: "127.0.0.1:80", isEnabled: true)
+        }
+        let commands = configuration.commands(from: present).map {
+            $0.split(separator: " ").prefix(3).joined(separator: " ")
+        }
+        #expect(
+            commands == [
+                "add server s-a/new", "enable health s-a/new", "enable server s-a/new", "disable server s-a/old",
+                "disable server s-a/gone", "shutdown sessions server", "del server s-a/gone",
+            ]
+        )
+    }
+
+    @Test func `Requests in an old worker count, but only the current one enables a server`() throws {
+        func rows(_ row: String) throws -> [ServerStatistics] {
+            try #require(
+                ServerStatistics.parse("# pxname,svname,scur,stot,status,hrsp_5xx,\nsuccessor,next,9,9,UP,9,\n\(row)\n")
+            )
+        }
+        var history = CounterHistory()
+        #expect(history.sample([(1, try rows("s-a,x,0,10,UP,1,"))])["a"]?.servers["x"]?.requests == 0)
+        let sample = history.sample([(2, try rows("s-a,x,0,3,MAINT,0,")), (1, try rows("s-a,x,2,14,UP,2,"))])
+        let seen = try #require(sample["a"]?.servers["x"])
+        #expect(sample.count == 1 && !seen.isEnabled && seen.inFlight == 2 && seen.requests == 7 && seen.errors == 1)
+    }
+
+    @Test func `A latency is the time until the response begins, without the time on hold`() {
+        #expect(ProxyLogLine("s-a 0 1 1230 9000") == .ended(owner: "a", milliseconds: 1300))
+        #expect(ProxyLogLine("s-a -1 -1 -1 60000") == .ended(owner: "a", milliseconds: nil))
+        #expect(ProxyLogLine("s-a.7000") == .ended(owner: "a", milliseconds: nil))
+        #expect(ProxyLogLine("wait s-a") == .waiting && ProxyLogLine("Server s-a/x is UP") == nil)
+    }
+
+    @Test func `A held request outlasts a reload by the next agent, and bad routes harm no other`() async throws {
+        let backend = try await HTTPListener(host: "127.0.0.1", port: 0, group: MultiThreadedEventLoopGroup.singleton) {
+            _ in
+            .init(.ok, "hello")
+        }.listen()
+        let port = try #require(backend.localAddress?.port)
+        // An address of its own keeps the ports apart from those of other tests.
+        let address = "127.83.\(getpid() / 250 % 250).\(getpid() % 250 + 1)"
+        let settings = ProxySettings(
+            folder: "/tmp/godwit-proxy-\(getpid())",
+            address: address,
+            httpPort: 8780,
+            httpsPort: 8743
+        )
+        @Sendable func get(_ host: String) async throws -> String {
+            let words = [
+                "--disable", "--silent", "--noproxy", "*", "--header", "host: \(host)", "http://\(address):8780/",
+            ]
+            return try await ProcessRunner.run(.tool("curl", words), timeout: .seconds(90)).outputText
+        }
+        let (first, second) = (ProxyProcess(settings) { _ in }, ProxyProcess(settings) { _ in })
+        do {
+            var configuration = ProxyConfiguration()
+            configuration.pools = [.init(owner: "a", servers: [])]
+            configuration.routes = [.init(host: "a.test", path: "/", owner: "a")]
+            try #require(await first.apply(configuration) == .init())
+            #expect(try await get("b.test").hasPrefix("No service"))
+            async let held = get("a.test")
+            try await ClusterBench.until { await first.sample()?["a"]?.waiting == 1 }
+            await first.detach()
+
+            configuration.certificates = ["a.test": "no certificate"]
+            configuration.pools.append(.init(owner: "a", tcpPort: 8780, servers: []))
+            #expect(await second.apply(configuration).problems.count == 2)
+            configuration.pools[0].servers = [server("x", port: port)]
+            _ = await second.apply(configuration)
+            let answer = try await held
+            #expect(answer == "hello")
+
+            let master = try #require(
+                Int32(FileSystem.readLine(settings.folder + "/pid")).flatMap(ProcessIdentity.init(of:))
+            )
+            try Pidfd(of: master).signal(SIGKILL)
+            try await ClusterBench.until { !master.isAlive }
+            try await ClusterBench.until { [configuration] in await second.apply(configuration).problems.count == 2 }
+            #expect(try await get("a.test") == "hello")
+        } catch { Issue.record(error) }
+        await first.detach()
+        await second.stop()
+        try await backend.close()
+    }
+}

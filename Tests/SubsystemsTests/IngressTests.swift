@@ -1,0 +1,67 @@
+import JobModel
+import Testing
+
+@testable import HAProxy
+@testable import Ingress
+@testable import JobRules
+
+/// What a proxy is told about services, and what it reports.
+struct IngressTests {
+    private func record(_ id: String) -> JobRecord {
+        let specification = JobSpecification(name: id, kind: .batch, image: .rootFolder(path: "/r"))
+        return JobRecord(
+            Submission(
+                id: JobID(rawValue: id),
+                specification: specification,
+                submitter: UserID(rawValue: "u"),
+                time: .epoch
+            )
+        )
+    }
+
+    private func instance(_ id: String, _ state: JobState, isReady: Bool, isRetiring: Bool = false) -> JobRecord {
+        var (record, status, flow) = (record(id), InstanceStatus(version: 1), Flow())
+        status.readySince = isReady ? .epoch : nil
+        status.retirement = isRetiring ? .init(purpose: .stop, since: .epoch) : nil
+        flow.instance = status
+        (record.flow, record.state) = (flow, state)
+        record.address = IPv4Prefix(IPv4Address(rawValue: 0x0A00_0001), length: 32)
+        return record
+    }
+
+    private func service(_ instances: JobRecord...) -> ServiceView {
+        var settings = ServiceSettings()
+        settings.port = 8080
+        settings.routes = [
+            .http(host: "a.org", path: "/", certificate: .cluster), .tcp(port: 70, sendsProxyProtocol: true),
+        ]
+        return ServiceView(record: record("shop"), settings: settings, status: ServiceStatus(), instances: instances)
+    }
+
+    @Test func `Only ready instances get requests, also while they migrate`() {
+        let shop = service(
+            instance("ready", .running, isReady: true),
+            instance("moving", .migrating, isReady: true),
+            instance("starting", .running, isReady: false),
+            instance("retiring", .running, isReady: true, isRetiring: true),
+            instance("asleep", .suspended, isReady: false)
+        )
+        let configuration = ProxyConfiguration([shop], certificates: [:])
+        #expect(configuration.pools.map(\.tcpPort) == [70, nil] && configuration.sanitized == configuration)
+        #expect(configuration.pools[1].servers.map(\.name) == ["ready", "moving", "starting", "retiring"])
+        #expect(configuration.pools[1].servers.map(\.isEnabled) == [true, true, false, false])
+        // The proxy keeps the certificate that it has until one is fetched.
+        #expect(configuration.certificates == ["a.org": nil])
+    }
+
+    @Test func `A retiring instance is drained only when the proxy was told to disable it`() {
+        let before = service(instance("x", .running, isReady: true))
+        let after = service(instance("x", .running, isReady: true, isRetiring: true))
+        func isEnabled(told: ServiceView) -> Bool? {
+            ProxyTraffic(of: after, PoolSample(), told: ProxyConfiguration([told], certificates: [:]))?
+                .servers[JobID(rawValue: "x")]?.isEnabled
+        }
+        #expect(isEnabled(told: before) == true && isEnabled(told: after) == false)
+        #expect(ProxyTraffic(of: before, PoolSample(), told: ProxyConfiguration()) == nil)
+    }
+}
