@@ -17,7 +17,10 @@ extension JobSpecificationParser {
                 reader.report(node.place, "notify.mail", "write one address such as ada@example.org")
             }
         }
-        if let node = mapping["on"] { notify.on = reader.choice(node, path: "notify.on") ?? .end }
+        if let node = mapping["on"] {
+            notify.on = reader.choice(node, path: "notify.on") ?? .end
+            if notify.on == .ready { reader.report(node.place, "notify.on", "write end, success or failure") }
+        }
         if mapping["url"] == nil, mapping["mail"] == nil {
             reader.report(node.place, "notify", "give a destination with `url` or `mail`")
         }

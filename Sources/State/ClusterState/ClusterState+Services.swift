@@ -15,8 +15,4 @@ extension ClusterState {
     package func template(of service: ServiceView, version: Int) -> JobRecord? {
         service.status.versions.first { $0.number == version }.flatMap { job($0.template) }
     }
-
-    mutating func accept(_ command: ServiceCommand) throws(Refusal) -> Acceptance {
-        throw Refusal(.invalid, "Services are not supported yet.")
-    }
 }

@@ -73,7 +73,7 @@ package struct ClusterState: Sendable, Equatable {
         case .attributed(let command): try accept(command)
         case .job(let command): try accept(addressed(command))
         case .flow(let command): try jobTable.apply(command, in: context)
-        case .service(let command): try accept(command)
+        case .service(let command): try jobTable.apply(command, in: context)
         case .checkpoint(let command): try jobTable.apply(command, in: context)
         case .copy(let command): try jobTable.apply(command, in: context)
         case .steer(let command): try jobTable.apply(command, shares: shares, in: context)

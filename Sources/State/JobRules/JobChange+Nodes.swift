@@ -86,7 +86,7 @@ extension JobChange {
                 return waitForNode(with: resumption.origin == .recovery ? absent ?? entry : entry, because: cause)
             }
             next(after: resumption, because: why)
-        } else {
+        } else if record.instance == nil {
             let other = restorable(before: nil).map { (generation: $0.generation, holders: nodes.liveHolders(of: $0)) }
             enter(record.state, .holderGone(of: entry.generation, other: other, because: cause))
         }
@@ -132,6 +132,7 @@ extension JobChange {
         notBefore: Timestamp? = nil,
         ranSince: Timestamp? = nil
     ) {
+        if record.instance != nil { return startCold(because: why) }
         let lost = lostWork(since: entry.consumed, from: ranSince.map { max($0, entry.taken) })
         fallBack(to: entry)
         let origin = record.resumption?.generation == entry.generation ? record.resumption?.origin : nil
@@ -141,6 +142,8 @@ extension JobChange {
 
     /// Whether the job would lose work if this node's files were gone.
     func needsFiles(of node: NodeID) -> Bool {
+        // An instance can always start cold.
+        guard record.instance == nil else { return false }
         guard record.state == .suspended || (record.state == .queued && record.resumption != nil) else { return false }
         let usable = record.goodCheckpoints.filter { $0.completedIterations == record.completedIterations }
         return usable.contains { $0.holders.contains(node) }

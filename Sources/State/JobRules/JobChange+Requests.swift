@@ -7,6 +7,7 @@ extension JobChange {
     mutating func requestCheckpoint(stops: Bool, by user: UserID) throws(Refusal) {
         try record.requireNoParent()
         try requireUnended(else: "nothing is left to checkpoint.")
+        if stops { try requireNoService("stopped with a checkpoint") }
         guard record.state == .running || record.state == .checkpointing else {
             throw refuse("only a running job can be checkpointed", remedyUntilItRuns)
         }
@@ -37,6 +38,7 @@ extension JobChange {
 
     mutating func requestRestore(_ generation: CheckpointGeneration?, by user: UserID) throws(Refusal) {
         try record.requireNoParent()
+        try requireNoService("restored")
         try requireUnended(else: "its checkpoints are deleted. Submit it again.")
         if generation != .beginning { try requireRestorable(generation) }
         switch record.state {
@@ -137,6 +139,7 @@ extension JobChange {
 
     mutating func resize(_ resize: Resize) throws(Refusal) {
         try requireUnended(else: "nothing is left to resize.")
+        if record.isParent { try requireNoService("resized") }
         var parts: [String] = []
         var numbers: [Decision.Number] = []
         func note(_ name: String, _ value: Double?) { numbers.append(.init(name: name, value: value ?? 0)) }
@@ -186,7 +189,10 @@ extension JobChange {
     mutating func requestCancel(grace: Duration?, by user: UserID) throws(Refusal) {
         let grace = max(.zero, grace ?? record.specification.stopGrace)
         try requireUnended(else: "nothing is left to cancel.")
-        if record.isTemplate { throw record.templateRefusal }
+        if record.isTemplate {
+            try requireNoService("cancelled")
+            throw record.templateRefusal
+        }
         switch record.state {
         case .completed, .failed, .cancelled: break
         case .queued where record.isParent: cancelParent(grace: grace, by: user)

@@ -172,6 +172,7 @@ extension JobChange {
         if let resumption = record.resumption {
             record.resumption = nil
             decide(.restored(record, from: resumption.generation, in: waited))
+            consumeSleepCheckpoint()
         } else if isFirst || record.totalIterations <= 1 {
             decide(.started(record, in: waited, queued: isFirst ? time - record.submitted : nil))
         }
@@ -229,6 +230,7 @@ extension JobChange {
             record.request = nil
         }
         checkObjective()
+        if record.instance?.retirement != nil { return finish(.instanceStopped) }
         switch record.request {
         case .cancel(_, _, let user):
             finish(.cancelled(by: user))
@@ -239,7 +241,9 @@ extension JobChange {
             record.request = nil
             moved(by: user, cause: cause)
         case .checkpoint, nil:
-            if let event = stoppedAtTimeLimit(exit) {
+            if record.instance != nil {
+                restartInstance(after: exit, ran: ran, cause: cause)
+            } else if let event = stoppedAtTimeLimit(exit) {
                 finish(event)
             } else if exit.isSuccess, let keptOutput {
                 // No retry: the work is done, and those that wait for it would not find its result.

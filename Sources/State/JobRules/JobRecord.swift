@@ -20,7 +20,7 @@ package struct JobRecord: Sendable, Codable, Equatable {
     /// What admission control said when the job came; nil when nobody asked.
     @Rare package internal(set) var admission: AdmissionSummary?
     /// With whose rights it uses paths of a node; nil when it uses none, or is free to use any.
-    @Rare package private(set) var account: Account?
+    @Rare package internal(set) var account: Account?
     /// Nil for a job that has nothing to do with others.
     @Rare package internal(set) var flow: Flow?
 

@@ -169,6 +169,7 @@ extension JobTable {
     /// Stores a changed record and numbers its decisions.
     mutating func take(_ change: JobChange, into acceptance: inout Acceptance) {
         var change = change
+        change.alignInstance()
         change.count(in: &usage)
         let id = change.record.id
         if records[id] != change.record {
@@ -198,6 +199,9 @@ extension JobTable {
 
     mutating func submit(_ submission: Submission, in cluster: JobContext) throws(Refusal) -> Acceptance {
         let name = submission.specification.name
+        guard submission.specification.service == nil || submission.flow?.service != nil else {
+            throw Refusal(.invalid, "'\(name)' is a service or part of one. Start it with `godwit service apply`.")
+        }
         if let key = submission.idempotencyKey {
             guard (1...64).contains(key.utf8.count) else {
                 throw Refusal(

@@ -37,6 +37,8 @@ extension JobSpecification {
         /// How it must have ended; who was cancelled did not succeed.
         package enum Condition: String, Sendable, Codable, CaseIterable {
             case success, failure, end
+            /// A service has a ready instance, or sleeps; state version 10.
+            case ready
         }
 
         /// A name or an ID, with `[17]` for a task.

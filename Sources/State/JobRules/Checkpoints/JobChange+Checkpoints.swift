@@ -64,6 +64,7 @@ extension JobChange {
                 ?? record.node.map { ", because node \($0) is being drained" } ?? ""
             return goOn(from: entry, because: "It was stopped with checkpoint \(entry.generation)\(place).")
         }
+        if record.instance != nil { return fallAsleep(with: entry) }
         enter(.suspended, .stopped(record, with: entry.generation))
     }
 
@@ -132,7 +133,9 @@ extension JobChange {
         }
         // Broken off for a drain, which says nothing against the checkpoint; earlier versions gave it up.
         if keepsWaitingRestores, case .move = record.request { return ended(.notStarted(reason: failure.reason)) }
-        guard failure.isOutside == true else { return next(after: resumption, because: event.sentence) }
+        guard failure.isOutside == true, record.instance == nil else {
+            return next(after: resumption, because: event.sentence)
+        }
         // On the node where its files are.
         let assignment = nodes.isDraining(record.node) ? nil : record.assignment
         waitOut(failure.reason, .restorePostponed(record, resumption, failure.code ?? .restoreBlocked, failure.reason))
@@ -170,6 +173,7 @@ extension JobChange {
 
     /// Chooses what follows a checkpoint that cannot be used.
     mutating func next(after failed: Resumption, because why: String) {
+        if record.instance != nil { return startCold(because: why) }
         record.failedRestores.append(failed.generation)
         let goesRound = keepsWaitingRestores && failed.origin == .recovery
         // Kept where all of them are tried again and again: the pauses grow with it.

@@ -8,10 +8,11 @@ extension JobEvent {
     static func dependencies(_ awaited: [Awaited]) -> Self {
         if let broken = awaited.first(where: \.isBroken) {
             let failed = broken.end == .completed ? "" : " --failed"
+            let remedy = broken.on == .ready ? "service apply" : "job restart '\(broken.reference)'\(failed)"
             return Self(
                 .warned,
                 reason: Reason(.dependencyFailed, job: broken.job),
-                "\(broken.need); it waits for `godwit job restart '\(broken.reference)'\(failed)`."
+                "\(broken.need); it waits for `godwit \(remedy)`."
             )
         }
         guard let open = awaited.first(where: { !$0.isMet }) else {
@@ -21,7 +22,7 @@ extension JobEvent {
         return Self(
             .queued,
             reason: Reason(.dependency, job: open.job),
-            "Waits for the \(open.on.rawValue) of '\(open.reference)'\(others > 0 ? " and \(others) more" : "")."
+            "Waits for the \(open.noun) of '\(open.reference)'\(others > 0 ? " and \(others) more" : "")."
         )
     }
 
@@ -53,7 +54,10 @@ extension JobEvent {
     static func scheduleEnded(_ schedule: JobRecord) -> Self {
         let kind: Decision.Kind =
             schedule.state == .completed ? .completed : schedule.state == .cancelled ? .cancelled : .failed
-        return Self(kind, "Its schedule '\(schedule.specification.name)' has ended.")
+        return Self(
+            kind,
+            "Its \(schedule.service == nil ? "schedule" : "service") '\(schedule.specification.name)' has ended."
+        )
     }
 
     /// Why a schedule starts a run.
@@ -95,11 +99,13 @@ extension JobEvent {
 }
 
 extension Awaited {
+    fileprivate var noun: String { on == .ready ? "readiness" : on.rawValue }
+
     /// What a job needed of this broken dependency, and what happened instead.
     fileprivate var need: String {
         let how =
             isSkipped == true
             ? "was skipped" : end == .completed ? "has completed" : end == .failed ? "has failed" : "was cancelled"
-        return "It needs the \(on.rawValue) of '\(reference)', which \(how)"
+        return "It needs the \(noun) of '\(reference)', which \(how)"
     }
 }

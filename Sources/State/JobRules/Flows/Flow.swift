@@ -51,14 +51,16 @@ package struct Awaited: Sendable, Codable, Equatable {
     var owner: UserID?
     /// Set when it was skipped.
     var isSkipped: Bool?
+    /// Set once the service has been ready.
+    var wasReady: Bool?
 
     /// Waits for a job that has not ended.
     package init(job: JobID, name: String, index: Int? = nil, on: JobSpecification.Dependency.Condition) {
         (self.job, self.name, self.index, self.on) = (job, name, index, on)
     }
 
-    /// Whether it has ended as it should.
-    package var isMet: Bool { end.map { on.holds(for: $0, isSkipped: isSkipped == true) } ?? false }
+    /// Whether it has ended as it should, or has been ready.
+    package var isMet: Bool { wasReady ?? end.map { on.holds(for: $0, isSkipped: isSkipped == true) } ?? false }
     /// Whether it has ended otherwise.
     package var isBroken: Bool { end != nil && !isMet }
     /// What users call it.
@@ -66,6 +68,11 @@ package struct Awaited: Sendable, Codable, Equatable {
 
     /// Takes note of how the job stands, or refuses an index that it does not have.
     package mutating func look(at record: JobRecord) throws(Refusal) {
+        guard record.service == nil ? on != .ready : on == .ready || on == .end else {
+            let remedy = on == .ready ? "is not a service. Leave `on: ready` out" : "is a service. Write `on: ready`"
+            throw Refusal(.invalid, "'\(record.specification.name)' \(remedy).")
+        }
+        if on == .ready, record.service?.isReady == true { wasReady = true }
         if let index {
             let position = try record.position(ofTask: index)
             end = record.tasks?[position].end
@@ -79,7 +86,7 @@ package struct Awaited: Sendable, Codable, Equatable {
 extension JobSpecification.Dependency.Condition {
     /// A skipped job has ended, but has neither succeeded nor failed.
     func holds(for end: JobState, isSkipped: Bool) -> Bool {
-        self == .end || !isSkipped && (self == .success) == (end == .completed)
+        self == .end || self != .ready && !isSkipped && (self == .success) == (end == .completed)
     }
 }
 
@@ -158,9 +165,10 @@ extension JobRecord {
     /// Refuses what needs a container.
     package func requireNoParent() throws(Refusal) {
         guard isParent else { return }
-        if isTemplate { throw templateRefusal }
+        if isTemplate, specification.service == nil { throw templateRefusal }
         let name = specification.name
-        let child = flow?.steps?.first?.name ?? "\(name)[\(specification.array?.indices[0] ?? 1)]"
+        let first = specification.array?.indices[0] ?? max(1, service?.lastInstance ?? 1)
+        let child = flow?.steps?.first?.name ?? "\(name.prefix { $0 != "@" })[\(first)]"
         let example = flow?.turns.map { "\(name)[\(max(1, $0.last))]" } ?? child
         throw Refusal(.conflict, "'\(name)' has no container of its own. Name one of its jobs, such as '\(example)'.")
     }

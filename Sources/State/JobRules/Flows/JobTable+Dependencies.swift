@@ -19,7 +19,7 @@ extension JobTable {
             guard let other = records[awaited.job] else {
                 throw Refusal(.conflict, "'\(awaited.name)' has ended just now. Submit '\(specification.name)' again.")
             }
-            if other.isTemplate, flow.isTemplate == true {
+            if other.isTemplate, flow.isTemplate == true, awaited.on != .ready {
                 if let index = awaited.index, other.specification.array?.indices.position(of: index) == nil {
                     throw Refusal(.notFound, "'\(awaited.name)' has no task \(index).")
                 }

@@ -68,6 +68,7 @@ extension JobTable {
             // Its dependency broke, and somebody had named a task before.
             return cancelChildren(of: id, grace: .zero, by: parent.submitter, at: time, in: cluster, into: &acceptance)
         }
+        if parent.service != nil { return tendService(parent, at: time, in: cluster, into: &acceptance) }
         var change = JobChange(parent, at: time, in: cluster)
         makeUpRun(of: &change, in: cluster, into: &acceptance)
         while let child = nextChild(of: change.record) {
@@ -90,7 +91,12 @@ extension JobTable {
         for child in Array(jobs(in: .children(of: parent))) {
             var change = JobChange(child, at: time, in: cluster)
             // Only one that has ended refuses.
-            try? change.requestCancel(grace: grace, by: user)
+            if child.instance == nil {
+                try? change.requestCancel(grace: grace, by: user)
+            } else {
+                // The leader stops it when its requests have finished.
+                try? change.retireInstance(to: .stop)
+            }
             take(change, into: &acceptance)
             cancelChildren(of: child.id, grace: grace, by: user, at: time, in: cluster, into: &acceptance)
         }
@@ -147,6 +153,11 @@ extension JobTable {
 extension JobRecord {
     fileprivate mutating func follow(_ child: JobRecord) {
         firstStarted = firstStarted ?? child.firstStarted
+        if let instance = child.instance, instance.version == service?.target, let ready = instance.firstReady,
+            let progressed = service?.update?.progressed
+        {
+            flow?.service?.update?.progressed = max(progressed, ready)
+        }
         if child.state.isFinal, let warning = child.outputWarning {
             outputWarning = child.isParent ? warning : "\(child.specification.name): \(warning)"
         }
@@ -172,6 +183,7 @@ extension JobRecord {
 extension JobChange {
     /// Begets no more; the parent ends when its children have.
     mutating func cancelParent(grace: Duration, by user: UserID) {
+        if record.service != nil, record.request == nil { enter(.queued, .serviceRemoving(by: user)) }
         record.request = .cancel(grace: grace, requested: time, by: user)
         record.flow?.tasks?.cancel { $0.kind == .unborn }
         record.flow?.turns?.due = nil

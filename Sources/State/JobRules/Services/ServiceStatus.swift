@@ -43,6 +43,8 @@ package struct ServiceStatus: Sendable, Codable, Equatable {
 
     /// Versions that are kept, beside those that have instances or are stable.
     package static let versionLimit = 10
+    /// The highest maximum of instances.
+    package static let instanceLimit = 1000
 
     /// Oldest first.
     package var versions: [Version] = []
@@ -61,6 +63,8 @@ package struct ServiceStatus: Sendable, Codable, Equatable {
     package var limit: ScalingLimit?
     /// The index of the newest instance.
     package var lastInstance = 0
+    /// Whether an instance is ready, or the service sleeps; what `on: ready` waits for.
+    package var isReady = false
 
     /// Has no version yet.
     package init() {}
@@ -101,15 +105,20 @@ package struct InstanceStatus: Sendable, Codable, Equatable {
     package var version: Int
     /// Since when its readiness check passes; a migration keeps this, and any other new container resets it.
     package var readySince: Timestamp?
-    /// Whether it has ever been ready.
-    package var wasReady = false
+    /// When it was ready for the first time.
+    package var firstReady: Timestamp?
     /// Whether `stopInstance` has been applied and is under way.
     package var isStopping = false
+    /// Whether the liveness check of its present container has failed.
+    var isNotAlive = false
     package var retirement: Retirement?
     /// Restarts after an exit or a failed liveness check.
     package var restarts = 0
     /// The last failure of a check or of its program.
     package var lastFailure: String?
+
+    /// Whether it has ever been ready.
+    package var wasReady: Bool { firstReady != nil }
 
     /// An instance that has not started.
     package init(version: Int) { self.version = version }

@@ -1,0 +1,159 @@
+import JobModel
+import NodeRules
+import StateCore
+
+// Transitions of an instance: health, restarts, retirement, sleep and wake.
+extension JobChange {
+    /// A container that ran this long has its earlier failures forgiven.
+    private static let forgivenAfter = Duration.seconds(600)
+    private static let longestBackoff = Duration.seconds(300)
+
+    private func liveInstance() throws(Refusal) -> InstanceStatus {
+        guard let instance = record.instance, !record.state.isFinal else {
+            throw Refusal(.stale, "Job \(record.id) is not a live instance of a service.")
+        }
+        return instance
+    }
+
+    private var hasRunningContainer: Bool {
+        record.state == .running || record.state == .checkpointing || record.state == .migrating
+    }
+
+    mutating func report(_ health: ServiceCommand.Health, of incarnation: Incarnation) throws(Refusal) {
+        try require(incarnation)
+        var instance = try liveInstance()
+        guard hasRunningContainer, !instance.isNotAlive else { throw Refusal(.stale, "Job \(record.id) does not run.") }
+        switch health {
+        case .ready:
+            guard instance.readySince == nil else { return }
+            (instance.readySince, instance.firstReady) = (time, instance.firstReady ?? time)
+            decide(.ready(after: time - (record.incarnationStarted ?? time)))
+        case .notReady(let problem):
+            let event = JobEvent.notReady(problem)
+            if instance.readySince != nil || instance.lastFailure == nil { decide(event) }
+            (instance.readySince, instance.lastFailure) = (nil, event.sentence)
+        case .notAlive(let problem):
+            let event = JobEvent.notAlive(problem)
+            (instance.readySince, instance.lastFailure, instance.isNotAlive) = (nil, event.sentence, true)
+            decide(event)
+        }
+        record.flow?.instance = instance
+    }
+
+    // MARK: Restarts
+
+    /// Restarts an instance whose container is gone, whatever ended it; `cause` is told instead of what the exit says.
+    mutating func restartInstance(after exit: ContainerExit, ran: Duration?, cause: String?) {
+        guard let instance = record.instance else { return }
+        trigger = trigger ?? exit.reason(on: record.node)
+        let own = exit.isSuccess ? "Its program exited with code 0." : ExitDiagnosis(exit, of: record).sentence
+        let why = cause ?? (instance.isNotAlive ? instance.lastFailure : nil) ?? own
+        // A lost node says nothing against the version.
+        if !exit.isInterruption {
+            record.flow?.instance?.restarts += 1
+            record.flow?.instance?.lastFailure = why
+        }
+        record.quickLosses = (ran ?? .zero) >= Self.forgivenAfter || exit == .shutdown ? 1 : record.quickLosses + 1
+        let delay = Backoff.delay(attempt: record.quickLosses - 1, first: .seconds(1), maximum: Self.longestBackoff)
+        let notBefore = delay > .zero ? time + delay : nil
+        record.resumption = nil
+        let restores = record.specification.checkpoint.recovery == .restore
+        if restores, ExitDiagnosis.isLoss(exit), !instance.isNotAlive, let entry = restorable(before: nil) {
+            return goOn(from: entry, because: why, notBefore: notBefore, ranSince: ran.map { time - $0 })
+        }
+        // They hold the memory of a process that has been replaced.
+        if restores { retireAll() }
+        let event = JobEvent.instanceRestarts(in: delay, because: why)
+        guard delay == .zero, !exit.isInterruption, isNodeUsable else {
+            return requeueCold(event, notBefore: notBefore)
+        }
+        decide(event)
+        nextIncarnation()
+    }
+
+    /// Gives up an instance's checkpoints, since a request may be waiting for it.
+    mutating func startCold(because why: String) {
+        (record.resumption, record.restoreObstacle, record.failedRestores) = (nil, nil, [])
+        retireAll()
+        requeueCold(.startsCold(because: why))
+    }
+
+    private mutating func requeueCold(_ event: JobEvent, notBefore: Timestamp? = nil) {
+        // Its address would tie it to the site of that node.
+        if !isNodeUsable { record.address = nil }
+        requeue(event, notBefore: notBefore)
+    }
+
+    private var isNodeUsable: Bool {
+        nodes.all.isEmpty || record.node.flatMap { nodes[$0] }?.state == .active && !nodes.isDraining(record.node)
+    }
+
+    // MARK: Retirement, sleep and wake
+
+    mutating func retireInstance(to purpose: InstanceStatus.Retirement.Purpose?) throws(Refusal) {
+        let instance = try liveInstance()
+        guard purpose != instance.retirement?.purpose else { return }
+        guard purpose == .stop || !instance.isStopping && !record.isAsleep else {
+            throw Refusal(.stale, "Job \(record.id) is being stopped, or has stopped.")
+        }
+        record.flow?.instance?.retirement = purpose.map {
+            .init(purpose: $0, since: instance.retirement?.since ?? time)
+        }
+        decide(.retired(to: purpose))
+    }
+
+    mutating func stopInstance() throws(Refusal) {
+        let instance = try liveInstance()
+        guard let retirement = instance.retirement else { throw Refusal(.stale, "Job \(record.id) is not retired.") }
+        guard record.state.mayHaveContainer else { return finish(.instanceStopped) }
+        guard !instance.isStopping else { return }
+        let sleeps = retirement.purpose == .sleep && hasRunningContainer && !instance.isNotAlive
+        guard !sleeps || record.migration == nil else { throw Refusal(.stale, "Job \(record.id) is migrating.") }
+        record.flow?.instance?.isStopping = true
+        if sleeps { record.request = .checkpoint(stops: true, requested: time) } else { signalInstance() }
+    }
+
+    private mutating func signalInstance() {
+        guard record.request?.isCancel != true else { return }
+        record.request = .cancel(grace: record.specification.stopGrace, requested: time, by: record.submitter)
+        let open = record.openCheckpoint.take()
+        enter(.stopping, "Is being stopped: it was retired, and its requests have finished.")
+        if let exit = open?.exit { ended(exit) }
+    }
+
+    /// Suspends an instance that a checkpoint has stopped, or ends it if it was retired for good meanwhile.
+    mutating func fallAsleep(with entry: CatalogEntry) {
+        guard record.instance?.retirement?.purpose == .sleep else { return finish(.instanceStopped) }
+        for index in record.catalog.indices where record.catalog[index].generation != entry.generation { retire(index) }
+        record.flow?.instance?.isStopping = false
+        enter(.suspended, .asleep(with: entry))
+    }
+
+    mutating func wakeInstance() throws(Refusal) {
+        guard try liveInstance().retirement?.purpose == .sleep, record.isAsleep else {
+            throw Refusal(.stale, "Job \(record.id) is not asleep.")
+        }
+        record.flow?.instance?.retirement = nil
+        guard let entry = restorable(before: nil) else { return startCold(because: "Its checkpoint is not available.") }
+        record.resumption = Resumption(generation: entry.generation, origin: .newest)
+        requeue(.woken(from: entry.generation))
+    }
+
+    /// Deletes the checkpoint that an instance was woken from: a second restore would repeat its random numbers.
+    mutating func consumeSleepCheckpoint() {
+        let job = record.specification
+        guard job.service?.sleep.clones == false, job.checkpoint.recovery != .restore else { return }
+        retireAll()
+    }
+
+    /// Brings an instance's status in line with what a transition has made of its job, whichever it was.
+    mutating func alignInstance() {
+        guard let instance = record.instance else { return }
+        // The checkpoint for its sleep has failed; the next request starts a new instance.
+        if instance.isStopping, record.state == .running, record.request == nil { signalInstance() }
+        if record.isAsleep, instance.retirement?.purpose == .stop { finish(.instanceStopped) }
+        guard !hasRunningContainer else { return }
+        record.flow?.instance?.readySince = nil
+        record.flow?.instance?.isNotAlive = false
+    }
+}

@@ -1,0 +1,157 @@
+import JobModel
+import StateCore
+
+// Transitions of a service's parent record: its updates and its scale.
+extension JobChange {
+    /// Records an event, which also becomes the service's message unless that says what it waits for.
+    mutating func announce(_ event: JobEvent) {
+        if record.awaitsOthers { decide(event) } else { enter(.queued, event) }
+    }
+
+    /// Begins the update to a version; the parent takes its specification, but keeps its name and dependencies.
+    mutating func setTarget(_ version: Int, _ template: JobRecord, isRollback: Bool) {
+        guard var status = record.service else { return }
+        let own = record.specification
+        record.specification = template.specification
+        (record.specification.name, record.specification.after) = (own.name, own.after)
+        record.specification.ifNever = own.ifNever
+        (record.sealedEnvironment, record.account) = (template.sealedEnvironment, template.account)
+        record.sealedEnvironment?.job = template.sealedEnvironment?.job ?? template.id
+
+        let hasCanaries = !isRollback && status.stable != nil && record.specification.service?.update.canaries ?? 0 > 0
+        status.target = version
+        status.update = .init(
+            phase: hasCanaries ? .canary : .rolling,
+            began: time,
+            progressed: time,
+            isRollback: isRollback
+        )
+        record.flow?.service = status
+        clampDesired()
+    }
+
+    mutating func promote(_ version: Int, _ status: ServiceStatus, by user: UserID?) throws(Refusal) {
+        guard status.target == version, status.update?.phase == .canary else {
+            let name = record.specification.name
+            throw Refusal(
+                user == nil ? .stale : .conflict,
+                "No canary of version \(version) waits for promotion. `godwit service show \(name)` shows the update."
+            )
+        }
+        record.flow?.service?.update?.phase = .rolling
+        record.flow?.service?.update?.progressed = time
+        announce(.promoted(version, by: user))
+    }
+
+    mutating func finishUpdate(to version: Int, _ status: ServiceStatus) throws(Refusal) {
+        guard status.target == version, let update = status.update, update.phase != .canary else {
+            throw Refusal(.stale, "Service \(record.id) is not being updated to version \(version).")
+        }
+        record.flow?.service?.stable = version
+        record.flow?.service?.update = nil
+        setFailure(nil, of: version)
+        announce(.updateFinished(version, in: time - update.began, isRollback: update.isRollback))
+    }
+
+    /// Rolls back to `stable`, the template of the stable version, or else pauses the update.
+    mutating func failUpdate(
+        to version: Int,
+        _ status: ServiceStatus,
+        _ failure: UpdateFailure,
+        stable: JobRecord?
+    ) throws(Refusal) {
+        guard status.target == version, let update = status.update, update.phase != .paused else {
+            throw Refusal(.stale, "Service \(record.id) is not being updated to version \(version).")
+        }
+        setFailure(failure, of: version)
+        let rollsBack = record.specification.service?.update.rollsBack == true && !update.isRollback
+        guard rollsBack, let stable, let fallback = status.stable, fallback != version else {
+            record.flow?.service?.update?.phase = .paused
+            record.flow?.service?.update?.progressed = time
+            return announce(.updateFailed(version, of: record.specification.name, failure, rollsBackTo: nil))
+        }
+        setTarget(fallback, stable, isRollback: true)
+        announce(.updateFailed(version, of: record.specification.name, failure, rollsBackTo: fallback))
+    }
+
+    private mutating func setFailure(_ failure: UpdateFailure?, of version: Int) {
+        guard let index = record.service?.versions.firstIndex(where: { $0.number == version }) else { return }
+        record.flow?.service?.versions[index].failure = failure
+    }
+
+    // MARK: Scale
+
+    mutating func bound(to bounds: ServiceSettings.Instances, by user: UserID) throws(Refusal) {
+        try record.specification.service?.check(bounds)
+        record.flow?.service?.scaledTo = bounds
+        clampDesired()
+        decide(.bounded(to: bounds, by: user))
+    }
+
+    mutating func scale(
+        _ status: ServiceStatus,
+        to desired: Int,
+        guarantee: VCPUCount,
+        limit: ScalingLimit?,
+        cause: ServiceCommand.ScalingCause
+    ) throws(Refusal) {
+        guard guarantee.rawValue.isFinite, guarantee >= .zero else {
+            throw Refusal(.invalid, "A guarantee is a finite number of vCPUs, at least 0.")
+        }
+        guard desired == clamped(desired) else {
+            throw Refusal(.stale, "The bounds of service \(record.id) have changed.")
+        }
+        record.flow?.service?.desired = desired
+        record.flow?.service?.guarantee = guarantee
+        record.flow?.service?.limit = limit
+        // The guarantee follows the load every few seconds; only large steps are worth a line of history.
+        let isStep = max(guarantee, status.guarantee).rawValue > 1.5 * min(guarantee, status.guarantee).rawValue
+        if desired != status.desired || isStep {
+            decide(
+                .scaled(from: status, to: desired, guarantee: guarantee, cause, record.specification.service?.target)
+            )
+        }
+        if let limit, limit != status.limit { decide(.scalingLimited(limit)) }
+    }
+
+    private mutating func clampDesired() {
+        let desired = clamped(record.service?.desired ?? 1)
+        record.flow?.service?.desired = desired
+    }
+
+    private func clamped(_ desired: Int) -> Int {
+        guard
+            case .range(let minimum, let maximum)? = record.service?.scaledTo ?? record.specification.service?.instances
+        else { return max(1, desired) }
+        return min(max(desired, minimum), maximum)
+    }
+
+    /// Refuses a job command that makes no sense for a service, or for a version or an instance of one.
+    func requireNoService(_ what: String) throws(Refusal) {
+        guard record.specification.service != nil else { return }
+        let name = record.specification.name
+        let service = name.prefix { $0 != "[" && $0 != "@" }
+        throw Refusal(
+            .conflict,
+            "'\(name)' \(record.service == nil ? "is part of" : "is") a service, and cannot be \(what). Use `godwit service "
+                + "apply`, or `scale`, `restart` or `remove` with '\(service)'."
+        )
+    }
+}
+
+extension ServiceStatus {
+    /// The version that a rollback goes to: the named one, else the stable one, else the last good one before it.
+    func rollbackTarget(_ named: Int?, of name: String) throws(Refusal) -> Int {
+        let earlier = versions.last { $0.number < target && $0.failure == nil }?.number
+        guard let version = named ?? (stable != target ? stable : nil) ?? earlier else {
+            throw Refusal(
+                .conflict,
+                "Service '\(name)' has no earlier version that worked. `godwit service history \(name)` lists them."
+            )
+        }
+        guard version != target || update?.phase == .paused else {
+            throw Refusal(.conflict, "Service '\(name)' is at version \(version) already.")
+        }
+        return version
+    }
+}

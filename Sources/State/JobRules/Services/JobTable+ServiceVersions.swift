@@ -1,0 +1,188 @@
+package import JobModel
+import StateCore
+
+// New versions of a service, and the routes that they may claim.
+extension JobTable {
+    /// Creates the service of the submission's name, or adds a version to it.
+    mutating func applyService(_ submission: Submission, in cluster: JobContext) throws(Refusal) -> Acceptance {
+        let (name, source) = (submission.specification.name, JobRecord(submission))
+        guard let settings = submission.specification.service else {
+            throw Refusal(.invalid, "'\(name)' is not a service. Submit it with `godwit job submit`.")
+        }
+        try settings.check()
+        var (table, acceptance, id) = (self, Acceptance(), submission.id)
+        if let known = liveJob(named: name), known.service != nil {
+            guard known.submitter == submission.submitter else {
+                throw Refusal(.conflict, "Service '\(name)' belongs to \(known.submitter). Choose another name.")
+            }
+            id = known.id
+        } else {
+            var first = submission
+            first.idempotencyKey = nil
+            first.flow = submission.flow ?? Flow()
+            first.flow?.service = ServiceStatus()
+            first.flow?.service?.desired = 1
+            acceptance = try table.submit(first, in: cluster)
+        }
+        guard table.records[id]?.state.isFinal == false else {
+            throw Refusal(.conflict, "Service '\(name)' was not created. \(table.records[id]?.message ?? "")")
+        }
+        try table.addVersion(
+            source,
+            .applied,
+            to: id,
+            by: source.submitter,
+            at: submission.time,
+            in: cluster,
+            into: &acceptance
+        )
+        self = table
+        acceptance.submitted = id
+        return acceptance
+    }
+
+    mutating func restartService(
+        _ id: JobID,
+        secret: String?,
+        by user: UserID,
+        at time: Timestamp,
+        in cluster: JobContext
+    ) throws(Refusal) -> Acceptance {
+        let status = try liveService(id).status
+        guard secret == nil || status.update == nil else { throw Refusal(.stale, "Service \(id) is being updated.") }
+        let cause = secret.map(ServiceStatus.Version.Cause.secretChanged) ?? .restarted
+        var acceptance = Acceptance()
+        try addVersion(
+            template(status.target, of: status),
+            cause,
+            to: id,
+            by: user,
+            at: time,
+            in: cluster,
+            into: &acceptance
+        )
+        return acceptance
+    }
+
+    /// Stores a copy of `source` as the next version, and makes that the target.
+    private mutating func addVersion(
+        _ source: JobRecord,
+        _ cause: ServiceStatus.Version.Cause,
+        to id: JobID,
+        by user: UserID,
+        at time: Timestamp,
+        in cluster: JobContext,
+        into acceptance: inout Acceptance
+    ) throws(Refusal) {
+        let (service, status) = try liveService(id)
+        try requireCapacity()
+        try requireFreeRoutes(of: source, in: id)
+        let number = (status.versions.last?.number ?? 0) + 1
+        // The round keeps its ID apart from that of the instance with the same number.
+        var template = source.child(number, id: id.child(number, round: 1), variables: [])
+        template.specification.name = "\(service.specification.name)@\(number)"
+        (template.submitted, template.stateSince, template.admission, template.flow) = (time, time, nil, Flow())
+        template.flow?.parent = id
+        template.flow?.isTemplate = true
+        template.message =
+            "Version \(number) of service '\(service.specification.name)'; its instances are copies of it."
+
+        var change = JobChange(service, at: time, in: cluster)
+        let version = ServiceStatus.Version(
+            number: number,
+            template: template.id,
+            cause: cause,
+            by: user,
+            created: time
+        )
+        change.record.flow?.service?.versions.append(version)
+        if source.specification.service?.instances != service.specification.service?.instances {
+            change.record.flow?.service?.scaledTo = nil
+        }
+        change.setTarget(number, template, isRollback: false)
+        change.announce(.versionAdded(version))
+        take(JobChange(template, at: time, in: cluster), into: &acceptance)
+        take(change, into: &acceptance)
+    }
+
+    /// Refuses a version with a route that another service has, or would get back by an automatic rollback.
+    func requireFreeRoutes(of version: JobRecord, in service: JobID) throws(Refusal) {
+        let wanted = version.specification.service?.routes ?? []
+        guard !wanted.isEmpty else { return }
+        for other in jobs(in: .services) where other.id != service {
+            guard let status = other.service else { continue }
+            let stable = status.stable.flatMap { try? template($0, of: status) }
+            for taken in [other, stable].flatMap({ $0?.specification.service?.routes ?? [] }) {
+                for route in wanted {
+                    guard let claim = route.conflict(with: taken, hasSameOwner: other.submitter == version.submitter)
+                    else { continue }
+                    throw .routeTaken(claim, by: other)
+                }
+            }
+        }
+    }
+}
+
+extension ServiceRoute {
+    /// What both routes claim; nil if they can exist side by side.
+    fileprivate func conflict(with other: Self, hasSameOwner: Bool) -> String? {
+        switch (self, other) {
+        case (.tcp(let port, _), .tcp(let taken, _)) where port == taken: "Port \(port)"
+        case (.http(let host, let path, _), .http(let taken, let takenPath, _)) where host == taken:
+            // A path of another user's host would get that host's cookies.
+            !hasSameOwner ? "The host \(host)" : path == takenPath ? "The route \(host)\(path)" : nil
+        default: nil
+        }
+    }
+}
+
+extension ServiceSettings {
+    /// Repeats the checks of a job file that the proxies and the scaler rely on.
+    fileprivate func check() throws(Refusal) {
+        try check(instances)
+        let areValid = routes.allSatisfy { route in
+            switch route {
+            case .http(let host, let path, _): ServiceRoute.isHost(host) && ServiceRoute.isPath(path)
+            case .tcp(let port, _): (1...65535).contains(port)
+            }
+        }
+        guard areValid, routes.count <= ServiceRoute.countLimit, routes.isEmpty || port != nil else {
+            throw Refusal(
+                .invalid,
+                "A service has at most \(ServiceRoute.countLimit) valid routes, and needs a port for them."
+            )
+        }
+    }
+
+    func check(_ bounds: Instances) throws(Refusal) {
+        guard case .range(let minimum, let maximum) = bounds else { return }
+        guard minimum >= 0, minimum <= maximum, maximum <= ServiceStatus.instanceLimit else {
+            throw Refusal(
+                .invalid,
+                "A service has 0 to \(ServiceStatus.instanceLimit) instances, and its minimum is at most its maximum."
+            )
+        }
+        guard minimum > 0 || maximum == 0 || !routes.isEmpty else {
+            throw Refusal(
+                .invalid,
+                "A minimum of 0 instances needs a `route`: only a request through it wakes the service."
+            )
+        }
+    }
+}
+
+extension Refusal {
+    fileprivate static func routeTaken(_ claim: String, by service: JobRecord) -> Refusal {
+        Refusal(
+            .conflict,
+            "\(claim) belongs to service '\(service.specification.name)' of \(service.submitter). Choose another, or "
+                + "take it from that service first.",
+            reason: Reason(.routeTaken, job: service.id)
+        )
+    }
+}
+
+extension Reason.Code {
+    /// Another service has the host name, path or port.
+    package static let routeTaken = Self(rawValue: "routeTaken")
+}
