@@ -86,10 +86,8 @@ package actor ProxyProcess {
     /// The traffic since the last sample, by owner; empty while no proxy runs, and nil while it does not answer.
     package func sample() async -> [String: PoolSample]? {
         guard master != nil else { return [:] }
-        guard
-            let (tables, waiting) = try? await tryOnThread({ [sockets] in try (sockets.allServers(), sockets.waiting())
-                })
-        else { return nil }
+        let answers = try? await tryOnThread { [sockets] in try (sockets.allServers(), sockets.waiting()) }
+        guard let (tables, waiting) = answers else { return nil }
         var samples = counters.sample(tables)
         for (owner, count) in waiting { samples[owner, default: PoolSample()].waiting = count }
         for (owner, counts) in log?.takeLatencies() ?? [:] { samples[owner, default: PoolSample()].latencies = counts }
