@@ -8,11 +8,14 @@ struct ReportSchedule {
 
     /// Whether the leader may still have the gauges of a busy report.
     private var wasBusy = false
+    /// Whether the last report with traffic was busy; one without means that the proxy did not answer.
+    private var awaitsProxy = false
     private var sinceDelivery = Duration.zero
 
     /// Whether this report is to be sent; called once for each.
     mutating func isDue(_ report: ServiceReport) -> Bool {
         sinceDelivery += report.period
+        if report.proxy != nil { awaitsProxy = report.isBusy }
         return report.isBusy || wasBusy || !report.usage.isEmpty && sinceDelivery >= Self.idlePeriods.report
     }
 
@@ -23,7 +26,7 @@ struct ReportSchedule {
 
     /// The time until the next report is made; nil waits for news.
     func pause(after report: ServiceReport, hasInstances: Bool) -> Duration? {
-        report.isBusy ? Self.busyPeriod : hasInstances ? Self.idlePeriods.measure : nil
+        report.isBusy ? Self.busyPeriod : hasInstances || awaitsProxy ? Self.idlePeriods.measure : nil
     }
 }
 

@@ -110,7 +110,7 @@ package struct InstanceStatus: Sendable, Codable, Equatable {
     /// Whether `stopInstance` has been applied and is under way.
     package var isStopping = false
     /// Whether the liveness check of its present container has failed.
-    var isNotAlive = false
+    package var isNotAlive = false
     package var retirement: Retirement?
     /// Restarts after an exit or a failed liveness check.
     package var restarts = 0

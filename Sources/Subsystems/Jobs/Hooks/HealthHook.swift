@@ -9,8 +9,13 @@ struct HealthHook: JobHook {
 
     func update(_ record: JobRecord, in runner: JobRunner) {
         guard let instance = record.instance, let settings = record.specification.service,
-            let key = runner.container?.key, runner.container?.isChecked == false, runner.mayCheck(key, record)
+            let key = runner.container?.key
         else { return }
+        // From the record, so that it also holds for the next agent, or after a checkpoint that was in the way.
+        if instance.isNotAlive, runner.isRunning, runner.operation == nil, record.task == .run(key.incarnation) {
+            return runner.end(key, grace: record.specification.stopGrace)
+        }
+        guard runner.container?.isChecked == false, runner.mayCheck(key, record) else { return }
         runner.container?.isChecked = true
         let wasReady = instance.readySince != nil
         for (check, purpose) in [
@@ -40,10 +45,7 @@ struct HealthHook: JobHook {
                     else { break }
                     told = (reason, .now)
                     await report(.notReady(reason), key, runner)
-                case (.liveness, .failing(let reason)):
-                    await report(.notAlive(reason), key, runner)
-                    guard runner.mayCheck(key, await runner.newestState.job(key.job)) else { break }
-                    return runner.end(key, grace: record.specification.stopGrace)
+                case (.liveness, .failing(let reason)): await report(.notAlive(reason), key, runner)
                 default: break
                 }
             }
@@ -86,5 +88,6 @@ extension JobRunner {
         }
         return !container.isFrozen && !container.isPaused && container.leaseExpired == nil && record.state == .running
             && record.node == node && record.incarnation == key.incarnation && record.instance?.retirement == nil
+            && record.instance?.isNotAlive == false
     }
 }
