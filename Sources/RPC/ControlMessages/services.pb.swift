@@ -47,7 +47,7 @@ package nonisolated struct WireService: @unchecked Sendable {
     set {_uniqueStorage()._user = newValue}
   }
 
-  /// waiting, starting, running, updating, canary, paused, asleep, removing
+  /// waiting, starting, running, updating, canary, paused, asleep, stopped, removing
   package var state: String {
     get {_storage._state}
     set {_uniqueStorage()._state = newValue}

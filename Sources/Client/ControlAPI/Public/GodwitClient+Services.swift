@@ -8,7 +8,7 @@ public struct ServiceSummary: Sendable, Hashable {
     public let id: String
     /// As in its file.
     public let name: String
-    /// `waiting`, `starting`, `running`, `updating`, `canary`, `paused`, `asleep` or `removing`; more may be added.
+    /// `waiting`, `starting`, `running`, `updating`, `canary`, `paused`, `asleep`, `stopped` or `removing`.
     public let state: String
     /// What it waits for, or what is wrong; empty when all is well.
     public let message: String

@@ -69,13 +69,15 @@ struct ServiceHandler: Sendable {
             reply.warnings.append("the image is not pinned by its digest: \(error)")
         }
         reply.warnings += await warnings(about: specification, state)
-        if let existing, let template = state.template(of: existing, version: existing.status.target) {
+        if let existing, !existing.isRemoving, let template = state.template(of: existing, version: existing.status.target) {
             reply.changedKeys = try await changedKeys(from: template, to: specification, account: account)
             guard !reply.changedKeys.isEmpty else { return reply.about(existing, "unchanged", state) }
         }
         var submission = jobs.submitter.submission(of: specification, by: owner)
         submission.account = account
-        do { submission = try await jobs.submitter.tied(submission, after: []) } catch let refusal as Refusal
+        do {
+            if existing == nil { submission = try await jobs.submitter.tied(submission, after: []) }
+        } catch let refusal as Refusal
             where isPlan && refusal.code == .notFound
         {
             // An earlier part of the same file may create it.
@@ -156,7 +158,8 @@ struct ServiceHandler: Sendable {
         account: Account?
     ) async throws -> [String] {
         var old = try await jobs.secrets.unsealed(template)
-        old.name = new.name
+        // A version has no dependencies: those count only when the service is created.
+        (old.name, old.after, old.ifNever) = (new.name, new.after, new.ifNever)
         guard old != new else { return template.account == account ? [] : ["user"] }
         func entries(_ specification: JobSpecification) -> [String: DocumentNode.Content] {
             guard case .mapping(let pairs) = specification.document.content else { return [:] }

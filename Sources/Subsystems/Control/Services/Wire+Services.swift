@@ -70,6 +70,7 @@ extension ServiceView {
     private var shownState: String {
         if isRemoving { return "removing" }
         if instances.isEmpty, !mayAddInstances { return "waiting" }
+        if bounds == .range(minimum: 0, maximum: 0), readyCount == 0 { return "stopped" }
         switch status.update?.phase {
         case .paused: return "paused"
         case _ where status.stable == nil: return "starting"

@@ -1,0 +1,90 @@
+import ClusterState
+import ControlMessages
+import Foundation
+import JobModel
+import Methods
+import SwiftProtobuf
+import TLS
+import Testing
+import Transport
+
+@testable import Agent
+@testable import AgentTestSupport
+@testable import Certificates
+
+/// What users may ask about services, and what they are told.
+@Suite(.timeLimit(.minutes(5)))
+struct ServiceRequestTests {
+    private static let flock = ClusterID(rawValue: "flock")
+    private static let bo = PeerIdentity.user(cluster: flock, user: UserID(rawValue: "bo"), right: .submit)
+
+    private static func file(_ more: String = "", name: String = "shop") -> WireServiceApplyRequest {
+        let text = "service: \(name)\nimage: docker://shop:1\nport: 8080\nresources: {cpus: 0.1, memory: 64MiB}\n" + more
+        return .with { ($0.document.name, $0.document.content) = ("shop.yaml", Data(text.utf8)) }
+    }
+
+    private static func with(_ body: (ClusterAgent) async throws -> Void) async throws {
+        try await ClusterBench.with(["a"]) { _, agents in
+            let refusal = await failure { _ = try await agents[0].ask(.serviceApply, file()) }
+            #expect(refusal?.message.contains("godwit network enable") == true)
+            _ = try await agents[0].ask(.networkSet, .with { $0.enabled = true })
+            try await body(agents[0])
+        }
+    }
+
+    @Test func `Only a change makes a version, and a plan makes none`() async throws {
+        try await Self.with { agent in
+            _ = try await ClusterBench.oncePossible { try await agent.ask(.serviceApply, Self.file(name: "db")) }
+            let after = "after: [{job: db, on: ready}]\n"
+            let (one, two) = (Self.file(after + "env: {KEY: one}"), Self.file(after + "env: {KEY: two}"))
+            let created = try await ClusterBench.oncePossible { try await agent.ask(.serviceApply, one) }
+            #expect(created.change == "created" && created.version == 1)
+            #expect(try await agent.ask(.serviceApply, one).change == "unchanged")
+            let plan = try await agent.ask(.servicePlan, two)
+            #expect(plan.change == "updated" && plan.version == 2 && plan.changedKeys == ["env"])
+            #expect(try await agent.ask(.serviceShow, .with { $0.service = "shop" }).service.versions.count == 1)
+            #expect(try await agent.ask(.serviceApply, two).version == 2)
+            #expect(try await agent.ask(.serviceList, .init()).services.map(\.name) == ["db", "shop"])
+            #expect(try await !agent.ask(.jobList, .init()).jobs.contains { $0.name.contains("@") })
+        }
+    }
+
+    @Test func `A user needs a claim for a route, and cannot touch the service of another`() async throws {
+        try await Self.with { agent in
+            let routed = Self.file("route: {host: shop.example.org}")
+            let unclaimed = await failure { _ = try await agent.ask(.serviceApply, routed, as: Self.bo) }
+            #expect(unclaimed?.message.contains("access hosts add shop.example.org --user bo") == true)
+            _ = try await agent.ask(.accessClaim, .with { ($0.claim.hosts, $0.claim.user) = ("*.example.org", "bo") })
+            let reply = try await ClusterBench.oncePossible { try await agent.ask(.serviceApply, routed, as: Self.bo) }
+            #expect(reply.service.routes == ["http://shop.example.org/"])
+            #expect(reply.warnings.contains { $0.contains("ingress.http") })
+
+            let eve = PeerIdentity.user(cluster: Self.flock, user: UserID(rawValue: "eve"), right: .submit)
+            let removal = WireServiceChangeRequest.with { ($0.service, $0.remove) = ("shop", true) }
+            #expect(await failure { _ = try await agent.ask(.serviceChange, removal, as: eve) }?.code == .forbidden)
+            #expect(await failure { _ = try await agent.ask(.servicePlan, Self.file(), as: eve) }?.code == .forbidden)
+            #expect(try await agent.ask(.serviceChange, removal).service.state == "removing")
+        }
+    }
+
+    @Test func `A certificate is checked when it is named, and a node without ingress does not get it`() async throws {
+        try await Self.with { agent in
+            func store(_ text: String) async throws {
+                let request = WireSecretSetRequest.with { ($0.name, $0.value) = ("tls", Data(text.utf8)) }
+                _ = try await ClusterBench.oncePossible { try await agent.ask(.secretSet, request) }
+            }
+            let file = Self.file("route: {host: shop.example.org, tls: {secret: tls}}")
+            #expect(await failure { _ = try await agent.ask(.serviceApply, file) }?.code == .notFound)
+            try await store("hunter2")
+            let refusal = try #require(await failure { _ = try await agent.ask(.serviceApply, file) })
+            #expect(refusal.code == .invalid && !refusal.message.contains("hunter2"))
+            let now = Timestamp(seconds: Date().timeIntervalSince1970)
+            let authority = try CertificateAuthority.create(cluster: Self.flock, now: now)
+            try await store(authority.issue(host: "shop.example.org", now: now).pem)
+            let id = try await agent.ask(.serviceApply, file).service.id
+            let request = WireRouteCertificateRequest.with { ($0.service, $0.host) = (id, "shop.example.org") }
+            let node = PeerIdentity.node(cluster: Self.flock, site: SiteID(rawValue: "coast"), node: agent.node, role: .worker)
+            #expect(await failure { _ = try await agent.ask(.routeCertificate, request, as: node) }?.code == .forbidden)
+        }
+    }
+}
