@@ -19,7 +19,8 @@ struct ServiceRequestTests {
     private static let bo = PeerIdentity.user(cluster: flock, user: UserID(rawValue: "bo"), right: .submit)
 
     private static func file(_ more: String = "", name: String = "shop") -> WireServiceApplyRequest {
-        let text = "service: \(name)\nimage: docker://shop:1\nport: 8080\nresources: {cpus: 0.1, memory: 64MiB}\n" + more
+        let text =
+            "service: \(name)\nimage: docker://shop:1\nport: 8080\nresources: {cpus: 0.1, memory: 64MiB}\n" + more
         return .with { ($0.document.name, $0.document.content) = ("shop.yaml", Data(text.utf8)) }
     }
 
@@ -83,7 +84,12 @@ struct ServiceRequestTests {
             try await store(authority.issue(host: "shop.example.org", now: now).pem)
             let id = try await agent.ask(.serviceApply, file).service.id
             let request = WireRouteCertificateRequest.with { ($0.service, $0.host) = (id, "shop.example.org") }
-            let node = PeerIdentity.node(cluster: Self.flock, site: SiteID(rawValue: "coast"), node: agent.node, role: .worker)
+            let node = PeerIdentity.node(
+                cluster: Self.flock,
+                site: SiteID(rawValue: "coast"),
+                node: agent.node,
+                role: .worker
+            )
             #expect(await failure { _ = try await agent.ask(.routeCertificate, request, as: node) }?.code == .forbidden)
         }
     }

@@ -29,7 +29,9 @@ struct RouteClaimTests {
 
     @Test func `What is no host or port, or is not listed, is refused`() {
         var bench = Bench()
-        for target in [RouteClaim.Target.hosts("*"), .hosts("a b"), .ports(first: 0, last: 5), .ports(first: 9, last: 8)] {
+        for target in [
+            RouteClaim.Target.hosts("*"), .hosts("a b"), .ports(first: 0, last: 5), .ports(first: 9, last: 8),
+        ] {
             #expect(bench.refusal(set(target))?.code == .invalid)
         }
         #expect(bench.refusal(set(.hosts("example.org"), false))?.code == .notFound)

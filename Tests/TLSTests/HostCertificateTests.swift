@@ -16,7 +16,9 @@ struct HostCertificateTests {
 
     @Test func `Only certificates and their key are kept of a secret`() throws {
         let authority = try Cluster().authority
-        let (one, other) = (try authority.issue(host: "a", now: thisSecond), try authority.issue(host: "b", now: thisSecond))
+        let (one, other) = (
+            try authority.issue(host: "a", now: thisSecond), try authority.issue(host: "b", now: thisSecond)
+        )
         #expect(try HostCertificate(pem: Array("password\n\(one.pem)global\n".utf8)).pem == one.pem)
         let certificate = try PEMContents(Array(one.pem.utf8)).certificates[0].pem
         for text in ["", "password", certificate, certificate + other.pem] {

@@ -69,7 +69,9 @@ struct ServiceHandler: Sendable {
             reply.warnings.append("the image is not pinned by its digest: \(error)")
         }
         reply.warnings += await warnings(about: specification, state)
-        if let existing, !existing.isRemoving, let template = state.template(of: existing, version: existing.status.target) {
+        if let existing, !existing.isRemoving,
+            let template = state.template(of: existing, version: existing.status.target)
+        {
             reply.changedKeys = try await changedKeys(from: template, to: specification, account: account)
             guard !reply.changedKeys.isEmpty else { return reply.about(existing, "unchanged", state) }
         }
