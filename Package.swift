@@ -87,7 +87,7 @@ let layers: [[Target]] = [
             module("Queueing"),
             module("Elasticity", ["MachineRules", "Queueing"]),
             module("Placement", ["JobModel", "ClusterState", "QoS", "Queueing", "Elasticity"]),
-            module("ServicePlanning", ["JobModel", "ClusterState"]),
+            module("ServicePlanning", ["JobModel", "ClusterState", "Placement"]),
         ]
     ),
     pureLayer(

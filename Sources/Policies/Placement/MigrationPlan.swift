@@ -180,6 +180,9 @@ package struct MigrationPlan: Sendable {
             return (nil, "stops with a final checkpoint and resumes on another node", false)
         }
         guard job.state == .running else { return (nil, "is \(job.state.rawValue)", false) }
+        if job.instance != nil, job.request == nil, !movesLive(job, among: nodes, now: now) {
+            return (nil, "cannot be migrated; its service replaces it, or stops it if it runs on every node", false)
+        }
         let choice = choose(job, among: nodes, now: now)
         guard choice.to != nil else { return (nil, choice.reason, job.request == nil) }
         if let failed = job.failedMigrations, failed.pauseEnd > now {

@@ -1,8 +1,20 @@
+import ClusterState
+import Replication
+import ServicePlanning
 package import SubsystemCore
 
 extension Subsystem {
     /// Scales and updates services.
     package static func services(loads: ServiceLoads, reporter: ServiceReporter) -> Subsystem {
-        Subsystem("services", routes: [reporter.route], services: [reporter])
+        Subsystem(
+            "services",
+            routes: [reporter.route],
+            controllers: [ServiceController(loads: loads)],
+            services: [reporter]
+        ) {
+            // Other agents pass the leader's problems on.
+            guard await loads.replica.leadingTerm != nil else { return [] }
+            return await loads.replica.state.services.compactMap { $0.problem(now: loads.now()) }
+        }
     }
 }

@@ -1,0 +1,131 @@
+import JobModel
+import ClusterState
+import Placement
+
+// Which instances a service should have, and which of those that it has they are.
+extension Rollout {
+    /// An instance that should exist.
+    struct Slot: Hashable {
+        var version: Int
+        /// Only with `everyNode`.
+        var node: NodeID?
+    }
+
+    /// The instances of a service, matched with its slots.
+    struct Roster {
+        /// How many instances should be available; canaries come on top.
+        var required = 0
+        /// Those that fill a slot, some perhaps asleep.
+        var kept: [JobRecord] = []
+        /// Those that fill none and are not retired yet, in the order in which they should go.
+        var surplus: [JobRecord] = []
+        /// With `everyNode`, those on nodes that should have none.
+        var misplaced: [JobRecord] = []
+        /// In the order in which they should be filled.
+        var missing: [Slot] = []
+        fileprivate var keptIDs: Set<JobID> = []
+
+        func keeps(_ job: JobRecord) -> Bool { keptIDs.contains(job.id) }
+    }
+
+    func roster() -> Roster {
+        let candidates = service.instances.filter { $0.isDormant || $0.instance?.retirement == nil && !$0.isAsleep }
+        let places = places(of: candidates)
+        let slots = slots(at: places, candidates)
+        var open = slots.reduce(into: [Slot: Int]()) { $0[$1, default: 0] += 1 }
+        var roster = Roster(required: places.count)
+        for job in byValue(candidates) {
+            let slot = Slot(version: job.instance?.version ?? 0, node: place(of: job))
+            if open[slot, default: 0] > 0, !isDisplaced(job) {
+                open[slot, default: 0] -= 1
+                roster.kept.append(job)
+                roster.keptIDs.insert(job.id)
+            } else if !job.isDormant {
+                roster.surplus.append(job)
+            }
+        }
+        for slot in slots where open[slot, default: 0] > 0 {
+            open[slot, default: 0] -= 1
+            roster.missing.append(slot)
+        }
+        roster.surplus.reverse()
+        guard service.bounds == .everyNode else { return roster }
+        // Each node keeps an instance: one goes first where its successor is, and comes first where there is none.
+        let (served, wanted) = (Set(roster.kept.filter(isAvailable).map(place)), Set(places))
+        let occupied = Set((roster.kept + roster.surplus).map(place))
+        roster.misplaced = roster.surplus.filter { !wanted.contains(place(of: $0)) }
+        let rest = roster.surplus.filter { wanted.contains(place(of: $0)) }
+        roster.surplus =
+            rest.filter { served.contains(place(of: $0)) } + rest.filter { !served.contains(place(of: $0)) }
+        roster.missing =
+            roster.missing.filter { !occupied.contains($0.node) } + roster.missing.filter { occupied.contains($0.node) }
+        return roster
+    }
+
+    /// The node that an instance is bound to; nil unless the service runs on every node.
+    private func place(of job: JobRecord) -> NodeID? {
+        service.bounds == .everyNode ? job.specification.constraints.nodes.first ?? job.node : nil
+    }
+
+    /// One entry for each instance that should be available: its node with `everyNode`, and else nil.
+    private func places(of candidates: [JobRecord]) -> [NodeID?] {
+        guard !service.isRemoving else { return [] }
+        guard service.bounds == .everyNode else { return Array(repeating: nil, count: max(0, status.desired)) }
+        let (job, occupied) = (service.record.specification, Set(candidates.map(place)))
+        return state.nodes.filter { node in
+            guard node.state == .active, !node.isDraining, UnschedulableReason.constraint(of: job, on: node) == nil
+            else { return false }
+            // A cordon or a full disk only keeps new instances away.
+            return occupied.contains(node.node)
+                || node.acceptsAssignments && !UnschedulableReason.isRefused(job, by: node)
+        }.map(\.node)
+    }
+
+    private func slots(at places: [NodeID?], _ candidates: [JobRecord]) -> [Slot] {
+        let all = places.map { Slot(version: status.target, node: $0) }
+        guard let update = status.update, !places.isEmpty || isIdle else { return all }
+        guard let stable = fallback, update.phase != .rolling else {
+            // A sleeping service tries its new version before a request depends on it.
+            return isIdle && update.phase != .paused ? [Slot(version: status.target)] : all
+        }
+        var started = candidates.filter { $0.instance?.version == status.target }.map(place)
+        let isStarted = places.map { place in started.firstIndex(of: place).map { started.remove(at: $0) } != nil }
+        guard update.phase == .canary else {
+            // Paused: nothing is replaced any more, and what is missing gets the version that is known to work.
+            var old = candidates.filter { $0.instance?.version == stable }.map(place)
+            let kept = zip(places, isStarted).reversed().filter { place, isStarted in
+                old.firstIndex(of: place).map { old.remove(at: $0) } != nil || !isStarted
+            }
+            return kept.map { Slot(version: stable, node: $0.0) } + zip(all, isStarted).filter(\.1).map(\.0)
+        }
+        let canaries =
+            service.bounds == .everyNode
+            ? (zip(all, isStarted).filter(\.1) + zip(all, isStarted).filter { !$0.1 }).prefix(policy.canaries).map(\.0)
+            : Array(repeating: Slot(version: status.target), count: policy.canaries)
+        return places.map { Slot(version: stable, node: $0) } + canaries
+    }
+
+    /// The version that an update can fall back to.
+    var fallback: Int? { status.stable == status.target ? nil : status.stable }
+
+    /// The instances from the one most worth keeping to the least.
+    ///
+    /// Healthy ones come first; then those that keep the service spread, and that hold no autoscaled machine.
+    private func byValue(_ jobs: [JobRecord]) -> [JobRecord] {
+        var (onNode, onSite) = ([Slot: Int](), [SiteID?: Int]())
+        let ranks = jobs.enumerated().map { age, job in
+            let node = (job.assignedNode ?? job.node).flatMap(state.node)
+            let health = [isAvailable(job), job.isServing, job.isDormant, job.state.mayHaveContainer, true]
+            let slot = Slot(version: job.instance?.version ?? 0, node: node?.node)
+            defer {
+                onNode[slot, default: 0] += 1
+                onSite[node?.site, default: 0] += 1
+            }
+            return [
+                health.firstIndex(of: true) ?? 0, node?.isDraining == true ? 1 : 0, onNode[slot] ?? 0,
+                node?.machineRank == nil ? 0 : 1, onSite[node?.site] ?? 0, age,
+            ]
+        }
+        return jobs.indices.sorted { ranks[$0].lexicographicallyPrecedes(ranks[$1]) }.map { jobs[$0] }
+    }
+}

@@ -1,0 +1,101 @@
+import JobModel
+import ClusterState
+
+// When an update is promoted, finished, failed or begun.
+extension Rollout {
+    /// Restarts of one new instance after which its version has failed.
+    static let restartLimit = 3
+    /// A new leader gives instances this long before it fails an update: none could start while there was no leader.
+    private static let leaderGrace = Duration.seconds(10)
+
+    /// The command that ends the present phase of the update; nil while that goes on.
+    func verdict(_ roster: Roster) -> ServiceCommand? {
+        guard let update = status.update else { return nil }
+        let (id, version) = (service.record.id, status.target)
+        let new = roster.kept.filter { $0.instance?.version == version }
+        if update.phase != .paused, let failure = failure(of: update, new) {
+            return .failUpdate(service: id, version: version, failure: failure, time: now)
+        }
+        guard !roster.missing.contains(where: { $0.version == version }), new.allSatisfy(isAvailable) else {
+            return nil
+        }
+        switch update.phase {
+        case .canary:
+            guard let wait = policy.promoteAfter, new.allSatisfy({ now - ($0.instance?.readySince ?? now) >= wait })
+            else { return nil }
+            return .promoteService(service: id, version: version, by: nil, time: now)
+        // With nothing to fall back to, a version that comes up after all is the best there is.
+        case .paused where fallback != nil || new.isEmpty: return nil
+        case .rolling, .paused:
+            let isReplaced = service.instances.allSatisfy {
+                $0.instance?.version == version || $0.isAsleep || $0.instance?.isStopping == true
+            }
+            return isReplaced ? .finishUpdate(service: id, version: version, time: now) : nil
+        }
+    }
+
+    private func failure(of update: ServiceStatus.Update, _ new: [JobRecord]) -> UpdateFailure? {
+        for job in new where job.submitted >= update.began {
+            guard let restarts = job.instance?.restarts, restarts >= Self.restartLimit, !isAvailable(job) else {
+                continue
+            }
+            return .restarts(restarts, cause: job.trouble)
+        }
+        if now - load.since >= Self.leaderGrace {
+            let stuck = new.first {
+                !$0.isServing && now - max(update.progressed, $0.stateSince) >= policy.progressTimeout
+            }
+            if let stuck { return .noProgress(after: policy.progressTimeout, cause: stuck.trouble) }
+        }
+        // The errors before a rollback are those of the version that it removes.
+        return update.isRollback || fallback == nil ? nil : errors()
+    }
+
+    /// Compares the last minute of the new version's requests with that of all others.
+    private func errors() -> UpdateFailure? {
+        let ids = Set(service.instances.filter { $0.instance?.version == status.target }.map(\.id))
+        var (new, old) = (ServiceLoad.Counts(), ServiceLoad.Counts())
+        for (id, counts) in load.traffic(of: service.record.id, within: ServiceLoad.retention, now: now).byInstance {
+            if ids.contains(id) { new = new + counts } else { old = old + counts }
+        }
+        return new.isClearlyWorse(than: old) ? .errors(new: new.errorRate, old: old.errorRate) : nil
+    }
+
+    /// Starts an update when a secret is newer than every version; so a version that fails is not tried again.
+    func restartForSecret() -> ServiceCommand? {
+        guard policy.followsSecrets, status.update == nil, let newest = status.versions.last?.created else {
+            return nil
+        }
+        let owner = service.record.submitter
+        let changed = service.record.specification.files.secretNames.first { name in
+            state.secrets.secret(name, of: owner).map { newest < $0.time && $0.time <= now } ?? false
+        }
+        return changed.map { .restartService(service: service.record.id, secret: $0, by: owner, time: now) }
+    }
+}
+
+extension ServiceLoad.Counts {
+    fileprivate var errorRate: Double { requests > 0 ? min(1, Double(errors) / Double(requests)) : 0 }
+
+    /// Whether the error rate is higher by a margin that matters, and by more than chance explains.
+    ///
+    /// The margin is two percentage points and a factor of two. The test is that of two proportions; it asks for four
+    /// standard deviations because it is repeated in every pass.
+    func isClearlyWorse(than other: Self) -> Bool {
+        guard errors >= 5, other.requests >= 10, errorRate >= max(other.errorRate + 0.02, 2 * other.errorRate) else {
+            return false
+        }
+        let pooled = (self + other).errorRate
+        let deviation = (pooled * (1 - pooled) * (1 / Double(requests) + 1 / Double(other.requests))).squareRoot()
+        return errorRate - other.errorRate >= 4 * deviation
+    }
+}
+
+extension JobRecord {
+    /// Why an instance is not ready.
+    var trouble: String {
+        // One that waits for a node says so, unless it only pauses after a failure.
+        let cause = state == .queued && notBefore == nil ? message : instance?.lastFailure ?? message
+        return state == .running && instance?.lastFailure == nil ? "Its readiness check has not passed." : cause
+    }
+}

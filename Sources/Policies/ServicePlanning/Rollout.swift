@@ -1,0 +1,164 @@
+import JobModel
+import ClusterState
+import Placement
+
+/// Decides which instances of a service are added, retired, stopped and woken, and how its update goes on.
+///
+/// It keeps no memory, so a new leader continues where the last one stopped.
+struct Rollout {
+    /// How long clients that found an instance by name get to finish, where no proxy can tell.
+    private static let nameGrace = Duration.seconds(2)
+
+    let service: ServiceView
+    let state: ClusterState
+    let load: ServiceLoad
+    let nodes: ServiceNodes
+    let now: Timestamp
+
+    var status: ServiceStatus { service.status }
+    var policy: UpdatePolicy { service.settings.update }
+
+    /// The next commands, to be proposed in order; none if the service is as it should be.
+    func steps() -> [ServiceCommand] {
+        let roster = roster()
+        // The roster is of no use once the target or the phase has changed.
+        if !service.isRemoving, let verdict = verdict(roster) ?? restartForSecret() { return [verdict] }
+        let retired = retirements(roster)
+        let sleeper = retired.first { shouldSleep($0) }?.id
+        return roster.kept.compactMap(revival)
+            + additions(roster, retiring: retired)
+            + retired.map { .retireInstance(job: $0.id, purpose: $0.id == sleeper ? .sleep : .stop, time: now) }
+            + service.instances.filter { !roster.keeps($0) }.compactMap(disposal)
+    }
+
+    /// Whether an instance counts towards the number that must be ready.
+    func isAvailable(_ job: JobRecord) -> Bool {
+        guard job.isServing, let since = job.instance?.readySince, now - since >= policy.readyFor else { return false }
+        return job.node.map(nodes.doubted.contains) != true
+    }
+
+    // MARK: Retiring
+
+    /// The surplus instances that can go now without leaving too few.
+    private func retirements(_ roster: Roster) -> [JobRecord] {
+        // Outside of an update, an instance is replaced before it goes if there may be a surge.
+        let floor = roster.required - (status.update != nil || policy.surge == 0 ? policy.unavailable : 0)
+        var available = (roster.kept + roster.surplus).count(where: isAvailable)
+        // Those that are available, or that an update or a replacement has yet to outdo.
+        var standing = roster.kept.count(where: isAvailable) + roster.surplus.count
+        return roster.misplaced
+            + roster.surplus.filter { job in
+                if isAvailable(job) {
+                    guard available > floor else { return false }
+                    available -= 1
+                } else if job.isServing && job.node.map(nodes.doubted.contains) != true {
+                    // It has only just become ready, and may be all that there is.
+                    guard available >= floor else { return false }
+                } else if mayRecover(job) {
+                    guard standing > floor else { return false }
+                }
+                standing -= 1
+                return true
+            }
+    }
+
+    /// Whether an instance that is not available may well be so again before its replacement is.
+    private func mayRecover(_ job: JobRecord) -> Bool {
+        isDisplaced(job) || job.instance?.version == status.stable && status.stable != status.target
+    }
+
+    private func shouldSleep(_ job: JobRecord) -> Bool {
+        isIdle && status.update == nil && job.isServing && job.instance?.version == status.target
+            && !service.instances.contains { $0.isDormant && $0.instance?.version == status.target }
+    }
+
+    /// Whether the service is scaled to zero until its next request.
+    var isIdle: Bool {
+        guard case .range(_, let maximum) = service.bounds else { return false }
+        return maximum > 0 && status.desired == 0 && !service.isRemoving
+    }
+
+    // MARK: Stopping and waking
+
+    /// What happens to an instance that has no slot and is retired or asleep.
+    private func disposal(of job: JobRecord) -> ServiceCommand? {
+        guard let instance = job.instance, !instance.isStopping else { return nil }
+        let discard = ServiceCommand.retireInstance(job: job.id, purpose: .stop, time: now)
+        // One that a user has stopped with a checkpoint cannot be woken.
+        guard job.isDormant else { return job.isAsleep ? discard : stop(job) }
+        // While an update is open, the stable version's checkpoint is what answers the next request.
+        let isFallback = status.update != nil && instance.version == fallback && !service.isRemoving
+        if isIdle, isFallback || instance.version == status.target { return job.isAsleep ? nil : stop(job) }
+        return isFallback && status.desired > 0 && !service.instances.contains(where: \.isServing)
+            ? revival(of: job) : discard
+    }
+
+    /// Stops a retired instance once its requests have finished.
+    private func stop(_ job: JobRecord) -> ServiceCommand? {
+        guard let instance = job.instance, let since = instance.retirement?.since else { return nil }
+        let isFinished =
+            if !instance.wasReady || !job.state.mayHaveContainer || service.settings.port == nil {
+                true
+            } else if service.settings.routes.isEmpty || nodes.ingress.isEmpty {
+                now - since >= Self.nameGrace
+            } else {
+                load.isDrained(job.id, of: service.record.id, on: nodes.ingress, since: since)
+            }
+        return isFinished || now - since >= policy.drainTimeout ? .stopInstance(job: job.id, time: now) : nil
+    }
+
+    /// Brings back an instance that sleeps or was about to; one that is being checkpointed is woken afterwards.
+    private func revival(of job: JobRecord) -> ServiceCommand? {
+        guard job.isDormant, job.instance?.isStopping == false else { return nil }
+        return job.isAsleep
+            ? .wakeInstance(job: job.id, time: now) : .retireInstance(job: job.id, purpose: nil, time: now)
+    }
+
+    // MARK: Adding
+
+    private func additions(_ roster: Roster, retiring retired: [JobRecord]) -> [ServiceCommand] {
+        guard service.mayAddInstances else { return [] }
+        let leaving = service.instances.count { $0.instance?.retirement?.purpose == .stop } + retired.count
+        let staying = roster.kept + roster.surplus.filter { job in !retired.contains { $0.id == job.id } }
+        let limit = roster.kept.count + roster.missing.count + policy.surge
+        // Without a surge two instances may not overlap at all, as when they share a volume. With one, those that are
+        // ending or out of reach do not hold up their successors, up to as many again.
+        let room =
+            policy.surge == 0
+            ? limit - staying.count - leaving
+            : min(limit - staying.count { !isOnSilentNode($0) }, 2 * limit - staying.count - leaving)
+        return roster.missing.prefix(max(0, min(room, Self.batchLimit))).enumerated().map { offset, slot in
+            .addInstance(
+                service: service.record.id,
+                index: status.lastInstance + 1 + offset,
+                version: slot.version,
+                node: slot.node,
+                time: now
+            )
+        }
+    }
+
+    /// Instances of one service that one pass adds.
+    private static let batchLimit = 64
+
+    // MARK: Nodes in trouble
+
+    private func isOnSilentNode(_ job: JobRecord) -> Bool {
+        job.state.mayHaveContainer && job.node.map(nodes.silent.contains) == true
+    }
+
+    /// Whether an instance has to be replaced because of its node: that is silent, or is drained without a migration.
+    func isDisplaced(_ job: JobRecord) -> Bool {
+        guard service.bounds != .everyNode else { return false }
+        if isOnSilentNode(job) { return policy.surge > 0 }
+        guard job.state == .running, job.request == nil, job.migration == nil,
+            job.node.flatMap(state.node)?.isDraining == true
+        else { return false }
+        return !MigrationPlan().movesLive(job, among: nodes.views, now: now)
+    }
+}
+
+extension JobRecord {
+    /// Whether it is an instance that sleeps, or is retired in order to sleep.
+    var isDormant: Bool { instance?.retirement?.purpose == .sleep }
+}

@@ -1,0 +1,56 @@
+package import JobModel
+package import ClusterState
+import Placement
+
+/// What one leader decides about all services: first their size, then the steps that bring them to it.
+package struct ServicePlanner: Sendable {
+    /// How long a node must be doubted before its instances are replaced; most doubts end sooner.
+    private static let silenceLimit = Duration.seconds(3)
+
+    private var scaler = ServiceScaler()
+    private var doubtedSince: [NodeID: Timestamp] = [:]
+
+    /// Remembers nothing yet.
+    package init() {}
+
+    /// The commands to propose now, in order; `doubted` are the nodes that do not answer at the moment.
+    package mutating func commands(
+        _ state: ClusterState,
+        load: ServiceLoad,
+        doubted: Set<NodeID>,
+        now: Timestamp
+    ) -> [ServiceCommand] {
+        doubtedSince = Dictionary(uniqueKeysWithValues: doubted.map { ($0, doubtedSince[$0] ?? now) })
+        let silent = doubtedSince.filter { now - $0.value >= Self.silenceLimit }.keys
+        let nodes = ServiceNodes(state, doubted: doubted, silent: Set(silent), now: now)
+        var commands: [ServiceCommand] = []
+        for var service in state.services {
+            if !service.isRemoving, let command = scaler.command(for: service, load: load, now: now) {
+                commands.append(command)
+                // A request that waits gets its instance in the same write.
+                if case .scaleService(_, let desired, _, _, _, _) = command { service.status.desired = desired }
+            }
+            commands += Rollout(service: service, state: state, load: load, nodes: nodes, now: now).steps()
+        }
+        return commands
+    }
+}
+
+/// What rollouts need to know of the nodes, found once for all services.
+struct ServiceNodes {
+    /// Their instances do not count as available.
+    let doubted: Set<NodeID>
+    /// Their instances are replaced.
+    let silent: Set<NodeID>
+    /// Those whose proxies must have drained an instance before it is stopped.
+    let ingress: [NodeID]
+    /// Where instances could migrate to; empty unless a node is being drained.
+    let views: [NodeView]
+
+    init(_ state: ClusterState, doubted: Set<NodeID>, silent: Set<NodeID>, now: Timestamp) {
+        (self.doubted, self.silent) = (doubted, silent)
+        let active = state.nodes.filter { $0.state == .active }
+        ingress = active.filter(\.isIngress).map(\.node)
+        views = active.contains(where: \.isDraining) ? NodeView.all(of: state, suspects: doubted, now: now) : []
+    }
+}

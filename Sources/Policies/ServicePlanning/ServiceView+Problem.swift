@@ -1,0 +1,40 @@
+package import JobModel
+package import ClusterState
+
+extension ServiceView {
+    /// How long an instance may take to become ready before `godwit status` reports it.
+    private static let startAllowance = Duration.seconds(30)
+
+    /// Says why the service lacks instances or its update is paused; nil if neither is so.
+    package func problem(now: Timestamp) -> Problem? {
+        guard !isRemoving else { return nil }
+        let name = record.specification.name
+        let active = instances.filter { $0.instance?.retirement == nil && !$0.isAsleep }
+        let (ready, wanted) = (active.count(where: \.isServing), bounds == .everyNode ? active.count : status.desired)
+        let stuck = active.first { job in
+            !job.isServing
+                && (job.instance?.restarts ?? 0 >= Rollout.restartLimit || now - job.stateSince >= Self.startAllowance)
+        }
+        let hint = "See `godwit service explain \(name)`."
+        if ready < wanted, let stuck {
+            let cause = stuck.trouble.hasSuffix(".") ? stuck.trouble : stuck.trouble + "."
+            return Problem(
+                Reason(.serviceNotReady, job: record.id, numbers: ["ready": Double(ready), "desired": Double(wanted)]),
+                message:
+                    "Service '\(name)' has \(ready) of \(wanted) instances ready. \(stuck.specification.name): \(cause) \(hint)"
+            )
+        }
+        guard status.update?.phase == .paused else { return nil }
+        return Problem(
+            Reason(.serviceUpdatePaused, job: record.id, numbers: ["version": Double(status.target)]),
+            message: "The update of service '\(name)' to version \(status.target) has failed and is paused. \(hint)"
+        )
+    }
+}
+
+extension Reason.Code {
+    /// A service has fewer ready instances than it should, and one of them is stuck.
+    package static let serviceNotReady = Self(rawValue: "serviceNotReady")
+    /// The update of a service has failed and was not rolled back.
+    package static let serviceUpdatePaused = Self(rawValue: "serviceUpdatePaused")
+}

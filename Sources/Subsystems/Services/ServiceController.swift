@@ -1,0 +1,31 @@
+import ClusterState
+import JobModel
+import Raft
+import Replication
+import ServicePlanning
+import SubsystemCore
+
+/// Scales and updates services, by `ServicePlanner`.
+struct ServiceController: LeaderController {
+    let name = "service"
+    private let loads: ServiceLoads
+    private var planner = ServicePlanner()
+
+    init(loads: ServiceLoads) { self.loads = loads }
+
+    func isConcerned(by jobs: [JobID], in state: ClusterState) -> Bool {
+        jobs.contains { state.job($0).map { $0.service != nil || $0.instance != nil } ?? false }
+    }
+
+    mutating func steps(_ view: LeaderView) -> [LeaderStep] {
+        let services = Set(view.state.services.map(\.record.id))
+        let load = loads.with(view.group.term) { load in
+            load.prune(keeping: services, now: view.now)
+            return load
+        }
+        guard let load, !services.isEmpty else { return [] }
+        return planner.commands(view.state, load: load, doubted: view.doubted, now: view.now).map {
+            .propose(.service($0))
+        }
+    }
+}
