@@ -91,7 +91,9 @@ struct PauseForecastTests {
             bench.movedJob(number, at: Double(10 * number), stoodStill: seconds, .mebibytes(1), isLazy: true)
         }
         let pause = bench.pause(of: 1, .gibibytes(64))
-        #expect(pause == PauseForecast.Pause(duration: .milliseconds(300), source: ", by the last 3 moves,"))
+        #expect(
+            pause == PauseForecast.Pause(duration: .milliseconds(300), source: ", judging by the last 3 migrations,")
+        )
         // Its own move took everything along; that is not how it is done any more.
         #expect(bench.pause(of: 2, .gibibytes(2)).duration == .milliseconds(300))
         #expect(bench.pause(of: 5, .gibibytes(2)).duration == .milliseconds(700))

@@ -239,6 +239,6 @@ struct RescuePlanTests {
         bench.sealed(2, at: 50)
         let steps = bench.rescue()
         #expect(steps.map(\.job) == [Bench.id(2)])
-        #expect(steps.first?.reason.hasSuffix("with a pause of about 1.6 s for 64 MiB.") == true)
+        #expect(steps.first?.reason.hasSuffix("after a pause of about 1.6 s for 64 MiB.") == true)
     }
 }
