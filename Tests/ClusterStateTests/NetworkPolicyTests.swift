@@ -61,13 +61,13 @@ struct NetworkPolicyTests {
     @Test mutating func `What cannot work is refused and changes nothing`() {
         let before = state
         for (command, words) in [
-            (Self.rule("site:west", "guests"), "no site west"), (Self.rule("guests", "guest:cy"), "no guest cy"),
+            (Self.rule("site:west", "guests"), "no site west"), (Self.rule("guests", "guest:cy"), "no VPN client cy"),
             (Self.rule("10.1.0.4/24", "guests"), "Write 10.1.0.0/24"), (Self.rule("10.1.0.4", "fd00::1"), "No packet"),
             (Self.rule("guests", "names", [.ping]), "without --port"),
             (.removeSiteRule(number: 1, by: Self.ada, time: .epoch), "no rule 1"),
             (Self.guest("bo", key: 2), "exists already"), (Self.guest("cy", key: 1), "bo has that key"),
             (Self.guest("C y", key: 2), "name is"),
-            (Self.guest("cy", key: 2, until: 0), "is over"),
+            (Self.guest("cy", key: 2, until: 0), "in the past"),
             (Self.guest("cy", key: 2, at: NodeID(rawValue: "n2")), "one of n1"),
         ] {
             let said = apply(command)

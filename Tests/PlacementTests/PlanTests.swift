@@ -146,7 +146,7 @@ struct PlanTests {
         bench.sealed(1, at: 50)
         bench.apply(.node(.nodeLost(node: Bench.node(2), reason: "no answer for 40 s", time: Bench.at(60))))
         #expect(bench.plan(at: 61) == [], "what it waits for was told when the node was lost")
-        #expect(bench.state.job(Bench.id(1))?.message.contains("so the job waits for that") == true)
+        #expect(bench.state.job(Bench.id(1))?.message.contains("only, so the job waits") == true)
         bench.node(2)
         #expect(bench.plan(at: 70).count == 1)
         #expect(bench.place(of: 1) == Bench.node(2))

@@ -276,7 +276,7 @@ struct ScalingPlanTests {
         let refusals = [
             (cloud.set { $0.price = .nan }, "give prices"), (cloud.set { $0.dayBudget = 1 }, "needs a --price"),
             (cloud.set { $0.minimum = 4 }, "to the maximum, 3"), (cloud.set("b"), "Node b-1 has the name"),
-            (cloud.set("c") { $0.maximum = 998 }, "997 are left"), (cloud.scale(.start, "a", count: 4), "room for 3"),
+            (cloud.set("c") { $0.maximum = 998 }, "997 are left"), (cloud.scale(.start, "a", count: 4), "can start 3"),
         ]
         for (refusal, words) in refusals { check(refusal, has: words) }
     }
