@@ -7,7 +7,7 @@ extension JobChange {
     mutating func requestCheckpoint(stops: Bool, by user: UserID) throws(Refusal) {
         try record.requireNoParent()
         try requireUnended(else: "nothing is left to checkpoint.")
-        if stops { try requireNoService("stopped with a checkpoint") }
+        if stops { try record.requireNoService("stopped with a checkpoint") }
         guard record.state == .running || record.state == .checkpointing else {
             throw refuse("only a running job can be checkpointed", remedyUntilItRuns)
         }
@@ -38,7 +38,7 @@ extension JobChange {
 
     mutating func requestRestore(_ generation: CheckpointGeneration?, by user: UserID) throws(Refusal) {
         try record.requireNoParent()
-        try requireNoService("restored")
+        try record.requireNoService("restored")
         try requireUnended(else: "its checkpoints are deleted. Submit it again.")
         if generation != .beginning { try requireRestorable(generation) }
         switch record.state {
@@ -139,7 +139,7 @@ extension JobChange {
 
     mutating func resize(_ resize: Resize) throws(Refusal) {
         try requireUnended(else: "nothing is left to resize.")
-        if record.isParent { try requireNoService("resized") }
+        if record.isParent { try record.requireNoService("resized") }
         var parts: [String] = []
         var numbers: [Decision.Number] = []
         func note(_ name: String, _ value: Double?) { numbers.append(.init(name: name, value: value ?? 0)) }
@@ -190,7 +190,7 @@ extension JobChange {
         let grace = max(.zero, grace ?? record.specification.stopGrace)
         try requireUnended(else: "nothing is left to cancel.")
         if record.isTemplate {
-            try requireNoService("cancelled")
+            try record.requireNoService("cancelled")
             throw record.templateRefusal
         }
         switch record.state {

@@ -81,7 +81,7 @@ extension JobChange {
     /// An imported checkpoint becomes the newest generation of the job.
     mutating func importCheckpoint(_ entry: CatalogEntry, by user: UserID) throws(Refusal) {
         try record.requireNoParent()
-        try requireNoService("given a checkpoint")
+        try record.requireNoService("given a checkpoint")
         try requireUnended(else: "import the checkpoint as a job of its own.")
         guard entry.generation == record.lastGeneration.next else {
             throw Refusal(

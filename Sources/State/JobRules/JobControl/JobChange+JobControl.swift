@@ -7,8 +7,8 @@ extension JobChange {
     mutating func steer(_ steering: JobControl, shares: ShareTable) throws(Refusal) {
         try requireUnended(else: "nothing is left to \(steering.verb).")
         let name = record.specification.name
-        if steering.verb != .update { try requireNoService(steering.verb.past.lowercased()) }
-        if steering.longestRun != nil { try requireNoService("given a time limit") }
+        if steering.verb != .update { try record.requireNoService(steering.verb.past.lowercased()) }
+        if steering.longestRun != nil { try record.requireNoService("given a time limit") }
         switch steering.verb {
         case .hold:
             guard !record.state.mayHaveContainer else {

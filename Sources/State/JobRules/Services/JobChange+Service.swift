@@ -1,5 +1,5 @@
 import JobModel
-import StateCore
+package import StateCore
 
 // Transitions of a service's parent record: its updates and its scale.
 extension JobChange {
@@ -125,16 +125,17 @@ extension JobChange {
         else { return max(1, desired) }
         return min(max(desired, minimum), maximum)
     }
+}
 
+extension JobRecord {
     /// Refuses a job command that makes no sense for a service, or for a version or an instance of one.
-    func requireNoService(_ what: String) throws(Refusal) {
-        guard record.specification.service != nil else { return }
-        let name = record.specification.name
-        let service = name.prefix { $0 != "[" && $0 != "@" }
+    package func requireNoService(_ what: String) throws(Refusal) {
+        guard specification.service != nil else { return }
+        let name = specification.name
         throw Refusal(
             .conflict,
-            "'\(name)' \(record.service == nil ? "is part of" : "is") a service, and cannot be \(what). Use `godwit service "
-                + "apply`, or `scale`, `restart` or `remove` with '\(service)'."
+            "'\(name)' \(service == nil ? "is part of" : "is") a service, and cannot be \(what). Use `godwit service apply`, "
+                + "or `scale`, `restart` or `remove` with '\(name.prefix { $0 != "[" && $0 != "@" })'."
         )
     }
 }

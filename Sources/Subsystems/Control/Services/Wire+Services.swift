@@ -37,7 +37,7 @@ extension ServiceView {
         wire.versions = status.versions.map { version in
             .with { wire in
                 (wire.number, wire.createdBy) = (UInt32(clamping: version.number), version.by.rawValue)
-                (wire.createdUnixSeconds, wire.failure) = (version.created.seconds, version.failure?.text ?? "")
+                (wire.createdUnixSeconds, wire.failure) = (version.created.seconds, version.failure?.message ?? "")
                 wire.image = state.job(version.template)?.specification.pinnedImageText ?? ""
                 switch version.cause {
                 case .applied: wire.cause = "applied"
@@ -98,7 +98,8 @@ extension ServiceView {
     private var shownMessage: String {
         if shownState == "waiting" { return record.message }
         if status.update?.phase == .paused, let version = status.versions.first(where: { $0.number == status.target }) {
-            return "The update to version \(version.number) has failed: \(version.failure?.text ?? "see its history")"
+            return
+                "The update to version \(version.number) has failed: \(version.failure?.message ?? "see its history")"
         }
         if isSettled, status.update != nil {
             return "The canaries are ready; run `godwit service promote \(record.specification.name)` to go on."
@@ -106,17 +107,6 @@ extension ServiceView {
         let unready = instances.filter { !$0.isServing && !$0.isAsleep && $0.instance?.retirement == nil }
         guard let job = unready.last(where: { $0.instance?.lastFailure != nil }) ?? unready.last else { return "" }
         return "\(job.specification.name) is not ready: \(job.instance?.lastFailure ?? job.message)"
-    }
-}
-
-extension UpdateFailure {
-    fileprivate var text: String {
-        switch self {
-        case .noProgress(let time, let cause): "no instance became ready within \(time.text): \(cause)"
-        case .restarts(let count, let cause): "an instance was restarted \(count) times: \(cause)"
-        case .errors(let new, let old):
-            "\((new * 100).text(decimals: 1)) % of its requests failed, against \((old * 100).text(decimals: 1)) % before"
-        }
     }
 }
 

@@ -26,6 +26,7 @@ struct RestartHandler: Sendable {
         let range = try await lookup.ownRange(request.job.nameOrID, call)
         let named = if let range { range.parent } else { try await lookup.ownJob(request.job, call) }
         let (record, index) = try await lookup.arrayOrItself(named)
+        try record.requireNoService("restarted as a job")
         if record.isTemplate { throw record.templateRefusal }
         if let range { _ = try record.positions(ofTasks: range.indices) }
         let name = record.specification.name
