@@ -91,7 +91,8 @@ def instances(cluster: Cluster) -> None:
         wide.await_ready(3)
         wide.command("scale", 1, "--wait")
         wide.await_ready(1)
-        note(eventually("an explanation", lambda: "CPU" in (message := stuck.show().get("message", "")) and message))
+        eventually("an explanation", lambda: stuck.show().get("scalingLimit") == "notCPUBound")
+        note(stuck.show()["message"])
         expect(len(stuck.instances()) == 1, "a service that waits for something else got more instances")
     load.expect_no_loss()
 
