@@ -56,7 +56,22 @@ package struct ClusterEndpoint: Sendable {
         async let nodes = routes.answer(.nodeList, WireNodeListRequest(), for: user)
         let scale = try await routes.answer(.scaleShow, WireScaleShowRequest(), for: user)
         let shares = try await routes.answer(.sharesShow, WireSharesShowRequest(), for: user)
-        return try await ClusterMetrics(status: status, nodes: nodes.nodes, scale: scale, shares: shares).text
+        let services = try await services(for: user, leader: status.leader)
+        return try await ClusterMetrics(
+            status: status,
+            nodes: nodes.nodes,
+            scale: scale,
+            shares: shares,
+            services: services
+        ).text
+    }
+
+    /// The leader's list if it answers, because only the leader knows the load.
+    private func services(for user: PeerIdentity, leader name: String) async throws -> [WireService] {
+        let known = try await routes.answer(.serviceList, WireServiceListRequest(), for: user).services
+        let leader = NodeID(rawValue: name)
+        guard !known.isEmpty, !name.isEmpty, leader != own.node else { return known }
+        return (try? await link.call(.serviceList, .init(), on: leader, timeout: .seconds(2)))?.services ?? known
     }
 
     private func metrics(of node: NodeID) async throws -> HTTPListener.Response {

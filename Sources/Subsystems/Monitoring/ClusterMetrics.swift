@@ -7,11 +7,18 @@ import Telemetry
 struct ClusterMetrics {
     private let registry = MetricsRegistry(seriesLimit: 200_000)
 
-    init(status: WireStatusReply, nodes: [WireNode], scale: WireScaleReply, shares: WireSharesReply) {
+    init(
+        status: WireStatusReply,
+        nodes: [WireNode],
+        scale: WireScaleReply,
+        shares: WireSharesReply,
+        services: [WireService]
+    ) {
         addHealth(status)
         addJobs(status, shares)
         nodes.forEach(addNode)
         addMachines(scale)
+        services.forEach(addService)
     }
 
     /// In Prometheus's text format.
@@ -95,6 +102,25 @@ struct ClusterMetrics {
             }
             if gpu.powerWatts > 0 { set("gpu_power_watts", gpu.powerWatts, labels, "Power draw of a GPU.") }
         }
+    }
+
+    private func addService(_ service: WireService) {
+        let labels = [("service", service.name)]
+        let facts = [("user", service.user), ("state", service.state), ("limit", service.scalingLimit)]
+        set("service_info", 1, labels + facts, "1 for each service, with its owner, state and scaling limit.")
+        set("service_version", service.targetVersion, labels, "The version that new instances get.")
+        set("service_desired_instances", service.desired, labels, "Instances that should be ready.")
+        set("service_ready_instances", service.ready, labels, "Instances that get requests.")
+        set("service_guarantee_vcpus", service.guaranteeVcpus, labels, "vCPUs that each instance is guaranteed.")
+        let load = service.load
+        guard load.seconds > 0 else { return }
+        set("service_requests_per_second", Double(load.requests) / load.seconds, labels, "Recent requests.")
+        set("service_errors_per_second", Double(load.errors) / load.seconds, labels, "Recent requests that failed.")
+        set("service_requests_in_flight", load.inFlight, labels, "Requests and connections that are open.")
+        set("service_requests_waiting", load.waiting, labels, "Requests that wait for an instance.")
+        guard load.requests > 0 else { return }
+        let percentile = [("percentile", "\(load.percentile)")]
+        set("service_latency_seconds", load.latencySeconds, labels + percentile, "Latency of recent requests.")
     }
 
     private func addMachines(_ scale: WireScaleReply) {

@@ -176,8 +176,13 @@ struct ServiceHandler: Sendable {
     // MARK: Reading
 
     func list(_ request: WireServiceListRequest, _ call: RPCCall) async throws -> WireServiceListReply {
-        let state = await replica.state
-        return .with { $0.services = state.services.map(\.wireSummary).sorted { $0.name < $1.name } }
+        let (state, load) = await (replica.state, sources.load())
+        let services = state.services.map { service in
+            var wire = service.wireSummary
+            if let load, !service.settings.routes.isEmpty { wire.load = service.wireLoad(load, now: jobs.now()) }
+            return wire
+        }
+        return .with { $0.services = services.sorted { $0.name < $1.name } }
     }
 
     func show(_ request: WireServiceShowRequest, _ call: RPCCall) async throws -> WireServiceReply {
