@@ -206,6 +206,16 @@ struct ServiceTests {
         #expect(shop[1].state == .starting && shop[1].goodCheckpoints.isEmpty)
     }
 
+    @Test func `An instance that no node can restore starts cold`() {
+        var shop = Shop()
+        shop.serve()
+        shop.beginSleep()
+        shop.recordCheckpoint()
+        shop.run(.service(.wakeInstance(job: shop[1].id, time: shop.now)))
+        shop.run(.job(.waiting(job: shop[1].id, reason: "Waits.", time: shop.now, cause: Reason(.noCompatibleNode))))
+        #expect(shop[1].state == .queued && shop[1].resumption == nil)
+    }
+
     @Test func `An instance whose checkpoint fails is stopped all the same`() {
         var shop = Shop()
         shop.serve()
