@@ -73,7 +73,7 @@ struct DayCommands: Scenario {
         ends 6 "notify.urls" job submit told.yaml
         told "url: '$hooks/T0K3N', mail: ada@example.org"
         ends 0 "told" job submit told.yaml
-        until "$godwit" job explain --all told | grep -q 'call about its end was sent'; do sleep 0.3; done
+        until "$godwit" job explain --all told | grep -q 'webhook for its end was sent'; do sleep 0.3; done
         ends 0 "status 503" job explain --all told
         [ "$(grep -c '^/hooks/T0K3N .*"exitCode":4' calls) $(sort -u keys | wc -l)" = "2 1" ] || { cat calls keys >&2; exit 1; }
         [ "$(grep -c '^Subject: Job told has failed' mails)" = 1 ] || { cat mails >&2; exit 1; }

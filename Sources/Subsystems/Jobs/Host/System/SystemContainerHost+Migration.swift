@@ -119,8 +119,8 @@ extension SystemContainerHost: MigrationHost {
         guard facts.room <= space else {
             throw ContainerError(
                 .diskFull,
-                "The job uses \(facts.memory) of memory, \(scratch) has room for \(space), and \(facts.room) are needed for the migration.",
-                remedy: "Free memory, or give checkpoints.tmpfs more room."
+                "The job uses \(facts.memory) of memory, \(scratch) has space for \(space), and \(facts.room) are needed for the migration.",
+                remedy: "Free memory, or give checkpoints.tmpfs more space."
             )
         }
         // Now, while the job still runs.
