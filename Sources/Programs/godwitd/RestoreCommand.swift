@@ -5,7 +5,7 @@ import ArgumentParser
 struct RestoreCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "restore",
-        abstract: "Make this node a new cluster of one from a file of `godwit cluster backup`.",
+        abstract: "Restore a file of `godwit cluster backup` as a new single-node cluster.",
         discussion: """
             Use it when every voter has lost its disk; if one voter's disk is left, `godwitd recover` loses less. Every change \
             since the backup is lost. Stop all agents of the old cluster first. This machine needs a configuration and the \

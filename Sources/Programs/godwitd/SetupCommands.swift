@@ -44,12 +44,12 @@ struct InitCommand: AsyncParsableCommand {
         commandName: "init",
         abstract: "Set up this machine as the first node of a new cluster.",
         discussion: """
-            Creates the cluster's certificate authority (CA), the node's certificate and its configuration in /etc/godwit, \
-            and an administrator's context in ~/.config/godwit. Then it starts the systemd service, or prints the command \
-            that starts the agent. The CA's key stays on this node, so that the agent can answer invitations and renew \
-            certificates.
+            Creates the cluster's certificate authority (CA), the node's certificate and its configuration in \
+            /etc/godwit, and an administrator's context in ~/.config/godwit. Then it starts the systemd service, or \
+            prints the command that starts the agent. The CA's key stays on this node, so that the agent can answer \
+            invitations and renew certificates.
 
-            Exit codes: 0 done, 1 refused or failed, 64 wrong usage, 78 invalid configuration.
+            Exit codes: 0 done, 1 refused or failed, 64 usage error, 78 invalid configuration.
             """
     )
 
@@ -92,13 +92,14 @@ struct JoinCommand: AsyncParsableCommand {
         commandName: "join",
         abstract: "Add this machine to a cluster, with a token from `godwit node invite`.",
         discussion: """
-            Creates a key, gets its certificate from the cluster, and writes both and the configuration to /etc/godwit. Then \
-            it starts the systemd service, or prints the command that starts the agent. After a failure, run the same \
-            command again: that costs no further use of the token.
+            Creates a key, gets its certificate from the cluster, and writes both and the configuration to \
+            /etc/godwit. Then it starts the systemd service, or prints the command that starts the agent. After a \
+            failure, run the same command again: it does not count as another use of the token.
 
-            Other users of this machine can see a token on the command line. Use --token-file or - to keep it from them.
+            Other users of this machine can see a token on the command line. Use --token-file or - to keep it from \
+            them.
 
-            Exit codes: 0 done, 1 refused or failed, 64 wrong usage or a damaged token, 78 invalid configuration.
+            Exit codes: 0 done, 1 refused or failed, 64 usage error or a damaged token, 78 invalid configuration.
             """
     )
 

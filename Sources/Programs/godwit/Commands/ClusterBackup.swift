@@ -14,11 +14,13 @@ struct ClusterBackup: GodwitCommand {
         commandName: "backup",
         abstract: "Save the cluster's state and keys to a file.",
         discussion: """
-            'godwitd restore FILE' rebuilds the cluster from it after every voter has lost its disk. It holds jobs, schedules, \
-            accounts, secrets and the keys of checkpoints, but no checkpoints, job output, certificates or configuration files.
+            'godwitd restore FILE' rebuilds the cluster from it after every voter has lost its disk. It holds jobs, \
+            schedules, accounts, secrets and the keys of checkpoints, but no checkpoints, job output, certificates or \
+            configuration files.
 
-            Anyone who can read an unencrypted backup can read every secret in it. The file gets mode 0600, and its name only \
-            when it is complete. Needs the admin role, and is recorded in the audit log. JSON: ClusterBackupReply without state.
+            Anyone who can read an unencrypted backup can read every secret in it. The file has mode 0600, and appears \
+            under its name only when complete. Requires the admin role, and is recorded in the audit log. JSON: \
+            ClusterBackupReply without state.
 
               godwit cluster backup /backup/godwit.backup --force --passphrase-file /root/passphrase
             """

@@ -103,7 +103,7 @@ struct JoinCommand: GodwitCommand {
 struct ContextGroup: ParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "context",
-        abstract: "Choose among the clusters that this account remembers.",
+        abstract: "Switch between the clusters that the CLI remembers.",
         discussion: """
             A context is an identity and the addresses of agents. 'godwit join' and 'godwitd init' create one. The context \
             'default' is identity.pem and agent in ~/.config/godwit. GODWIT_CONTEXT chooses a context for one command.

@@ -43,7 +43,7 @@ struct ServiceWait: ParsableArguments {
         options: ClusterOptions,
         in context: CommandContext
     ) async throws -> WireService {
-        context.onInterrupt("godwit: the change goes on; see 'godwit service show \(first.name)'\n")
+        context.onInterrupt("godwit: the change continues; see 'godwit service show \(first.name)'\n")
         var (service, attempts, told) = (first, 0, Set<String>())
         func isOver() -> Bool {
             first.state != "removing"
@@ -101,7 +101,8 @@ struct ServiceScale: GodwitCommand {
         commandName: "scale",
         abstract: "Set the number of instances, or its bounds.",
         discussion: """
-            This makes no version, and holds until a file with other `instances` is applied. JSON: ServiceReply.
+            This creates no version, and applies until a file with different `instances` is applied. JSON: \
+            ServiceReply.
 
               godwit service scale shop 3
               godwit service scale shop 0-6
@@ -140,7 +141,7 @@ func parseRange(_ text: String) -> ClosedRange<UInt32>? {
 struct ServiceRestart: GodwitCommand {
     static let configuration = CommandConfiguration.ofCommand(
         commandName: "restart",
-        abstract: "Replace all instances, as an update to a copy of the present version does.",
+        abstract: "Replace all instances in a rolling update, without changing the service.",
         discussion: "The new instances read their secrets again. JSON: ServiceReply."
     )
 
@@ -204,7 +205,7 @@ struct ServicePromote: GodwitCommand {
 struct ServiceRemove: GodwitCommand {
     static let configuration = CommandConfiguration.ofCommand(
         commandName: "remove",
-        abstract: "Stop a service and forget its versions.",
+        abstract: "Stop a service and delete its versions.",
         discussion: "Its instances finish their requests first. JSON: ServiceReply."
     )
 

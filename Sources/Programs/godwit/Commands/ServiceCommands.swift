@@ -39,11 +39,11 @@ struct ServiceApply: GodwitCommand {
         commandName: "apply",
         abstract: "Create a service, or update it to a new version.",
         discussion: """
-            For the file format, see: godwit help job-file. A file that changes nothing makes no version. An image in a \
-            registry is pinned to its present digest, and an image file is uploaded, so a new image is a change.
+            For the file format, see: godwit help job-file. A file that changes nothing creates no version. An image \
+            in a registry is pinned to its current digest, and an image file is uploaded, so a new image is a change.
 
-            Files of Marathon, Kubernetes, Nomad and Compose are accepted too. Several services in one file are applied \
-            in order, stopping at the first failure. JSON: one ServiceApplyReply for each.
+            Files of Marathon, Kubernetes, Nomad and Compose are accepted too. Several services in one file are \
+            applied in order, stopping at the first failure. JSON: one ServiceApplyReply for each.
 
               godwit service apply shop.yaml --wait
             """
@@ -173,7 +173,7 @@ struct ServiceExplain: GodwitCommand {
 
     @OptionGroup var name: ServiceArgument
 
-    @Option(help: ArgumentHelp("Only the newest decisions, at most this many; 0 for all.", valueName: "count"))
+    @Option(help: ArgumentHelp("Show at most this many recent decisions; 0 for all.", valueName: "count"))
     var limit: UInt32 = 0
 
     @OptionGroup(title: "Global options") var options: ClusterOptions
