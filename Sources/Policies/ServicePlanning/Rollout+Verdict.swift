@@ -53,10 +53,12 @@ extension Rollout {
 
     /// Compares the last minute of the new version's requests with that of all others.
     private func errors() -> UpdateFailure? {
-        let ids = Set(service.instances.filter { $0.instance?.version == status.target }.map(\.id))
+        // The errors of a version that has just failed must not excuse those of the next.
+        let failed: [Int?] = status.versions.filter { $0.failure != nil }.map(\.number)
         var (new, old) = (ServiceLoad.Counts(), ServiceLoad.Counts())
         for (id, counts) in load.traffic(of: service.record.id, within: ServiceLoad.retention, now: now).byInstance {
-            if ids.contains(id) { new = new + counts } else { old = old + counts }
+            let version = state.job(id)?.instance?.version
+            if version == status.target { new = new + counts } else if !failed.contains(version) { old = old + counts }
         }
         return new.isClearlyWorse(than: old) ? .errors(new: new.errorRate, old: old.errorRate) : nil
     }
