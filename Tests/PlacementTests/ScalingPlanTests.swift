@@ -116,6 +116,22 @@ struct ScalingPlanTests {
 
     // MARK: Growing and shrinking
 
+    @Test mutating func anInstanceOnEveryNodeDoesNotKeepAnIdleMachine() {
+        cloud.length = 1e6
+        cloud.submit()
+        cloud.run(60, "a-1 on")
+        var agent = JobSpecification(name: "agent", kind: .batch, image: .rootFolder(path: "/r"))
+        agent.service = ServiceSettings()
+        agent.service?.instances = .everyNode
+        let (id, time) = (Bench.id(900), cloud.time)
+        cloud.bench.apply(
+            .service(.applyService(Submission(id: id, specification: agent, submitter: Bench.user, time: time)))
+        )
+        cloud.bench.apply(.service(.addInstance(service: id, index: 1, version: 1, node: first, time: time)))
+        // The rollout, which does not run here, would now stop the instance.
+        cloud.run(200, "a-1 draining")
+    }
+
     @Test mutating func anArrayGetsTheCheapMachinesAtOnceAndTheyGoAfterIt() {
         cloud.set { ($0.price, $0.maximum) = (2, 5) }
         cloud.set("b") { $0.price = 1 }

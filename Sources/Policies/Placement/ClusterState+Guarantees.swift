@@ -8,6 +8,12 @@ extension ClusterState {
         return job.parent.flatMap(self.job)?.service?.guarantee ?? .zero
     }
 
+    /// Whether a job is an instance of a service with `everyNode`, which must not keep an idle machine running.
+    func runsOnEveryNode(_ job: JobRecord) -> Bool {
+        guard job.instance != nil, let service = job.parent.flatMap(self.job) else { return false }
+        return (service.service?.scaledTo ?? service.specification.service?.instances) == .everyNode
+    }
+
     /// The nodes on which a further instance would not help, because its service already lacks CPU there.
     ///
     /// An instance that the service's minimum or an update needs takes any node.

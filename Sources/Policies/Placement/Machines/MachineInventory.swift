@@ -47,7 +47,9 @@ struct MachineInventory {
             )
             // A node may have jobs before a look finds that its machine is on.
             guard node?.state.isLive == true else { continue }
-            for job in state.jobsLeft(on: record.name) { fleet.hold(Room(job.demand), on: number, now: now.seconds) }
+            for job in state.jobsLeft(on: record.name) where !state.runsOnEveryNode(job) {
+                fleet.hold(Room(job.demand), on: number, now: now.seconds)
+            }
         }
         fleet.charge(until: now.seconds)
     }
