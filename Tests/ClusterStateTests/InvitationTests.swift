@@ -127,6 +127,12 @@ struct InvitationTests {
         #expect(bench.state.knows(user: name, at: Bench.at(4000)))
     }
 
+    @Test mutating func `A recovery ends it, since its use may have been lost`() {
+        let id = invite()
+        bench.state.begin(Recovery(lineage: 7, node: Bench.node, time: Bench.at(5)), member: 9)
+        refuses(redeem(id, "a"), "not known")
+    }
+
     @Test mutating func `Its bounds are checked`() {
         var long = Self.invitation(0, Self.workers, uses: 1, at: 0)
         long.expires = Bench.at(31 * 86_400)

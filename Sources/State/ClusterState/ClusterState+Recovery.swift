@@ -45,6 +45,8 @@ extension ClusterState {
         var recovery = recovery
         recovery.formerMembers = nodes.filter { $0.node != recovery.node && $0.state.isLive }.map(\.member).sorted()
         self.recovery = recovery
+        // Their uses and revocations may be among the writes that are lost.
+        invitations = InvitationTable()
         nodeTable.renumber(recovery.node, as: member)
         auditLog.add(
             "The cluster was recovered from the log of node \(recovery.node) (`godwitd recover`). Writes that are "
