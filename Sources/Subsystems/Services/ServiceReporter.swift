@@ -86,13 +86,23 @@ package struct ServiceReporter: Service {
             (report.usage, report.period) = (used ?? [:], moment - last)
             last = moment
             if schedule.isDue(report) { schedule.note(report, isDelivered: await send(report)) }
-            if let pause = schedule.pause(after: report, hasInstances: used != nil) {
+            let hasInstances = if used != nil { true } else if report.proxy != nil { await hasServers } else { false }
+            if let pause = schedule.pause(after: report, hasInstances: hasInstances) {
                 timer = Task(name: "services.timer") {
                     try await Task.sleep(until: moment + pause)
                     wake.yield()
                 }
             }
             try? await Task.sleep(until: moment + Self.gap)
+        }
+    }
+
+    /// Whether the proxy has an instance to send requests to; it tells of a long request only when that ends.
+    private var hasServers: Bool {
+        get async {
+            await loads.replica.state.services.contains {
+                !$0.settings.routes.isEmpty && $0.instances.contains(where: \.isServing)
+            }
         }
     }
 
