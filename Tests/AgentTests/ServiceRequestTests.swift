@@ -47,6 +47,8 @@ struct ServiceRequestTests {
             #expect(try await agent.ask(.serviceApply, two).version == 2)
             #expect(try await agent.ask(.serviceList, .init()).services.map(\.name) == ["db", "shop"])
             #expect(try await !agent.ask(.jobList, .init()).jobs.contains { $0.name.contains("@") })
+            // Up to three instances, but not the five records of the services and their versions.
+            #expect(try await agent.ask(.status, .init()).jobsQueued <= 3)
         }
     }
 
