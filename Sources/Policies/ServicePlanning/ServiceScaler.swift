@@ -65,7 +65,8 @@ package struct ServiceScaler: Sendable {
         var cause = ServiceCommand.ScalingCause.measured(demand.value)
         if case .range(0, let maximum) = service.bounds {
             if status.desired == 0 {
-                desired = min(maximum, load.waiting(for: id) > 0 ? 1 : 0)
+                // An idle proxy reports a long connection, such as a WebSocket, only once its instance retires.
+                desired = min(maximum, load.waiting(for: id) + load.inFlight(of: id) > 0 ? 1 : 0)
                 if desired > 0 { cause = .request }
             } else if Self.isIdle(service, load: load, now: now) {
                 (desired, limit, cause) = (0, nil, .idle)
