@@ -33,7 +33,7 @@ def sleep(cluster: Cluster) -> None:
         note(f"woken: the first answer took {min(answer.seconds for answer in answers):.2f} s")
 
     await_sleep(nap)
-    files = [file for file in (cluster.ingress.folder / "state/checkpoints").rglob("*") if file.is_file()]
+    files = [file for file in (cluster.ingress.folder / "state/checkpoints").glob("*/**/*") if file.is_file()]
     expect(files, "there is no checkpoint to damage")
     for file in files:
         file.write_bytes(b"damaged")
@@ -58,17 +58,19 @@ def step_load(cluster: Cluster, name: str, seconds: float) -> tuple[Load, float]
     cpus = len(os.sched_getaffinity(0))
     objective = {"latency": f"{LATENCY_SECONDS}s", "percentile": 95}
     fast = cluster.service(name, resources={"cpus": cpus, "memory": "64MiB"}, objective=objective).begin()
-    for number in range(3):
-        cluster.submit(f"{name}-greedy-{number}", "burn", cpus, resources={"cpus": cpus})
     with Load(fast.endpoint, "/burn/10", rate=12.5 * cpus) as load:
-        time.sleep(3)
+        # The guarantee first follows the low load. A miss now would raise it to its maximum before the step.
+        time.sleep(2)
+        for number in range(3):
+            cluster.submit(f"{name}-greedy-{number}", "burn", cpus, resources={"cpus": cpus})
+        time.sleep(2)
+        before = fast.show()["guaranteeVcpus"]
         load.rate *= 4
         step = time.monotonic()
         time.sleep(seconds)
     recovery = seconds_until_kept(load.answers, step)
-    note(
-        f"within the objective {recovery:.2f} s after the step, with {fast.show().get('guaranteeVcpus')} vCPUs; {load}"
-    )
+    after = fast.show()["guaranteeVcpus"]
+    note(f"within the objective {recovery:.2f} s after the step; guarantee {before:.2f}, then {after:.2f}; {load}")
     return load, recovery
 
 
@@ -92,7 +94,6 @@ def instances(cluster: Cluster) -> None:
         wide.command("scale", 1, "--wait")
         wide.await_ready(1)
         eventually("an explanation", lambda: stuck.show().get("scalingLimit") == "notCPUBound")
-        note(stuck.show()["message"])
         expect(len(stuck.instances()) == 1, "a service that waits for something else got more instances")
     load.expect_no_loss()
 
