@@ -43,6 +43,17 @@ struct ServiceCommandTests {
         #expect(run.status == .success && run.output == "service shop is removed\n")
     }
 
+    @Test func `The history of a service says nothing of deadlines or CPU time`() async {
+        let history = WireJobExplainReply.with {
+            ($0.job.name, $0.job.kind, $0.job.state, $0.job.counts) = ("shop", "service", "running", .init())
+        }
+        let shown = WireServiceReply.with { $0.service = Self.service("running", target: 2) }
+        let text = await execute("service", "explain", "shop", agent: ScriptedAgent().answer(shown).answer(history))
+            .output
+        #expect(text.contains("Service shop") && text.contains("shop is running: version 2"))
+        #expect(!text.contains("deadline") && !text.contains("CPU"))
+    }
+
     @Test func `Scale takes a number, a range or everyNode`() async {
         let agent = ScriptedAgent()
         for text in ["3", "0-6", "everyNode"] { _ = await execute("service", "scale", "shop", text, agent: agent) }

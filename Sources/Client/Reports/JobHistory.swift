@@ -19,11 +19,12 @@ package struct JobHistory {
             includesAll
             ? reply.decisions.map { HistoryStep(decisions: [$0], sentence: $0.sentence) }
             : HistoryStep.steps(reply.decisions.filter { $0.matters(to: reply.job) }, style: style)
-        closing = [style.balance(reply)]
+        // The record of a service has no container that could consume anything.
+        closing = job.isService && job.hasCounts ? [] : [style.balance(reply)]
         if includesAll, !reply.checkpointRule.isEmpty { closing.append(oneLine(reply.checkpointRule)) }
         // The last step usually says why the job ended.
         if steps.last.map({ oneLine($0.sentence) }) == oneLine(job.message) { job.message = "" }
-        closing.append(style.ending(job))
+        if !closing.isEmpty || job.hasEnded { closing.append(style.ending(job)) }
         if !reply.cutOff.isEmpty, reply.cutOff != steps.last?.sentence { closing.append(oneLine(reply.cutOff)) }
     }
 }
@@ -142,6 +143,11 @@ extension Presentation {
 
     fileprivate func opening(_ job: WireJobSummary) -> String {
         let who = job.user.isEmpty ? "" : " by \(printable(job.user))"
+        if job.isService {
+            let what = !job.hasCounts ? "Instance" : job.parentID.isEmpty ? "Service" : "Version"
+            let name = "\(what) \(printable(job.name)) (\(printable(job.id)))"
+            return "\(name) was created\(job.hasCounts ? who : "") at \(moment(job.submittedUnixSeconds))."
+        }
         let what = job.kind.isEmpty ? "Job" : "\(job.kind == "iterative" ? "Iterative" : "Batch") job"
         var text = "\(what) \(printable(job.name)) (\(printable(job.id))) was submitted\(who) at "
         text += "\(moment(job.submittedUnixSeconds))"
@@ -238,4 +244,9 @@ extension HistoryStep {
         default: .plain
         }
     }
+}
+
+extension WireJobSummary {
+    /// Whether it is a service, or a version or an instance of one.
+    fileprivate var isService: Bool { kind == "service" }
 }

@@ -28,6 +28,7 @@ extension Presentation {
                 }
             }
         }
-        return lines + [""] + history.closing.flatMap { wrapped(calendar.localized($0), to: width) }
+        return lines + (history.closing.isEmpty ? [] : [""])
+            + history.closing.flatMap { wrapped(calendar.localized($0), to: width) }
     }
 }

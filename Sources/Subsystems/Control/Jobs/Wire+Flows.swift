@@ -8,7 +8,11 @@ extension JobRecord {
     /// Adds its parent to a summary, and how far its children have come.
     func addFlow(to summary: inout WireJobSummary) {
         summary.parentID = parent?.rawValue ?? ""
-        if service != nil { summary.state = shownState.rawValue }
+        if specification.service != nil {
+            (summary.kind, summary.state) = ("service", shownState.rawValue)
+            // Clients know a record without a container by its counts.
+            if instance == nil { summary.counts = .init() }
+        }
         guard let counts else { return }
         summary.counts = .with {
             ($0.done, $0.failed) = (UInt32(clamping: counts.done), UInt32(clamping: counts.failed))
