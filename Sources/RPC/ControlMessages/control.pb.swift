@@ -2427,7 +2427,7 @@ package nonisolated struct WireJobSummary: @unchecked Sendable {
     set {_uniqueStorage()._name = newValue}
   }
 
-  /// batch | iterative
+  /// batch | iterative | service (also its versions and instances)
   package var kind: String {
     get {_storage._kind}
     set {_uniqueStorage()._kind = newValue}
