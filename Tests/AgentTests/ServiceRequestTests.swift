@@ -3,6 +3,7 @@ import ControlMessages
 import Foundation
 import JobModel
 import Methods
+import Replication
 import SwiftProtobuf
 import TLS
 import Testing
@@ -49,6 +50,16 @@ struct ServiceRequestTests {
             #expect(try await !agent.ask(.jobList, .init()).jobs.contains { $0.name.contains("@") })
             // Up to three instances, but not the five records of the services and their versions.
             #expect(try await agent.ask(.status, .init()).jobsQueued <= 3)
+        }
+    }
+
+    @Test func `An instance is found by its name`() async throws {
+        try await Self.with { agent in
+            _ = try await ClusterBench.oncePossible { try await agent.ask(.serviceApply, Self.file()) }
+            try await ClusterBench.until { await agent.replica.state.service(named: "shop")?.instances.count == 1 }
+            #expect(try await agent.ask(.jobShow, .with { $0.job.nameOrID = "shop[1]" }).job.name == "shop[1]")
+            let unknown = await failure { _ = try await agent.ask(.jobShow, .with { $0.job.nameOrID = "shop[9]" }) }
+            #expect(unknown?.code == .notFound && unknown?.message.contains("has no instance 9") == true)
         }
     }
 

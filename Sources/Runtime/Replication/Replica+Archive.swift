@@ -37,7 +37,13 @@ extension Replica {
         // Through the parent: an older one of its name may have had the same index.
         if let (name, index) = splitIndex(reference) {
             let parent = try await resolve(name)
-            if let turn = try parent.name(ofTurn: index) {
+            if parent.service != nil {
+                if let instance = try await job(parent.id.child(index)) { return instance }
+                throw Refusal(
+                    .notFound,
+                    "Service '\(name)' has no instance \(index). `godwit service show \(name)` lists them."
+                )
+            } else if let turn = try parent.name(ofTurn: index) {
                 reference = turn
             } else if let task = try parent.task(at: parent.position(ofTask: index)) {
                 return try await job(task.id) ?? task
