@@ -38,7 +38,7 @@ headline "An update under load"
 # Each request takes 0.3 s, so some are always open. They are POSTs, which a proxy must not repeat.
 send_requests() {
     until [[ -e $run/updated ]]; do
-        ask --parallel --request POST --write-out '%{stderr}%{http_code}\n' 'http://10.1.0.3/slow/300?[1-10]' || true
+        ask --parallel --no-progress-meter --request POST --write-out '%{stderr}%{http_code}\n' 'http://10.1.0.3/slow/300?[1-10]' || true
     done
 }
 send_requests >"$run/answers" 2>"$run/codes" 9>&- &
