@@ -42,6 +42,20 @@ def sleep(cluster: Cluster) -> None:
     note(f"started cold: the answer took {answer.seconds:.2f} s, of which the program needs 1 s")
 
 
+def clones(cluster: Cluster) -> None:
+    """With `sleep.clones`, further instances start with the memory of the one that has slept."""
+    twin = cluster.service("twin", instances={"min": 0, "max": 2}, sleep={"after": "1s", "clones": True}).begin()
+    token = twin.endpoint.get()["token"]
+    await_sleep(twin)
+    # The source must be running when its clone starts.
+    twin.command("scale", 1, "--wait")
+    twin.await_ready(1)
+    twin.command("scale", 2, "--wait")
+    for instance in twin.await_ready(2):
+        answer = cluster.godwit("job", "exec", instance["id"], "/web", "get", "127.0.0.1", 8080)
+        expect(str(token) in answer, f"{instance['name']} was started cold: {answer}")
+
+
 def seconds_until_kept(answers: list[Answer], step: float) -> float:
     """The end of the last second after `step` in which more than 5 % of the requests were too slow."""
 
@@ -98,4 +112,4 @@ def instances(cluster: Cluster) -> None:
     load.expect_no_loss()
 
 
-CHECKS = (reachable, sleep, latency, instances)
+CHECKS = (reachable, sleep, clones, latency, instances)
