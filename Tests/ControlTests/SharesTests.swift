@@ -62,6 +62,18 @@ struct SharesTests {
                 ("bo", "account: lab", "set lab --add-member bo"),
                 ("ada", "\(small), reservation: r", "no reservation"),
             ] { try await control.submit(user, "name: a, \(keys)", words) }
+            var service = JobSpecification(name: "s", kind: .batch, image: .rootFolder(path: "/i"))
+            service.service = ServiceSettings()
+            service.resources.memory = .mebibytes(1)
+            service.terms.account = AccountID(rawValue: "lab")
+            let shares = await control.bench.replica.state.shares
+            #expect(throws: Refusal.self) {
+                try shares.admit(service, of: UserID(rawValue: "ada"), isAdministrator: false, at: .epoch)
+            }
+            #expect(
+                try shares.admit(service, of: UserID(rawValue: "root"), isAdministrator: true, at: .epoch).terms
+                    .longestRun == nil
+            )
             try await control.say("root", .accountSet, "account {name: 'lab' members: 'bo' highest_priority: 3}")
             try await control.submit("bo", "name: a, \(small), priority: 3")
             try await control.say("bo", .jobList, "", "longest_run_seconds: 60")

@@ -55,9 +55,9 @@ package struct LocalCalendar: Sendable {
     ///
     /// Agents do not know the reader's zone, and write `2026-11-21T08:05:00Z`. Only whole words are replaced, so a
     /// schedule or path that contains a time is left alone.
-    package func localized(_ message: String) -> String {
-        guard message.utf8.contains(UInt8(ascii: "Z")) else { return message }
-        return message.split(separator: " ", omittingEmptySubsequences: false).map { word in
+    package func localized(_ text: String) -> String {
+        guard text.utf8.contains(UInt8(ascii: "Z")) else { return text }
+        return text.split(separator: " ", omittingEmptySubsequences: false).map { word in
             guard let end = word.firstIndex(of: "Z"), case let rest = word[end...].dropFirst(),
                 rest.allSatisfy({ ".,;:)".contains($0) }), let time = Timestamp(text: String(word[...end]))
             else { return String(word) }

@@ -39,7 +39,9 @@ package struct ServiceLoad: Sendable {
 
     /// Requests, and how many of them have failed.
     package struct Counts: Sendable, Equatable {
+        /// All requests, including the failed ones.
         package var requests = 0
+        /// Requests that got a status from 500, or no answer.
         package var errors = 0
 
         static func + (left: Counts, right: Counts) -> Counts {

@@ -24,6 +24,7 @@ package struct HTTPListener: Service {
     /// What it is answered.
     package struct Response: Sendable {
         package var status: HTTPResponseStatus
+        /// The body.
         package var text: String
         /// The media type, without a character set.
         package var type: String

@@ -3,7 +3,7 @@ package import StateCore
 
 // Which terms a job gets, and which it is refused.
 extension ShareTable {
-    /// A job with the account, queue and longest run that it gets where it names none.
+    /// A job with the account, queue and time limit that it gets where it names none.
     ///
     /// `before` are the terms of a job that is being updated: what was granted then is not judged again.
     package func admit(
@@ -35,7 +35,18 @@ extension ShareTable {
         }
         // An administrator may give one job more time than its account has.
         let isNewRun = before?.longestRun != terms.longestRun
-        if before != nil && isNewRun ? !isAdministrator : isNewQueue { try boundRun(&terms, by: rules) }
+        if specification.service != nil {
+            // A service never ends: a limit would kill its instances, and to ignore it would let anybody evade it.
+            if isNewQueue, !isAdministrator, let (_, whose) = timeLimit(of: terms, by: rules) {
+                throw Refusal(
+                    .invalid,
+                    "A service cannot run in \(whose), which has a time limit. Choose another, or have an administrator "
+                        + "remove the limit with `--time-limit none`."
+                )
+            }
+        } else if before != nil && isNewRun ? !isAdministrator : isNewQueue {
+            try boundRun(&terms, by: rules)
+        }
         if let name = terms.reservation, isNewAccount || before?.reservation != name {
             try requireReservation(name, for: specification, openTo: isAdministrator ? nil : rules.name, at: time)
         }
@@ -86,12 +97,17 @@ extension ShareTable {
         throw Refusal(.invalid, "Queue '\(name)' is not for account '\(account)'. Choose one of `godwit queue list`.")
     }
 
-    private func boundRun(_ terms: inout SchedulingOptions, by rules: ShareAccount) throws(Refusal) {
+    /// The shorter of the account's and the queue's time limit.
+    private func timeLimit(of terms: SchedulingOptions, by rules: ShareAccount) -> (most: Duration, whose: String)? {
         var bounds = rules.quota.longestRun.map { [($0, "account '\(rules.name)'")] } ?? []
         if let queue = terms.queue.flatMap(queue), let most = queue.longestRun {
             bounds.append((most, "queue '\(queue.name)'"))
         }
-        guard let (most, whose) = bounds.min(by: { $0.0 < $1.0 }) else { return }
+        return bounds.min { $0.0 < $1.0 }
+    }
+
+    private func boundRun(_ terms: inout SchedulingOptions, by rules: ShareAccount) throws(Refusal) {
+        guard let (most, whose) = timeLimit(of: terms, by: rules) else { return }
         let wanted = terms.longestRun ?? most
         try require(wanted <= most, "The time limit of \(whose) is \(most.documentText). Ask for that or less.")
         terms.longestRun = wanted

@@ -57,11 +57,13 @@ package struct Invitation: Sendable, Codable, Equatable {
     /// The fingerprint of the root CA that the token names.
     package var authority: String
     package var grant: Grant
+    /// How many certificates it may grant.
     package var useLimit: Int
     package var by: UserID
     package var created: Timestamp
     package var expires: Timestamp
     package fileprivate(set) var uses: [Use] = []
+    /// A revoked invitation grants no more certificates.
     package fileprivate(set) var isRevoked = false
 
     /// Takes the values as they are; the table checks them.

@@ -4,8 +4,10 @@ package import ClusterModel
 package struct ProxyConfiguration: Sendable, Equatable {
     /// One instance of a service.
     package struct Server: Sendable, Equatable {
+        /// Unique within its pool.
         package var name: String
         package var address: IPv4Address
+        /// The port that the instance listens on.
         package var port: Int
         /// Whether it gets new requests; a disabled server finishes those that it has.
         package var isEnabled: Bool
@@ -23,6 +25,7 @@ package struct ProxyConfiguration: Sendable, Equatable {
         package var owner: String
         /// Nil for HTTP.
         package var tcpPort: Int?
+        /// Whether TCP connections begin with a PROXY protocol header.
         package var sendsProxyProtocol: Bool
         package var servers: [Server]
 
@@ -36,8 +39,11 @@ package struct ProxyConfiguration: Sendable, Equatable {
 
     /// Sends the requests for a host name at or below a path to the HTTP pool of `owner`.
     package struct Route: Sendable, Equatable {
+        /// A DNS name in lower case.
         package var host: String
+        /// `/`, or a path without a final slash.
         package var path: String
+        /// Identifies the service.
         package var owner: String
 
         package init(host: String, path: String, owner: String) {
@@ -104,9 +110,11 @@ extension BackendName {
 package struct ProxySettings: Sendable {
     /// Where the proxy's files and sockets are; only root may enter it.
     package var folder: String
+    /// The address to listen on.
     package var address: String
     /// 0 is off, as for ``httpsPort``.
     package var httpPort: Int
+    /// The port for HTTPS.
     package var httpsPort: Int
 
     package init(folder: String, address: String, httpPort: Int, httpsPort: Int) {

@@ -4,7 +4,9 @@ package struct PoolSample: Sendable, Equatable {
     package struct Server: Sendable, Equatable {
         /// Whether the current process sends it new requests.
         package var isEnabled = false
+        /// Requests and connections that are open now.
         package var inFlight = 0
+        /// Counted from the start of the process.
         package var requests = 0
         /// Failed connections and responses, and responses with a status from 500.
         package var errors = 0
@@ -13,6 +15,7 @@ package struct PoolSample: Sendable, Equatable {
         package init() {}
     }
 
+    /// By the servers' names.
     package var servers: [String: Server] = [:]
     /// Requests that are held now.
     package var waiting = 0

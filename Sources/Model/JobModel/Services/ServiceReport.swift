@@ -19,6 +19,7 @@ package struct ProxyTraffic: Sendable, Codable, Equatable {
         package var isEnabled = true
         /// Requests and TCP connections that are open now, in the old processes of a reload too.
         package var inFlight = 0
+        /// Requests in the period of the report.
         package var requests = 0
         /// Requests that got a status from 500, or no answer.
         package var errors = 0

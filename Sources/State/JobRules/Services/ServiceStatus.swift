@@ -102,6 +102,7 @@ package struct InstanceStatus: Sendable, Codable, Equatable {
         package var since: Timestamp
     }
 
+    /// The version of its service that it runs.
     package var version: Int
     /// Since when its readiness check passes; a migration keeps this, and any other new container resets it.
     package var readySince: Timestamp?
