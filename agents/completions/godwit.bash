@@ -173,13 +173,13 @@ _godwit() {
     unset 'unparsed_words[0]'
     unparsed_words=("${unparsed_words[@]}")
     case "${subcommand}" in
-    job|run|secret|output|checkpoint|node|site|cluster|status|top|account|queue|scale|ca|access|network|forward|completions|help)
+    job|run|service|secret|output|checkpoint|node|site|cluster|status|top|account|queue|scale|join|context|user|invite|ca|access|network|forward|completions|help)
         # Offer subcommand argument completions
         "_godwit_${subcommand}"
         ;;
     *)
         # Offer subcommand completions
-        COMPREPLY+=($(compgen -W 'job run secret output checkpoint node site cluster status top account queue scale ca access network forward completions help' -- "${cur}"))
+        COMPREPLY+=($(compgen -W 'job run service secret output checkpoint node site cluster status top account queue scale join context user invite ca access network forward completions help' -- "${cur}"))
         ;;
     esac
 }
@@ -830,7 +830,7 @@ _godwit_job_update() {
     repeating_flags=()
     non_repeating_flags=(--raw --version -h --help)
     repeating_options=(--label --state --agent)
-    non_repeating_options=(--user --priority --at-once --account --queue --reservation --longest-run --identity --timeout -o --output --color)
+    non_repeating_options=(--user --priority --at-once --account --queue --reservation --time-limit --identity --timeout -o --output --color)
     __godwit_offer_flags_options -1
 
     # Offer option value completions
@@ -859,7 +859,7 @@ _godwit_job_update() {
     '--reservation')
         return
         ;;
-    '--longest-run')
+    '--time-limit')
         return
         ;;
     '--agent')
@@ -1270,7 +1270,7 @@ _godwit_job_graph() {
 
 _godwit_job_convert() {
     repeating_flags=()
-    non_repeating_flags=(--version -h --help)
+    non_repeating_flags=(--service --version -h --help)
     repeating_options=(--volume --sbatch --qsub)
     non_repeating_options=(--image)
     __godwit_offer_flags_options -1
@@ -1370,6 +1370,452 @@ _godwit_run() {
     '--cpu-time')
         return
         ;;
+    '--agent')
+        return
+        ;;
+    '--identity')
+        __godwit_add_completions -f
+        return
+        ;;
+    '--timeout')
+        return
+        ;;
+    '-o'|'--output')
+        __godwit_add_completions -W 'table'$'\n''json'
+        return
+        ;;
+    '--color')
+        __godwit_add_completions -W 'auto'$'\n''always'$'\n''never'
+        return
+        ;;
+    esac
+}
+
+_godwit_service() {
+    repeating_flags=()
+    non_repeating_flags=(--version -h --help)
+    repeating_options=()
+    non_repeating_options=()
+    __godwit_offer_flags_options 0
+
+    # Offer subcommand / subcommand argument completions
+    local -r subcommand="${unparsed_words[0]}"
+    unset 'unparsed_words[0]'
+    unparsed_words=("${unparsed_words[@]}")
+    case "${subcommand}" in
+    apply|plan|list|show|logs|explain|scale|restart|history|rollback|promote|remove)
+        # Offer subcommand argument completions
+        "_godwit_service_${subcommand}"
+        ;;
+    *)
+        # Offer subcommand completions
+        COMPREPLY+=($(compgen -W 'apply plan list show logs explain scale restart history rollback promote remove' -- "${cur}"))
+        ;;
+    esac
+}
+
+_godwit_service_apply() {
+    repeating_flags=()
+    non_repeating_flags=(--allow-infeasible --wait --raw --version -h --help)
+    repeating_options=(--volume --sbatch --qsub --accept --agent)
+    non_repeating_options=(--image --identity --timeout -o --output --color)
+    __godwit_offer_flags_options -1
+
+    # Offer option value completions
+    case "${prev}" in
+    '--image')
+        return
+        ;;
+    '--volume')
+        return
+        ;;
+    '--sbatch')
+        return
+        ;;
+    '--qsub')
+        return
+        ;;
+    '--accept')
+        __godwit_add_completions -W 'containers'$'\n''dependency'$'\n''documents'$'\n''files'$'\n''health'$'\n''index'$'\n''limits'$'\n''network'$'\n''nodes'$'\n''paths'$'\n''placement'$'\n''ports'$'\n''privileges'$'\n''retries'$'\n''schedule'$'\n''scheduler'$'\n''secrets'$'\n''service'$'\n''shell'$'\n''signal'$'\n''start'$'\n''tasks'$'\n''unknown'$'\n''variables'$'\n''volumes'
+        return
+        ;;
+    '--agent')
+        return
+        ;;
+    '--identity')
+        __godwit_add_completions -f
+        return
+        ;;
+    '--timeout')
+        return
+        ;;
+    '-o'|'--output')
+        __godwit_add_completions -W 'table'$'\n''json'
+        return
+        ;;
+    '--color')
+        __godwit_add_completions -W 'auto'$'\n''always'$'\n''never'
+        return
+        ;;
+    esac
+
+    # Offer positional completions
+    case "${positional_number}" in
+    1)
+        __godwit_add_completions -o plusdirs -fX '!*.@(yaml|yml|json|sbatch|slurm|pbs|sh|nomad|hcl)'
+        return
+        ;;
+    esac
+}
+
+_godwit_service_plan() {
+    repeating_flags=()
+    non_repeating_flags=(--raw --version -h --help)
+    repeating_options=(--volume --sbatch --qsub --accept --agent)
+    non_repeating_options=(--image --identity --timeout -o --output --color)
+    __godwit_offer_flags_options -1
+
+    # Offer option value completions
+    case "${prev}" in
+    '--image')
+        return
+        ;;
+    '--volume')
+        return
+        ;;
+    '--sbatch')
+        return
+        ;;
+    '--qsub')
+        return
+        ;;
+    '--accept')
+        __godwit_add_completions -W 'containers'$'\n''dependency'$'\n''documents'$'\n''files'$'\n''health'$'\n''index'$'\n''limits'$'\n''network'$'\n''nodes'$'\n''paths'$'\n''placement'$'\n''ports'$'\n''privileges'$'\n''retries'$'\n''schedule'$'\n''scheduler'$'\n''secrets'$'\n''service'$'\n''shell'$'\n''signal'$'\n''start'$'\n''tasks'$'\n''unknown'$'\n''variables'$'\n''volumes'
+        return
+        ;;
+    '--agent')
+        return
+        ;;
+    '--identity')
+        __godwit_add_completions -f
+        return
+        ;;
+    '--timeout')
+        return
+        ;;
+    '-o'|'--output')
+        __godwit_add_completions -W 'table'$'\n''json'
+        return
+        ;;
+    '--color')
+        __godwit_add_completions -W 'auto'$'\n''always'$'\n''never'
+        return
+        ;;
+    esac
+
+    # Offer positional completions
+    case "${positional_number}" in
+    1)
+        __godwit_add_completions -o plusdirs -fX '!*.@(yaml|yml|json|sbatch|slurm|pbs|sh|nomad|hcl)'
+        return
+        ;;
+    esac
+}
+
+_godwit_service_list() {
+    repeating_flags=()
+    non_repeating_flags=(-w --watch --raw --version -h --help)
+    repeating_options=(--agent)
+    non_repeating_options=(--interval --identity --timeout -o --output --color)
+    __godwit_offer_flags_options 0
+
+    # Offer option value completions
+    case "${prev}" in
+    '--interval')
+        return
+        ;;
+    '--agent')
+        return
+        ;;
+    '--identity')
+        __godwit_add_completions -f
+        return
+        ;;
+    '--timeout')
+        return
+        ;;
+    '-o'|'--output')
+        __godwit_add_completions -W 'table'$'\n''json'
+        return
+        ;;
+    '--color')
+        __godwit_add_completions -W 'auto'$'\n''always'$'\n''never'
+        return
+        ;;
+    esac
+}
+
+_godwit_service_show() {
+    repeating_flags=()
+    non_repeating_flags=(-w --watch --raw --version -h --help)
+    repeating_options=(--agent)
+    non_repeating_options=(--interval --identity --timeout -o --output --color)
+    __godwit_offer_flags_options 1
+
+    # Offer option value completions
+    case "${prev}" in
+    '--interval')
+        return
+        ;;
+    '--agent')
+        return
+        ;;
+    '--identity')
+        __godwit_add_completions -f
+        return
+        ;;
+    '--timeout')
+        return
+        ;;
+    '-o'|'--output')
+        __godwit_add_completions -W 'table'$'\n''json'
+        return
+        ;;
+    '--color')
+        __godwit_add_completions -W 'auto'$'\n''always'$'\n''never'
+        return
+        ;;
+    esac
+}
+
+_godwit_service_logs() {
+    repeating_flags=()
+    non_repeating_flags=(-f --follow -t --timestamps --raw --version -h --help)
+    repeating_options=(--agent)
+    non_repeating_options=(-n --tail --identity --timeout -o --output --color)
+    __godwit_offer_flags_options 1
+
+    # Offer option value completions
+    case "${prev}" in
+    '-n'|'--tail')
+        return
+        ;;
+    '--agent')
+        return
+        ;;
+    '--identity')
+        __godwit_add_completions -f
+        return
+        ;;
+    '--timeout')
+        return
+        ;;
+    '-o'|'--output')
+        __godwit_add_completions -W 'table'$'\n''json'
+        return
+        ;;
+    '--color')
+        __godwit_add_completions -W 'auto'$'\n''always'$'\n''never'
+        return
+        ;;
+    esac
+}
+
+_godwit_service_explain() {
+    repeating_flags=()
+    non_repeating_flags=(--raw --version -h --help)
+    repeating_options=(--agent)
+    non_repeating_options=(--limit --identity --timeout -o --output --color)
+    __godwit_offer_flags_options 1
+
+    # Offer option value completions
+    case "${prev}" in
+    '--limit')
+        return
+        ;;
+    '--agent')
+        return
+        ;;
+    '--identity')
+        __godwit_add_completions -f
+        return
+        ;;
+    '--timeout')
+        return
+        ;;
+    '-o'|'--output')
+        __godwit_add_completions -W 'table'$'\n''json'
+        return
+        ;;
+    '--color')
+        __godwit_add_completions -W 'auto'$'\n''always'$'\n''never'
+        return
+        ;;
+    esac
+}
+
+_godwit_service_scale() {
+    repeating_flags=()
+    non_repeating_flags=(--wait --raw --version -h --help)
+    repeating_options=(--agent)
+    non_repeating_options=(--identity --timeout -o --output --color)
+    __godwit_offer_flags_options 2
+
+    # Offer option value completions
+    case "${prev}" in
+    '--agent')
+        return
+        ;;
+    '--identity')
+        __godwit_add_completions -f
+        return
+        ;;
+    '--timeout')
+        return
+        ;;
+    '-o'|'--output')
+        __godwit_add_completions -W 'table'$'\n''json'
+        return
+        ;;
+    '--color')
+        __godwit_add_completions -W 'auto'$'\n''always'$'\n''never'
+        return
+        ;;
+    esac
+}
+
+_godwit_service_restart() {
+    repeating_flags=()
+    non_repeating_flags=(--wait --raw --version -h --help)
+    repeating_options=(--agent)
+    non_repeating_options=(--identity --timeout -o --output --color)
+    __godwit_offer_flags_options 1
+
+    # Offer option value completions
+    case "${prev}" in
+    '--agent')
+        return
+        ;;
+    '--identity')
+        __godwit_add_completions -f
+        return
+        ;;
+    '--timeout')
+        return
+        ;;
+    '-o'|'--output')
+        __godwit_add_completions -W 'table'$'\n''json'
+        return
+        ;;
+    '--color')
+        __godwit_add_completions -W 'auto'$'\n''always'$'\n''never'
+        return
+        ;;
+    esac
+}
+
+_godwit_service_history() {
+    repeating_flags=()
+    non_repeating_flags=(--raw --version -h --help)
+    repeating_options=(--agent)
+    non_repeating_options=(--identity --timeout -o --output --color)
+    __godwit_offer_flags_options 1
+
+    # Offer option value completions
+    case "${prev}" in
+    '--agent')
+        return
+        ;;
+    '--identity')
+        __godwit_add_completions -f
+        return
+        ;;
+    '--timeout')
+        return
+        ;;
+    '-o'|'--output')
+        __godwit_add_completions -W 'table'$'\n''json'
+        return
+        ;;
+    '--color')
+        __godwit_add_completions -W 'auto'$'\n''always'$'\n''never'
+        return
+        ;;
+    esac
+}
+
+_godwit_service_rollback() {
+    repeating_flags=()
+    non_repeating_flags=(--wait --raw --version -h --help)
+    repeating_options=(--agent)
+    non_repeating_options=(--to --identity --timeout -o --output --color)
+    __godwit_offer_flags_options 1
+
+    # Offer option value completions
+    case "${prev}" in
+    '--to')
+        return
+        ;;
+    '--agent')
+        return
+        ;;
+    '--identity')
+        __godwit_add_completions -f
+        return
+        ;;
+    '--timeout')
+        return
+        ;;
+    '-o'|'--output')
+        __godwit_add_completions -W 'table'$'\n''json'
+        return
+        ;;
+    '--color')
+        __godwit_add_completions -W 'auto'$'\n''always'$'\n''never'
+        return
+        ;;
+    esac
+}
+
+_godwit_service_promote() {
+    repeating_flags=()
+    non_repeating_flags=(--wait --raw --version -h --help)
+    repeating_options=(--agent)
+    non_repeating_options=(--identity --timeout -o --output --color)
+    __godwit_offer_flags_options 1
+
+    # Offer option value completions
+    case "${prev}" in
+    '--agent')
+        return
+        ;;
+    '--identity')
+        __godwit_add_completions -f
+        return
+        ;;
+    '--timeout')
+        return
+        ;;
+    '-o'|'--output')
+        __godwit_add_completions -W 'table'$'\n''json'
+        return
+        ;;
+    '--color')
+        __godwit_add_completions -W 'auto'$'\n''always'$'\n''never'
+        return
+        ;;
+    esac
+}
+
+_godwit_service_remove() {
+    repeating_flags=()
+    non_repeating_flags=(--wait --raw --version -h --help)
+    repeating_options=(--agent)
+    non_repeating_options=(--identity --timeout -o --output --color)
+    __godwit_offer_flags_options 1
+
+    # Offer option value completions
+    case "${prev}" in
     '--agent')
         return
         ;;
@@ -1955,13 +2401,13 @@ _godwit_node() {
     unset 'unparsed_words[0]'
     unparsed_words=("${unparsed_words[@]}")
     case "${subcommand}" in
-    list|show|logs|label|cordon|drain|undrain|leave|remove)
+    list|show|logs|label|cordon|drain|undrain|invite|leave|remove)
         # Offer subcommand argument completions
         "_godwit_node_${subcommand}"
         ;;
     *)
         # Offer subcommand completions
-        COMPREPLY+=($(compgen -W 'list show logs label cordon drain undrain leave remove' -- "${cur}"))
+        COMPREPLY+=($(compgen -W 'list show logs label cordon drain undrain invite leave remove' -- "${cur}"))
         ;;
     esac
 }
@@ -2233,6 +2679,51 @@ _godwit_node_undrain() {
     esac
 }
 
+_godwit_node_invite() {
+    repeating_flags=()
+    non_repeating_flags=(--raw --version -h --help)
+    repeating_options=(--address --agent)
+    non_repeating_options=(--site --role --uses --for --identity --timeout -o --output --color)
+    __godwit_offer_flags_options 0
+
+    # Offer option value completions
+    case "${prev}" in
+    '--site')
+        return
+        ;;
+    '--role')
+        return
+        ;;
+    '--uses')
+        return
+        ;;
+    '--for')
+        return
+        ;;
+    '--address')
+        return
+        ;;
+    '--agent')
+        return
+        ;;
+    '--identity')
+        __godwit_add_completions -f
+        return
+        ;;
+    '--timeout')
+        return
+        ;;
+    '-o'|'--output')
+        __godwit_add_completions -W 'table'$'\n''json'
+        return
+        ;;
+    '--color')
+        __godwit_add_completions -W 'auto'$'\n''always'$'\n''never'
+        return
+        ;;
+    esac
+}
+
 _godwit_node_leave() {
     repeating_flags=()
     non_repeating_flags=(--force --raw --version -h --help)
@@ -2321,13 +2812,13 @@ _godwit_site() {
     unset 'unparsed_words[0]'
     unparsed_words=("${unparsed_words[@]}")
     case "${subcommand}" in
-    list|show|routes|links|trace|set|rule|guest)
+    list|show|routes|links|trace|set|firewall|vpn)
         # Offer subcommand argument completions
         "_godwit_site_${subcommand}"
         ;;
     *)
         # Offer subcommand completions
-        COMPREPLY+=($(compgen -W 'list show routes links trace set rule guest' -- "${cur}"))
+        COMPREPLY+=($(compgen -W 'list show routes links trace set firewall vpn' -- "${cur}"))
         ;;
     esac
 }
@@ -2564,7 +3055,7 @@ _godwit_site_set() {
     esac
 }
 
-_godwit_site_rule() {
+_godwit_site_firewall() {
     repeating_flags=()
     non_repeating_flags=(--version -h --help)
     repeating_options=()
@@ -2578,7 +3069,7 @@ _godwit_site_rule() {
     case "${subcommand}" in
     add|list|remove)
         # Offer subcommand argument completions
-        "_godwit_site_rule_${subcommand}"
+        "_godwit_site_firewall_${subcommand}"
         ;;
     *)
         # Offer subcommand completions
@@ -2587,7 +3078,7 @@ _godwit_site_rule() {
     esac
 }
 
-_godwit_site_rule_add() {
+_godwit_site_firewall_add() {
     repeating_flags=()
     non_repeating_flags=(--deny --raw --version -h --help)
     repeating_options=(--port --agent)
@@ -2626,7 +3117,7 @@ _godwit_site_rule_add() {
     esac
 }
 
-_godwit_site_rule_list() {
+_godwit_site_firewall_list() {
     repeating_flags=()
     non_repeating_flags=(--raw --version -h --help)
     repeating_options=(--agent)
@@ -2656,7 +3147,7 @@ _godwit_site_rule_list() {
     esac
 }
 
-_godwit_site_rule_remove() {
+_godwit_site_firewall_remove() {
     repeating_flags=()
     non_repeating_flags=(--raw --version -h --help)
     repeating_options=(--agent)
@@ -2686,7 +3177,7 @@ _godwit_site_rule_remove() {
     esac
 }
 
-_godwit_site_guest() {
+_godwit_site_vpn() {
     repeating_flags=()
     non_repeating_flags=(--version -h --help)
     repeating_options=()
@@ -2700,7 +3191,7 @@ _godwit_site_guest() {
     case "${subcommand}" in
     add|list|remove)
         # Offer subcommand argument completions
-        "_godwit_site_guest_${subcommand}"
+        "_godwit_site_vpn_${subcommand}"
         ;;
     *)
         # Offer subcommand completions
@@ -2709,9 +3200,9 @@ _godwit_site_guest() {
     esac
 }
 
-_godwit_site_guest_add() {
+_godwit_site_vpn_add() {
     repeating_flags=()
-    non_repeating_flags=(--names --qr --raw --version -h --help)
+    non_repeating_flags=(--dns --qr --raw --version -h --help)
     repeating_options=(--agent)
     non_repeating_options=(--until --gateway --endpoint --out --identity --timeout -o --output --color)
     __godwit_offer_flags_options 1
@@ -2751,7 +3242,7 @@ _godwit_site_guest_add() {
     esac
 }
 
-_godwit_site_guest_list() {
+_godwit_site_vpn_list() {
     repeating_flags=()
     non_repeating_flags=(--raw --version -h --help)
     repeating_options=(--agent)
@@ -2781,7 +3272,7 @@ _godwit_site_guest_list() {
     esac
 }
 
-_godwit_site_guest_remove() {
+_godwit_site_vpn_remove() {
     repeating_flags=()
     non_repeating_flags=(--raw --version -h --help)
     repeating_options=(--agent)
@@ -2823,20 +3314,20 @@ _godwit_cluster() {
     unset 'unparsed_words[0]'
     unparsed_words=("${unparsed_words[@]}")
     case "${subcommand}" in
-    status|members|voters|events|keyring)
+    status|members|voters|events|keyring|backup)
         # Offer subcommand argument completions
         "_godwit_cluster_${subcommand}"
         ;;
     *)
         # Offer subcommand completions
-        COMPREPLY+=($(compgen -W 'status members voters events keyring' -- "${cur}"))
+        COMPREPLY+=($(compgen -W 'status members voters events keyring backup' -- "${cur}"))
         ;;
     esac
 }
 
 _godwit_cluster_status() {
     repeating_flags=()
-    non_repeating_flags=(-w --watch --raw --version -h --help)
+    non_repeating_flags=(--check -w --watch --raw --version -h --help)
     repeating_options=(--agent)
     non_repeating_options=(--interval --identity --timeout -o --output --color)
     __godwit_offer_flags_options 0
@@ -3065,9 +3556,51 @@ _godwit_cluster_keyring_rotate() {
     esac
 }
 
+_godwit_cluster_backup() {
+    repeating_flags=()
+    non_repeating_flags=(--force --raw --version -h --help)
+    repeating_options=(--agent)
+    non_repeating_options=(--passphrase-file --identity --timeout -o --output --color)
+    __godwit_offer_flags_options 1
+
+    # Offer option value completions
+    case "${prev}" in
+    '--passphrase-file')
+        __godwit_add_completions -f
+        return
+        ;;
+    '--agent')
+        return
+        ;;
+    '--identity')
+        __godwit_add_completions -f
+        return
+        ;;
+    '--timeout')
+        return
+        ;;
+    '-o'|'--output')
+        __godwit_add_completions -W 'table'$'\n''json'
+        return
+        ;;
+    '--color')
+        __godwit_add_completions -W 'auto'$'\n''always'$'\n''never'
+        return
+        ;;
+    esac
+
+    # Offer positional completions
+    case "${positional_number}" in
+    1)
+        __godwit_add_completions -f
+        return
+        ;;
+    esac
+}
+
 _godwit_status() {
     repeating_flags=()
-    non_repeating_flags=(-w --watch --raw --version -h --help)
+    non_repeating_flags=(--check -w --watch --raw --version -h --help)
     repeating_options=(--agent)
     non_repeating_options=(--interval --identity --timeout -o --output --color)
     __godwit_offer_flags_options 0
@@ -3221,7 +3754,7 @@ _godwit_account_set() {
     repeating_flags=()
     non_repeating_flags=(--raw --version -h --help)
     repeating_options=(--add-member --remove-member --agent)
-    non_repeating_options=(--weight --cpus --memory --gpus --jobs --longest-run --highest-priority --identity --timeout -o --output --color)
+    non_repeating_options=(--weight --cpus --memory --gpus --jobs --time-limit --highest-priority --identity --timeout -o --output --color)
     __godwit_offer_flags_options 1
 
     # Offer option value completions
@@ -3241,7 +3774,7 @@ _godwit_account_set() {
     '--jobs')
         return
         ;;
-    '--longest-run')
+    '--time-limit')
         return
         ;;
     '--highest-priority')
@@ -3391,7 +3924,7 @@ _godwit_queue_set() {
     repeating_flags=()
     non_repeating_flags=(--default --no-default --stopped --no-stopped --raw --version -h --help)
     repeating_options=(--label --remove-label --add-account --remove-account --agent)
-    non_repeating_options=(--priority --longest-run --identity --timeout -o --output --color)
+    non_repeating_options=(--priority --time-limit --identity --timeout -o --output --color)
     __godwit_offer_flags_options 1
 
     # Offer option value completions
@@ -3405,7 +3938,7 @@ _godwit_queue_set() {
     '--priority')
         return
         ;;
-    '--longest-run')
+    '--time-limit')
         return
         ;;
     '--add-account')
@@ -3973,6 +4506,248 @@ _godwit_scale_image() {
     esac
 }
 
+_godwit_join() {
+    repeating_flags=()
+    non_repeating_flags=(--replace --version -h --help)
+    repeating_options=()
+    non_repeating_options=(--token-file --context)
+    __godwit_offer_flags_options 1
+
+    # Offer option value completions
+    case "${prev}" in
+    '--token-file')
+        __godwit_add_completions -f
+        return
+        ;;
+    '--context')
+        return
+        ;;
+    esac
+}
+
+_godwit_context() {
+    repeating_flags=()
+    non_repeating_flags=(--version -h --help)
+    repeating_options=()
+    non_repeating_options=()
+    __godwit_offer_flags_options 0
+
+    # Offer subcommand / subcommand argument completions
+    local -r subcommand="${unparsed_words[0]}"
+    unset 'unparsed_words[0]'
+    unparsed_words=("${unparsed_words[@]}")
+    case "${subcommand}" in
+    list|use|add|remove)
+        # Offer subcommand argument completions
+        "_godwit_context_${subcommand}"
+        ;;
+    *)
+        # Offer subcommand completions
+        COMPREPLY+=($(compgen -W 'list use add remove' -- "${cur}"))
+        ;;
+    esac
+}
+
+_godwit_context_list() {
+    repeating_flags=()
+    non_repeating_flags=(--raw --version -h --help)
+    repeating_options=()
+    non_repeating_options=(-o --output --color)
+    __godwit_offer_flags_options 0
+
+    # Offer option value completions
+    case "${prev}" in
+    '-o'|'--output')
+        __godwit_add_completions -W 'table'$'\n''json'
+        return
+        ;;
+    '--color')
+        __godwit_add_completions -W 'auto'$'\n''always'$'\n''never'
+        return
+        ;;
+    esac
+}
+
+_godwit_context_use() {
+    repeating_flags=()
+    non_repeating_flags=(--version -h --help)
+    repeating_options=()
+    non_repeating_options=()
+    __godwit_offer_flags_options 1
+}
+
+_godwit_context_add() {
+    repeating_flags=()
+    non_repeating_flags=(--replace --version -h --help)
+    repeating_options=(--agent)
+    non_repeating_options=(--identity)
+    __godwit_offer_flags_options 1
+
+    # Offer option value completions
+    case "${prev}" in
+    '--identity')
+        __godwit_add_completions -f
+        return
+        ;;
+    '--agent')
+        return
+        ;;
+    esac
+}
+
+_godwit_context_remove() {
+    repeating_flags=()
+    non_repeating_flags=(--version -h --help)
+    repeating_options=()
+    non_repeating_options=()
+    __godwit_offer_flags_options 1
+}
+
+_godwit_user() {
+    repeating_flags=()
+    non_repeating_flags=(--version -h --help)
+    repeating_options=()
+    non_repeating_options=()
+    __godwit_offer_flags_options 0
+
+    # Offer subcommand / subcommand argument completions
+    local -r subcommand="${unparsed_words[0]}"
+    unset 'unparsed_words[0]'
+    unparsed_words=("${unparsed_words[@]}")
+    case "${subcommand}" in
+    invite)
+        # Offer subcommand argument completions
+        "_godwit_user_${subcommand}"
+        ;;
+    *)
+        # Offer subcommand completions
+        COMPREPLY+=($(compgen -W 'invite' -- "${cur}"))
+        ;;
+    esac
+}
+
+_godwit_user_invite() {
+    repeating_flags=()
+    non_repeating_flags=(--existing --raw --version -h --help)
+    repeating_options=(--address --agent)
+    non_repeating_options=(--role --for --identity --timeout -o --output --color)
+    __godwit_offer_flags_options 1
+
+    # Offer option value completions
+    case "${prev}" in
+    '--role')
+        return
+        ;;
+    '--for')
+        return
+        ;;
+    '--address')
+        return
+        ;;
+    '--agent')
+        return
+        ;;
+    '--identity')
+        __godwit_add_completions -f
+        return
+        ;;
+    '--timeout')
+        return
+        ;;
+    '-o'|'--output')
+        __godwit_add_completions -W 'table'$'\n''json'
+        return
+        ;;
+    '--color')
+        __godwit_add_completions -W 'auto'$'\n''always'$'\n''never'
+        return
+        ;;
+    esac
+}
+
+_godwit_invite() {
+    repeating_flags=()
+    non_repeating_flags=(--version -h --help)
+    repeating_options=()
+    non_repeating_options=()
+    __godwit_offer_flags_options 0
+
+    # Offer subcommand / subcommand argument completions
+    local -r subcommand="${unparsed_words[0]}"
+    unset 'unparsed_words[0]'
+    unparsed_words=("${unparsed_words[@]}")
+    case "${subcommand}" in
+    list|revoke)
+        # Offer subcommand argument completions
+        "_godwit_invite_${subcommand}"
+        ;;
+    *)
+        # Offer subcommand completions
+        COMPREPLY+=($(compgen -W 'list revoke' -- "${cur}"))
+        ;;
+    esac
+}
+
+_godwit_invite_list() {
+    repeating_flags=()
+    non_repeating_flags=(--raw --version -h --help)
+    repeating_options=(--agent)
+    non_repeating_options=(--identity --timeout -o --output --color)
+    __godwit_offer_flags_options 0
+
+    # Offer option value completions
+    case "${prev}" in
+    '--agent')
+        return
+        ;;
+    '--identity')
+        __godwit_add_completions -f
+        return
+        ;;
+    '--timeout')
+        return
+        ;;
+    '-o'|'--output')
+        __godwit_add_completions -W 'table'$'\n''json'
+        return
+        ;;
+    '--color')
+        __godwit_add_completions -W 'auto'$'\n''always'$'\n''never'
+        return
+        ;;
+    esac
+}
+
+_godwit_invite_revoke() {
+    repeating_flags=()
+    non_repeating_flags=(--raw --version -h --help)
+    repeating_options=(--agent)
+    non_repeating_options=(--identity --timeout -o --output --color)
+    __godwit_offer_flags_options 1
+
+    # Offer option value completions
+    case "${prev}" in
+    '--agent')
+        return
+        ;;
+    '--identity')
+        __godwit_add_completions -f
+        return
+        ;;
+    '--timeout')
+        return
+        ;;
+    '-o'|'--output')
+        __godwit_add_completions -W 'table'$'\n''json'
+        return
+        ;;
+    '--color')
+        __godwit_add_completions -W 'auto'$'\n''always'$'\n''never'
+        return
+        ;;
+    esac
+}
+
 _godwit_ca() {
     repeating_flags=()
     non_repeating_flags=(--version -h --help)
@@ -3985,13 +4760,13 @@ _godwit_ca() {
     unset 'unparsed_words[0]'
     unparsed_words=("${unparsed_words[@]}")
     case "${subcommand}" in
-    init|delegate|issue|renew|show|revoke|revocations|trust)
+    init|intermediate|issue|renew|show|revoke|revocations|trust)
         # Offer subcommand argument completions
         "_godwit_ca_${subcommand}"
         ;;
     *)
         # Offer subcommand completions
-        COMPREPLY+=($(compgen -W 'init delegate issue renew show revoke revocations trust' -- "${cur}"))
+        COMPREPLY+=($(compgen -W 'init intermediate issue renew show revoke revocations trust' -- "${cur}"))
         ;;
     esac
 }
@@ -4023,7 +4798,7 @@ _godwit_ca_init() {
     esac
 }
 
-_godwit_ca_delegate() {
+_godwit_ca_intermediate() {
     repeating_flags=()
     non_repeating_flags=(--raw --version -h --help)
     repeating_options=()
@@ -4061,7 +4836,7 @@ _godwit_ca_issue() {
     repeating_flags=()
     non_repeating_flags=(--raw --version -h --help)
     repeating_options=(--trust)
-    non_repeating_options=(--node --site --role --user --right --lifetime --out --folder -o --output --color)
+    non_repeating_options=(--node --site --user --role --lifetime --out --folder -o --output --color)
     __godwit_offer_flags_options 0
 
     # Offer option value completions
@@ -4072,15 +4847,11 @@ _godwit_ca_issue() {
     '--site')
         return
         ;;
-    '--role')
-        __godwit_add_completions -W 'worker'$'\n''gateway'
-        return
-        ;;
     '--user')
         return
         ;;
-    '--right')
-        __godwit_add_completions -W 'admin'$'\n''submit'$'\n''read'
+    '--role')
+        __godwit_add_completions -W 'worker'$'\n''gateway'$'\n''read'$'\n''submit'$'\n''admin'
         return
         ;;
     '--lifetime')
@@ -4212,13 +4983,13 @@ _godwit_ca_revoke() {
 _godwit_ca_revocations() {
     repeating_flags=()
     non_repeating_flags=(--raw --version -h --help)
-    repeating_options=(--disbelieve --agent)
+    repeating_options=(--distrust --agent)
     non_repeating_options=(--identity --timeout -o --output --color)
     __godwit_offer_flags_options 0
 
     # Offer option value completions
     case "${prev}" in
-    '--disbelieve')
+    '--distrust')
         return
         ;;
     '--agent')
@@ -4378,13 +5149,13 @@ _godwit_access() {
     unset 'unparsed_words[0]'
     unparsed_words=("${unparsed_words[@]}")
     case "${subcommand}" in
-    show|close|open|paths|accounts|addresses|scripts|voters)
+    show|enforce|relax|paths|unix-users|addresses|hosts|ports|scripts|voters)
         # Offer subcommand argument completions
         "_godwit_access_${subcommand}"
         ;;
     *)
         # Offer subcommand completions
-        COMPREPLY+=($(compgen -W 'show close open paths accounts addresses scripts voters' -- "${cur}"))
+        COMPREPLY+=($(compgen -W 'show enforce relax paths unix-users addresses hosts ports scripts voters' -- "${cur}"))
         ;;
     esac
 }
@@ -4419,7 +5190,7 @@ _godwit_access_show() {
     esac
 }
 
-_godwit_access_close() {
+_godwit_access_enforce() {
     repeating_flags=()
     non_repeating_flags=(--raw --version -h --help)
     repeating_options=(--agent)
@@ -4451,13 +5222,13 @@ _godwit_access_close() {
     # Offer positional completions
     case "${positional_number}" in
     *)
-        __godwit_add_completions -W 'unsigned-acts'$'\n''paths'
+        __godwit_add_completions -W 'signed-requests'$'\n''paths'
         return
         ;;
     esac
 }
 
-_godwit_access_open() {
+_godwit_access_relax() {
     repeating_flags=()
     non_repeating_flags=(--raw --version -h --help)
     repeating_options=(--agent)
@@ -4489,7 +5260,7 @@ _godwit_access_open() {
     # Offer positional completions
     case "${positional_number}" in
     *)
-        __godwit_add_completions -W 'unsigned-acts'$'\n''paths'
+        __godwit_add_completions -W 'signed-requests'$'\n''paths'
         return
         ;;
     esac
@@ -4584,7 +5355,7 @@ _godwit_access_paths_remove() {
     esac
 }
 
-_godwit_access_accounts() {
+_godwit_access_unix-users() {
     repeating_flags=()
     non_repeating_flags=(--version -h --help)
     repeating_options=()
@@ -4598,7 +5369,7 @@ _godwit_access_accounts() {
     case "${subcommand}" in
     set|remove)
         # Offer subcommand argument completions
-        "_godwit_access_accounts_${subcommand}"
+        "_godwit_access_unix-users_${subcommand}"
         ;;
     *)
         # Offer subcommand completions
@@ -4607,7 +5378,7 @@ _godwit_access_accounts() {
     esac
 }
 
-_godwit_access_accounts_set() {
+_godwit_access_unix-users_set() {
     repeating_flags=()
     non_repeating_flags=(--allow-root --raw --version -h --help)
     repeating_options=(--group --agent)
@@ -4640,7 +5411,7 @@ _godwit_access_accounts_set() {
     esac
 }
 
-_godwit_access_accounts_remove() {
+_godwit_access_unix-users_remove() {
     repeating_flags=()
     non_repeating_flags=(--raw --version -h --help)
     repeating_options=(--agent)
@@ -4736,6 +5507,184 @@ _godwit_access_addresses_remove() {
     # Offer option value completions
     case "${prev}" in
     '--node')
+        return
+        ;;
+    '--agent')
+        return
+        ;;
+    '--identity')
+        __godwit_add_completions -f
+        return
+        ;;
+    '--timeout')
+        return
+        ;;
+    '-o'|'--output')
+        __godwit_add_completions -W 'table'$'\n''json'
+        return
+        ;;
+    '--color')
+        __godwit_add_completions -W 'auto'$'\n''always'$'\n''never'
+        return
+        ;;
+    esac
+}
+
+_godwit_access_hosts() {
+    repeating_flags=()
+    non_repeating_flags=(--version -h --help)
+    repeating_options=()
+    non_repeating_options=()
+    __godwit_offer_flags_options 0
+
+    # Offer subcommand / subcommand argument completions
+    local -r subcommand="${unparsed_words[0]}"
+    unset 'unparsed_words[0]'
+    unparsed_words=("${unparsed_words[@]}")
+    case "${subcommand}" in
+    add|remove)
+        # Offer subcommand argument completions
+        "_godwit_access_hosts_${subcommand}"
+        ;;
+    *)
+        # Offer subcommand completions
+        COMPREPLY+=($(compgen -W 'add remove' -- "${cur}"))
+        ;;
+    esac
+}
+
+_godwit_access_hosts_add() {
+    repeating_flags=()
+    non_repeating_flags=(--raw --version -h --help)
+    repeating_options=(--agent)
+    non_repeating_options=(--user --identity --timeout -o --output --color)
+    __godwit_offer_flags_options 1
+
+    # Offer option value completions
+    case "${prev}" in
+    '--user')
+        return
+        ;;
+    '--agent')
+        return
+        ;;
+    '--identity')
+        __godwit_add_completions -f
+        return
+        ;;
+    '--timeout')
+        return
+        ;;
+    '-o'|'--output')
+        __godwit_add_completions -W 'table'$'\n''json'
+        return
+        ;;
+    '--color')
+        __godwit_add_completions -W 'auto'$'\n''always'$'\n''never'
+        return
+        ;;
+    esac
+}
+
+_godwit_access_hosts_remove() {
+    repeating_flags=()
+    non_repeating_flags=(--raw --version -h --help)
+    repeating_options=(--agent)
+    non_repeating_options=(--user --identity --timeout -o --output --color)
+    __godwit_offer_flags_options 1
+
+    # Offer option value completions
+    case "${prev}" in
+    '--user')
+        return
+        ;;
+    '--agent')
+        return
+        ;;
+    '--identity')
+        __godwit_add_completions -f
+        return
+        ;;
+    '--timeout')
+        return
+        ;;
+    '-o'|'--output')
+        __godwit_add_completions -W 'table'$'\n''json'
+        return
+        ;;
+    '--color')
+        __godwit_add_completions -W 'auto'$'\n''always'$'\n''never'
+        return
+        ;;
+    esac
+}
+
+_godwit_access_ports() {
+    repeating_flags=()
+    non_repeating_flags=(--version -h --help)
+    repeating_options=()
+    non_repeating_options=()
+    __godwit_offer_flags_options 0
+
+    # Offer subcommand / subcommand argument completions
+    local -r subcommand="${unparsed_words[0]}"
+    unset 'unparsed_words[0]'
+    unparsed_words=("${unparsed_words[@]}")
+    case "${subcommand}" in
+    add|remove)
+        # Offer subcommand argument completions
+        "_godwit_access_ports_${subcommand}"
+        ;;
+    *)
+        # Offer subcommand completions
+        COMPREPLY+=($(compgen -W 'add remove' -- "${cur}"))
+        ;;
+    esac
+}
+
+_godwit_access_ports_add() {
+    repeating_flags=()
+    non_repeating_flags=(--raw --version -h --help)
+    repeating_options=(--agent)
+    non_repeating_options=(--user --identity --timeout -o --output --color)
+    __godwit_offer_flags_options 1
+
+    # Offer option value completions
+    case "${prev}" in
+    '--user')
+        return
+        ;;
+    '--agent')
+        return
+        ;;
+    '--identity')
+        __godwit_add_completions -f
+        return
+        ;;
+    '--timeout')
+        return
+        ;;
+    '-o'|'--output')
+        __godwit_add_completions -W 'table'$'\n''json'
+        return
+        ;;
+    '--color')
+        __godwit_add_completions -W 'auto'$'\n''always'$'\n''never'
+        return
+        ;;
+    esac
+}
+
+_godwit_access_ports_remove() {
+    repeating_flags=()
+    non_repeating_flags=(--raw --version -h --help)
+    repeating_options=(--agent)
+    non_repeating_options=(--user --identity --timeout -o --output --color)
+    __godwit_offer_flags_options 1
+
+    # Offer option value completions
+    case "${prev}" in
+    '--user')
         return
         ;;
     '--agent')
