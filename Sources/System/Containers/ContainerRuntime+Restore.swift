@@ -42,7 +42,7 @@ extension ContainerRuntime {
                 nameServerFile: configuration.nameServerFile
             )
             // What arrives before its sockets are there would be answered with a reset.
-            try await makeNetwork(request.network, of: request.id, isHeld: true)
+            try await makeNetwork(request.network, of: request.id, isHeld: request.holdsFrames)
             if FileSystem.exists("\(request.folder)/layer.tar") {
                 try await unpackLayer("\(request.folder)/layer.tar", into: folder.upper)
             }
@@ -72,7 +72,7 @@ extension ContainerRuntime {
             // What fails from here on fails after it ran.
             noteRun(of: request.id)
             try requirePlace(of: running, in: cgroup)
-            if !request.staysLocked {
+            if request.holdsFrames, !request.staysLocked {
                 try await announce(request.id)
                 try await unlockNetwork(of: request.id)
             }

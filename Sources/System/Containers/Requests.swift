@@ -136,6 +136,8 @@ package struct RestoreRequest: Sendable {
     /// Whether what arrives goes on being held when the container runs, until `ContainerRuntime.unlockNetwork(of:)`:
     /// for a caller that has older frames to inject first.
     package var staysLocked = false
+    /// Whether frames are held while it is restored; that takes time, and only serves peers that are still connected.
+    package var holdsFrames = true
     /// Whether it is frozen when the node's lease expires; see ``StartRequest/isFenced``.
     package var isFenced = false
     /// What of the node it may use, and as whom; nil means all but Godwit's own, as anybody.

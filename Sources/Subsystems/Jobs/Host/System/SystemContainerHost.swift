@@ -213,6 +213,8 @@ package final class SystemContainerHost: ContainerHost, LogSource {
         request.stopSignal = plan.specification.container.stopSignal
         request.tcpEstablished = plan.specification.checkpoint.tcpEstablished
         (request.network, request.staysLocked) = (plan.network, plan.staysLocked)
+        // Requests wait in the proxy while an instance wakes. Only its migration has connections to keep.
+        request.holdsFrames = plan.staysLocked || plan.specification.service == nil
         request.isFenced = plan.isFenced
         request.pages = pages
         (request.securityContext, request.mounts) = (plan.securityContext, mounts(of: plan))
