@@ -133,7 +133,7 @@ struct RemedyTests {
             }
         #expect(quoted.count >= 8 && bare.count >= 15, "the sources are not read as they are written")
         for (key, file) in quoted.merging(bare, uniquingKeysWith: { first, _ in first }).sorted(by: { $0.key < $1.key })
-        where !Self.isKey(key) {
+        where !Self.isKey(key) && !Self.lookLikeKeys.contains(key) {
             Issue.record("\(file): there is no key '\(key)'")
         }
     }
@@ -146,6 +146,9 @@ struct RemedyTests {
             #expect(Self.isKey(key), "\(key)")
         }
     }
+
+    /// Values and file names that have the form of a key.
+    private static let lookLikeKeys = ["everyNode", "shop.example.org", "https.crt", "https.key"]
 
     /// Whether the agent's configuration or a job document has the key.
     private static func isKey(_ path: String) -> Bool {

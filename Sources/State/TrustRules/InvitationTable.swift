@@ -1,7 +1,7 @@
 package import JobModel
 package import StateCore
 
-/// Creates, redeems and revokes invitations. Version 10.
+/// Creates, redeems and revokes invitations; version 10.
 package enum InvitationCommand: SubsystemCommand {
     /// Does nothing when an invitation with this key exists, so that a request can be repeated.
     case createInvitation(Invitation)
