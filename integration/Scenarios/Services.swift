@@ -63,12 +63,19 @@ struct ServiceFailures: ServiceScenario {
 /// A service follows its load, down to no instance.
 struct ServiceScaling: ServiceScenario {
     static let name = "ServiceScaling"
-    static let promise =
-        "an idle service sleeps and wakes with its memory, and a latency objective is kept beside batch jobs without "
-        + "breaking a deadline"
+    static let promise = "an idle service sleeps and wakes with its memory, and a busy one gets more instances"
     static let module = "scaling"
     static let nodes = ["north3"]
+}
+
+/// The load of a service rises fourfold beside greedy jobs and a deadline.
+struct ServiceLatency: ServiceScenario {
+    static let name = "ServiceLatency"
+    static let promise = "a latency objective is kept beside batch jobs without breaking a deadline"
+    static let module = "latency"
+    static let nodes = ["north3"]
     static let needsWholeMachine = true
+    static let isLong = true
 }
 
 /// The figures of services on the page of performance.

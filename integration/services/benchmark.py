@@ -1,7 +1,7 @@
 """ServiceBenchmark: north3 has the ingress and runs the instances; north2 is the destination of a drain.
 
 `nomad.py` measures the peer in the same way. GODWIT_UPDATES is the number of updates. GODWIT_MODEL names a virtual
-environment of /usr/bin/python3 with onnxruntime and tokenizers, which also holds the files that `model.py` needs.
+environment of /usr/bin/python3 with onnxruntime and tokenizers 1.0, which also holds the files that `model.py` needs.
 """
 
 import os
@@ -14,7 +14,8 @@ from client import Load
 from cluster import Cluster, processes_of, reachable, resident_megabytes
 from expectations import eventually, expect, note
 from failures import drain, seconds_until_replaced
-from scaling import SLEEPY, await_sleep, step_load
+from latency import step_load
+from scaling import SLEEPY, await_sleep
 
 HERE = {"constraints": {"node": "north3"}}
 RATE = 200

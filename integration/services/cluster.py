@@ -185,6 +185,12 @@ class Service:
 
         return eventually(f"{count} ready instances of {self.name}", ready)
 
+    def expect_spread(self, *nodes: str) -> None:
+        found = sorted(instance["node"] for instance in self.await_ready(len(nodes)))
+        # A node that was slow to answer its probes gets no instance.
+        if found != sorted(nodes):
+            raise Late(f"the instances of {self.name} run on {found}")
+
 
 def processes_of(instance: dict[str, Any]) -> list[int]:
     """The servers in an instance's containers, as the kernel knows them."""

@@ -25,8 +25,7 @@ def life(cluster: Cluster) -> None:
     shop.apply(wait=False, START_MS="500")
     waits = {"after": [{"job": "shop", "on": "ready"}], "network": {"address": "automatic"}}
     cluster.submit("buyer", "get", "shop.godwit", 8080, retries={"limit": 5}, **waits)
-    nodes = {instance["node"] for instance in shop.await_ready(2)}
-    expect(nodes == {"north3", "south3"}, f"the instances run on {nodes}")
+    shop.expect_spread("north3", "south3")
     eventually("answers of both instances", lambda: len({shop.endpoint.get()["host"] for _ in range(6)}) == 2)
     cluster.godwit("job", "wait", "buyer", "--timeout", "60s")
     expect('"version":"1"' in cluster.godwit("job", "logs", "buyer"), "the job has printed no answer of the service")
@@ -63,9 +62,11 @@ def bad_versions(cluster: Cluster) -> None:
         bad.document["update"] = {"progressTimeout": "3s"}
         bad.apply(3, MODE="unready", status=1)
     load.expect_no_loss()
-    bad.document["update"] = {"readyFor": "3s"}
+    # A canary stays until enough requests have been compared, however slowly they come.
+    bad.document["update"] = {"canaries": 1}
     with Load(bad.endpoint, rate=100) as load:
-        bad.apply(4, MODE="errors", status=1)
+        bad.apply(4, MODE="errors", wait=False)
+        eventually("the failure of version 4", lambda: bad.show()["versions"][-1].get("failure") and load.lost)
         expect({instance["version"] for instance in bad.await_ready(2)} == {1}, "version 1 is not back")
     note(f"while version 4 answered with errors: {load}")
     expect(all(answer.body.get("version") == "4" for answer in load.lost), f"other requests were lost too: {load}")

@@ -12,8 +12,7 @@ import onnxruntime
 import tokenizers
 
 TOKEN = secrets.token_hex(4)
-tokenizer = tokenizers.Tokenizer.from_file("/model/tokenizer.json")
-tokenizer.no_padding()
+tokenizer = tokenizers.Tokenizer.from_file("/model/tokenizer.json").compile()
 session = onnxruntime.InferenceSession("/model/onnx/model.onnx")
 
 
