@@ -76,7 +76,9 @@ struct ServiceRequestTests {
             let eve = PeerIdentity.user(cluster: Self.flock, user: UserID(rawValue: "eve"), right: .submit)
             let removal = WireServiceChangeRequest.with { ($0.service, $0.remove) = ("shop", true) }
             #expect(await failure { _ = try await agent.ask(.serviceChange, removal, as: eve) }?.code == .forbidden)
-            #expect(await failure { _ = try await agent.ask(.servicePlan, Self.file(), as: eve) }?.code == .forbidden)
+            for method in [Method.servicePlan, .serviceApply] {
+                #expect(await failure { _ = try await agent.ask(method, Self.file(), as: eve) }?.code == .forbidden)
+            }
             #expect(try await agent.ask(.serviceChange, removal).service.state == "removing")
         }
     }

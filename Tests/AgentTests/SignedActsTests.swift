@@ -176,8 +176,10 @@ struct SignedActsTests {
             let methods = WireMethod.allCases.compactMap { try? rights.leader.assembly.routes.route(of: $0).method }
             // These name their job in field 1. Two others make one, and the scenario Forwarding tries the ports;
             // SharesTests tries the acts on several jobs. The list of kept output leaves out that of other users.
+            // ServiceRequestTests tries the services.
+            let ofServices: [WireMethod] = [.serviceApply, .servicePlan, .serviceChange]
             let naming = methods.filter {
-                $0.scope == .ownJob
+                $0.scope == .ownJob && !ofServices.contains($0.number)
                     && ![.jobSubmit, .checkpointImport, .portOpen, .portConnect, .jobSteer, .keptList].contains(
                         $0.number
                     )

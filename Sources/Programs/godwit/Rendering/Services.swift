@@ -18,13 +18,13 @@ extension Presentation {
     /// A service in one line.
     func serviceLine(_ service: WireService) -> String {
         let name = "service \(service.name)"
-        let ready = "\(service.ready) of \(count(service.desired, "instance")) ready"
+        let ready = "\(count(service.ready, "instance")) ready, \(service.desired) wanted"
         switch service.state {
         case "removed": return printable("\(name) is removed")
         case "removing": return printable("\(name) is being removed")
         case "canary" where service.isSettled: return printable("\(name): \(service.message)")
         default:
-            let facts = "version \(service.targetVersion), instances \(bounds(service)), \(ready)"
+            let facts = "version \(service.targetVersion), \(ready)"
             return printable("\(name) is \(service.state == "canary" ? "testing canaries" : service.state): \(facts)")
         }
     }
@@ -53,7 +53,7 @@ extension Presentation {
         fields.add("state", service.state, tone(of: service))
         fields.add("note", service.message)
         fields.add("version", version(service))
-        fields.add("instances", "\(service.ready) of \(service.desired) ready; set to \(bounds(service))")
+        fields.add("instances", "\(service.ready) ready, \(service.desired) wanted; set to \(bounds(service))")
         if service.guaranteeVcpus > 0 { fields.add("guarantee", "\(vcpus(service.guaranteeVcpus)) vCPUs each") }
         fields.add("scaling", limit(service), .warning)
         fields.add("routes", service.routes.joined(separator: ", "))

@@ -86,7 +86,10 @@ struct ServiceHandler: Sendable {
             reply.warnings.append(refusal.message)
             submission.specification.after = nil
         }
-        if !request.allowInfeasible, let (cause, message) = await jobs.obstacle(to: [submission], searches: true) {
+        // The network is on, but a node gets its addresses a moment after that.
+        var trial = submission
+        trial.specification.network = nil
+        if !request.allowInfeasible, let (cause, message) = await jobs.obstacle(to: [trial], searches: true) {
             throw RPCFailure.infeasible(nil, cause: Reason(cause), message)
         }
         let command = Command.service(.applyService(try await jobs.secrets.sealed(submission)))

@@ -106,7 +106,8 @@ extension ServiceView {
         }
         let unready = instances.filter { !$0.isServing && !$0.isAsleep && $0.instance?.retirement == nil }
         guard let job = unready.last(where: { $0.instance?.lastFailure != nil }) ?? unready.last else { return "" }
-        return "\(job.specification.name) is not ready: \(job.instance?.lastFailure ?? job.message)"
+        let stage = job.state == .running ? "Its readiness check has not passed yet." : job.message
+        return "\(job.specification.name) is not ready: \(job.instance?.lastFailure ?? stage)"
     }
 }
 
