@@ -247,7 +247,8 @@ struct NodeControllerCheckpointTests {
         await gate.reached()
         await bench.advance(2)
         #expect(gate.arrivals == 1)
-        #expect(bench.host.container(bench.key(second))?.isFrozen == false)
+        // Either may have got the slot.
+        #expect([first, second].count { bench.host.container(bench.key($0))?.isFrozen == true } == 1)
         gate.open()
         for id in [first, second] {
             try await bench.until(id, "it is there") { $0.newestGoodCheckpoint != nil && $0.state == .running }
