@@ -1,4 +1,5 @@
 import ClusterState
+import Foundation
 import JobModel
 import Testing
 
@@ -157,6 +158,36 @@ struct ServiceTests {
         #expect(shop.status.versions.map(\.failure) == [nil, failure])
         shop.run(.service(.failUpdate(service: shop.id, version: 1, failure: failure, time: shop.now)))
         #expect(shop.status.update?.phase == .paused)
+    }
+
+    @Test func `Copies of a version know for which job its environment was encrypted, across a rotation of keys`()
+        throws
+    {
+        var shop = Shop()
+        func addKey(_ number: UInt64) {
+            let shares = [KeyShare(recipient: "n1", box: "key")]
+            shop.run(.sealing(.addSealedKey(number: number, shares: shares, gossipKey: 0, time: shop.now)))
+        }
+        addKey(1)
+        var next = shop.submission()
+        next.specification.environment = [.init(name: "TOKEN", value: "")]
+        next.sealedEnvironment = SealedEnvironment(key: 1, box: "first")
+        shop.run(.service(.applyService(next)))
+        shop.serve()
+        let template = shop.status.versions[1].template
+        #expect(shop[1].sealedEnvironment?.job == next.id)
+
+        addKey(2)
+        #expect(Set(shop.bench.state.jobs(notSealedUnder: 2).map(\.id)) == [shop.id, template, shop[1].id])
+        shop.run(.sealing(.sealEnvironment(job: template, environment: SealedEnvironment(key: 2, box: "second"))))
+        // A new leader has nothing but the stored state.
+        shop.bench.state = try JSONDecoder().decode(ClusterState.self, from: JSONEncoder().encode(shop.bench.state))
+        shop.serve()
+        shop.run(.service(.restartService(service: shop.id, secret: nil, by: Bench.user, time: shop.now)))
+        shop.serve()
+        for record in [shop[2], shop[3], try #require(shop.bench.state.job(shop.id))] {
+            #expect(record.sealedEnvironment?.box == "second" && record.sealedEnvironment?.job == template)
+        }
     }
 
     @Test func `Old versions are dropped unless they are stable or have instances`() {
