@@ -84,7 +84,17 @@ struct InstancePlacementTests {
         #expect(bench.shop?.instances.last?.assignedNode == Bench.node(1))
     }
 
-    @Test func `Such an instance starts a machine`() {
+    @Test func `The replacement of an instance on a draining node takes an exhausted one`() {
+        var bench = Bench()
+        for number in 1...2 { bench.node(number) }
+        bench.createService()
+        for _ in 1...2 { bench.addInstance() }
+        bench.scale(guarantee: 1, limit: .noCapacity)
+        bench.apply(.node(.drain(node: Bench.node(2), restartsJobs: false, by: Bench.user, time: Bench.start)))
+        #expect(bench.addInstance() == Bench.node(1))
+    }
+
+    @Test func `Such an instance starts a machine, which stays until the instance has stopped`() throws {
         var cloud = Cloud(vcpus: 4)
         cloud.length = 10_000
         cloud.set()
@@ -93,6 +103,17 @@ struct InstancePlacementTests {
         cloud.bench.scale(guarantee: 1, limit: .noCapacity)
         cloud.bench.addInstance()
         cloud.run(60, "a-1 on")
-        #expect(cloud.bench.shop?.instances.last?.node == NodeID(rawValue: "a-1"))
+        let instance = try #require(cloud.bench.shop?.instances.last)
+        #expect(instance.node == NodeID(rawValue: "a-1"))
+        cloud.run(200, "a-1 on")
+
+        let (id, time) = (instance.id, cloud.time)
+        cloud.bench.apply(.service(.retireInstance(job: id, purpose: .stop, time: time)))
+        cloud.bench.apply(.service(.stopInstance(job: id, time: time)))
+        let exit = ContainerExit.exited(code: 0)
+        cloud.bench.apply(
+            .job(.exited(job: id, incarnation: instance.incarnation, exit: exit, consumed: nil, time: time))
+        )
+        cloud.run(200, "")
     }
 }

@@ -16,13 +16,14 @@ extension ClusterState {
 
     /// The nodes on which a further instance would not help, because its service already lacks CPU there.
     ///
-    /// An instance that the service's minimum or an update needs takes any node.
+    /// An instance that the service's minimum, an update or a drain needs takes any node.
     func exhaustedNodes(for job: JobRecord) -> [NodeID] {
         guard job.state == .queued, job.instance?.wasReady == false, let service = job.parent.flatMap(self.service),
             service.status.limit == .noCapacity, service.status.update == nil,
             case .range(let minimum, _) = service.bounds
         else { return [] }
         let nodes = service.instances.filter(\.isServing).compactMap(\.node)
-        return nodes.count >= minimum ? Set(nodes).sorted() : []
+        let isDraining = nodes.contains { node($0)?.isDraining == true }
+        return nodes.count >= minimum && !isDraining ? Set(nodes).sorted() : []
     }
 }
