@@ -62,12 +62,15 @@ def ingress(setting: Setting) -> None:
     setting.afterwards(first, "godwit service remove shop --wait")
     first.run("echo GODWIT_INGRESS_HTTP=80 >>/etc/default/godwitd; systemctl restart godwitd", seconds=180)
     service = {"service": "shop", "image": {"rootfs": ROOTFS}, "port": 8080, "route": {"host": "shop.example.org"}}
+    # Under emulation the only voter may be stopped for longer than a lease lasts.
+    service["onPartition"] = "continue"
 
     def expect_answer(version: str) -> None:
         answer = first.run("curl --silent --fail --max-time 10 --header 'Host: shop.example.org' http://127.0.0.1/")
         expect_equal("the answer", answer, version)
 
     def apply(version: str) -> None:
+        eventually(lambda: expect(first.ask("status").get("leader"), f"{first.name} knows no leader"))
         document = json.dumps(service | {"command": ["sh", "/workload", version, "serve"]})
         first.run(f"echo {shlex.quote(document)} | godwit service apply - --wait", seconds=240)
         eventually(lambda: expect_answer(version))

@@ -37,10 +37,11 @@ class Node(Machine):
 
     def found_cluster(self) -> None:
         if self.run("test -e /etc/godwit/node.pem || echo missing"):
+            # The upgrade check runs this with the previous release, which knows --role only for nodes.
             self.run(
                 "godwit ca init --cluster home; "
                 'godwit ca issue --node "$(hostname -s)" --site here --out /etc/godwit/node.pem; '
-                'godwit ca issue --user "$(id -un)" --role admin --out ~/.config/godwit/identity.pem'
+                'godwit ca issue --user "$(id -un)" --right admin --out ~/.config/godwit/identity.pem'
             )
         self.start_agent()
 
