@@ -74,6 +74,9 @@ extension JobRunner {
     /// How often a restore takes another copy of the same generation, when the one that is here turns out to be bad.
     private static let copyTries = 3
 
+    /// A smaller instance gets all its memory first: a request touches so many pages that faulting them in is slower.
+    private static let eagerWakeLimit = ByteCount.gibibytes(1)
+
     /// Restores once.
     ///
     /// Also returns the memory that is still to come, why post-copy was not possible, and the code of a failure.
@@ -106,6 +109,8 @@ extension JobRunner {
             host: host,
             images: images,
             logger: logger,
+            lazyObstacle: plan.specification.service != nil && candidate.rawBytes < Self.eagerWakeLimit
+                ? "page faults would delay its first request" : nil,
             onDamage: { generation, reason in await self.noteDamage(generation, reason) }
         )
         await offerGivingUp { shell.giveUp($0) }
