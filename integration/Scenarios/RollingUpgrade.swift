@@ -216,7 +216,7 @@ private struct UpgradeStory {
         let line = told.split(separator: " audit ").first { $0.contains("user/open") }
         try expect(line?.contains("as claimed by \(other.name)") == true, "the old act is told as: \(line ?? "")")
         try expect(
-            passed.status != 0 && passed.text.contains("godwit access open unsigned-acts"),
+            passed.status != 0 && passed.text.contains("godwit access relax signed-requests"),
             "an unsigned act through \(other.name): \(passed.text)"
         )
         try expect(direct.status == 0, "an unsigned act at the leader: \(direct.text)")
