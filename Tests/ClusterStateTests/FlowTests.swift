@@ -116,7 +116,11 @@ struct FlowTests {
     @Test(arguments: [(0, "success end", "queued"), (1, "failure end", "cancelled")])
     mutating func dependentsFollowTheEnd(code: Int, ready: String, last: String) throws {
         submit(try submission("a"))
-        for on in JobSpecification.Dependency.Condition.allCases { submit(try submission("\(on)", after: [("a", on)])) }
+        let early = try submission("ready", after: [("a", .ready)])
+        #expect(bench.refusal(.job(.submit(early)))?.message.contains("is not a service") == true)
+        for on in JobSpecification.Dependency.Condition.allCases where on != .ready {
+            submit(try submission("\(on)", after: [("a", on)]))
+        }
         submit(try submission("last", after: [("success", .success), ("a", .end)]))
         try expect(ready: "a", "last", says: "and 1 more")
         try run("a", code: Int32(code))
