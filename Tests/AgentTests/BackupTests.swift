@@ -36,12 +36,17 @@ struct BackupTests {
         return backup
     }
 
-    private static func restore(_ backup: WireClusterBackup, as name: String, in folder: String) async throws {
+    private static func restore(
+        _ backup: WireClusterBackup,
+        as name: String,
+        in folder: String,
+        probing nodes: [String] = ["a", "b"]
+    ) async throws {
         var configuration = AgentConfiguration(role: .worker)
         configuration.folders.state = folder
         let identity = PeersInMemoryNetwork.identity(NodeID(rawValue: name))
         try await AgentProgram.restore(backup, as: identity, configuration) { _, addresses in
-            #expect(addresses.map(\.node.rawValue).sorted() == ["a", "b"])
+            #expect(addresses.map(\.node.rawValue).sorted() == nodes)
         }
     }
 
@@ -77,6 +82,31 @@ struct BackupTests {
             #expect(began.duration(to: bench.clock.now) >= bench.fencing.lossDelay)
             let container = try #require(restored.host.running.first.flatMap(restored.host.container))
             #expect(container.plan.specification.environment.map(\.value) == [Self.value])
+            await restored.kill()
+            try await store.close()
+        }
+    }
+
+    @Test func `A service keeps its version and its encrypted environment`() async throws {
+        try await ClusterBench.with(["a"]) { bench, agents in
+            let document = """
+                {service: shop, image: "docker://shop:1", port: 8080, resources: {cpus: 0.1, memory: 64MiB},
+                 env: {TOKEN: \(Self.value)}}
+                """
+            let request = WireServiceApplyRequest.with { $0.document.content = Data(document.utf8) }
+            _ = try await agents[0].ask(.networkSet, .with { $0.enabled = true })
+            _ = try await ClusterBench.oncePossible { try await agents[0].ask(.serviceApply, request) }
+            let backup = try await Self.backup(asking: agents[0])
+            await agents[0].kill()
+
+            let folder = "\(bench.folder)/a"
+            try FileSystem.removeAll("\(folder)/\(OwnKeys.fileName)")
+            try await Self.restore(backup, as: "a", in: folder, probing: ["a"])
+            let (store, _) = try await StateStore.open(folder: folder + "/state")
+            let restored = try await bench.agent("a", store: store)
+            // The handler can tell only if it decrypts the stored environment.
+            let reply = try await ClusterBench.oncePossible { try await restored.ask(.serviceApply, request) }
+            #expect(reply.change == "unchanged" && reply.version == 1)
             await restored.kill()
             try await store.close()
         }
