@@ -47,15 +47,15 @@ package struct SitePlan: Sendable {
             if let since = state.sites[site].cutOffSince {
                 guard silence < limit, nodes.contains(where: { liveness.hasHeard($0.node) }) else { continue }
                 let jobs = Set(Self.jobs(at: site, state).map(\.id)).union(told.removeValue(forKey: site) ?? [])
-                let sentence = "Site \(site) is back after \(max(.zero, now - since).text)."
+                let event = JobEvent.siteBack(site, after: max(.zero, now - since))
                 commands.append(.site(.setCutOff(site: site, since: nil, time: now)))
-                commands += Self.notes(jobs.sorted().compactMap(state.job), now) { _ in sentence }
+                commands += Self.notes(jobs.sorted().compactMap(state.job), now) { _ in event }
             } else if silence >= limit, nodes.contains(where: { $0.state != .joining }) {
                 let jobs = Self.jobs(at: site, state)
                 let cut = CutOff(site, since: now - silence, state, liveness.configuration)
                 told[site] = Set(jobs.map(\.id))
                 commands.append(.site(.setCutOff(site: site, since: now - silence, time: now)))
-                commands += Self.notes(jobs, now) { cut.sentence(for: $0) }
+                commands += Self.notes(jobs, now) { .siteCutOff(cut, for: $0) }
             }
         }
         return commands
@@ -81,10 +81,8 @@ package struct SitePlan: Sendable {
         state.activeJobs.filter { $0.state.mayHaveContainer && $0.node.flatMap(state.node)?.site == site }
     }
 
-    private static func notes(_ jobs: [JobRecord], _ now: Timestamp, _ sentence: (JobRecord) -> String) -> [Command] {
-        let notes = jobs.filter { !$0.state.isFinal }.map {
-            Decision(time: now, job: $0.id, kind: .warned, sentence: sentence($0))
-        }
+    private static func notes(_ jobs: [JobRecord], _ now: Timestamp, _ event: (JobRecord) -> JobEvent) -> [Command] {
+        let notes = jobs.filter { !$0.state.isFinal }.map { event($0).decision(for: $0.id, at: now) }
         return stride(from: 0, to: notes.count, by: noteLimit).map {
             .job(.note(Array(notes[$0...].prefix(noteLimit))))
         }

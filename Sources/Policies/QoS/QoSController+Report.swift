@@ -34,24 +34,8 @@ extension QoSController {
     ) -> (condition: JobCondition, decision: Decision)? {
         guard let deadline = job.deadline else { return nil }
         let slack = deadline - end
-        let isMet = slack >= .zero
-        let difference = Duration.seconds(abs(slack.inSeconds)).text
-        let consumed = "it used \(job.consumed.text) of CPU time"
-        return (
-            isMet ? .met : .missed,
-            Decision(
-                time: end,
-                job: job.id,
-                kind: isMet ? .deadlineMet : .deadlineMissed,
-                sentence: isMet
-                    ? "It met its deadline with \(difference) to spare; \(consumed)."
-                    : "It missed its deadline by \(difference); \(consumed).",
-                numbers: [
-                    .init(name: "slackSeconds", value: slack.inSeconds),
-                    .init(name: "consumedCPUSeconds", value: job.consumed.inSeconds),
-                ]
-            )
-        )
+        let event = JobEvent.ended(slack: slack, consumed: job.consumed)
+        return (slack >= .zero ? .met : .missed, event.decision(for: job.id, at: end))
     }
 
     func finish(_ job: JobView, _ situation: Situation, _ outcome: Outcome) -> JobAllocation {
@@ -108,35 +92,20 @@ extension QoSController {
         _ outcome: inout Outcome
     ) {
         let now = situation.now
+        func note(_ event: JobEvent) { outcome.decisions.append(event.decision(for: job.id, at: now)) }
         if work.left <= 0 {
             outcome.condition = .missed
             guard !memory.isMissTold else { return }
             memory.isMissTold = true
-            outcome.decisions.append(
-                Decision(
-                    time: now,
-                    job: job.id,
-                    kind: .deadlineMissed,
-                    sentence: "It has missed its deadline: \(consumedText(job))." + outsideText(job.id),
-                    numbers: [.init(name: "consumedCPUSeconds", value: job.consumed.inSeconds)]
-                )
-            )
+            note(.deadlinePassed(job, withheld: withheld(from: job.id)))
             return
         }
         if work.overrun > 0, !memory.isOverrunTold, job.policy == .deadline {
             memory.isOverrunTold = true
-            outcome.decisions.append(
-                Decision(
-                    time: now,
-                    job: job.id,
-                    kind: .warned,
-                    sentence: "It needs more than was declared: \(consumedText(job)), and it is still running. Up to"
-                        + " \(Duration.seconds(work.most).text) of further CPU time is planned.",
-                    numbers: [.init(name: "plannedCPUSeconds", value: work.most)]
-                )
-            )
+            note(.needsMoreThanDeclared(job, work))
         }
         let late = (memory.predictedEnd ?? now) - now > .seconds(work.left)
+        let predicted = memory.predictedEnd.map { ($0 - now).inSeconds } ?? work.left
         let isDoubtful = memory.isSurrendered || (late && job.isRunning)
         if isDoubtful {
             memory.safeSince = nil
@@ -144,7 +113,15 @@ extension QoSController {
             memory.riskSince = since
             if !memory.isAtRisk, now - since >= configuration.riskDelay {
                 memory.isAtRisk = true
-                outcome.decisions.append(risk(job, work, situation, memory))
+                note(
+                    .deadlineAtRisk(
+                        job,
+                        work,
+                        predicted: predicted,
+                        isSurrendered: memory.isSurrendered,
+                        withheld: withheld(from: job.id)
+                    )
+                )
             }
         } else if !late, job.isRunning || memory.predictedEnd != nil {
             memory.riskSince = nil
@@ -152,7 +129,7 @@ extension QoSController {
             memory.safeSince = since
             if memory.isAtRisk, now - since >= configuration.riskDelay * 2 {
                 memory.isAtRisk = false
-                outcome.decisions.append(safe(job, work, situation, memory))
+                note(.deadlineSafe(work, predicted: predicted))
             }
         }
         if memory.isAtRisk {
@@ -170,73 +147,8 @@ extension QoSController {
         return ratio < 1 ? .underprogress : .ontime
     }
 
-    private func risk(_ job: JobView, _ work: RemainingWork, _ situation: Situation, _ memory: Memory) -> Decision {
-        let remaining = work.work(0.5)
-        let fastest = remaining / work.limit(0.5)
-        let predicted = memory.predictedEnd.map { ($0 - situation.now).inSeconds } ?? work.left
-        let isOutOfReach = fastest > work.left
-        let overrun = Overrun(needed: isOutOfReach ? fastest : predicted, left: work.left)
-        var sentence: String
-        if isOutOfReach {
-            sentence =
-                "It will miss its deadline\(overrun.amount("at least")): even on the \(VCPUCount(work.limit(0.5))) vCPUs that it"
-                + " can use, \(overrun.comparison)."
-        } else if memory.isSurrendered, job.hasNoPromise == true {
-            sentence = "It will probably miss its deadline\(overrun.amount("about")); that deadline was not admitted."
-        } else if memory.isSurrendered {
-            sentence =
-                "It will miss its deadline\(overrun.amount("about")): this node cannot meet all deadlines, and the other jobs have"
-                + " a higher weight or need less CPU (this job's weight is \(job.weight.text(decimals: 2)))."
-        } else {
-            sentence = "It may miss its deadline\(overrun.amount("about")): at its current pace, \(overrun.comparison)."
-        }
-        sentence += outsideText(job.id)
-        return Decision(
-            time: situation.now,
-            job: job.id,
-            kind: .deadlineAtRisk,
-            sentence: sentence,
-            numbers: [
-                .init(name: "remainingCPUSeconds", value: remaining),
-                .init(name: "deadlineSeconds", value: work.left),
-                .init(name: "lateSeconds", value: max(0, (isOutOfReach ? fastest : predicted) - work.left)),
-                .init(name: "weight", value: job.weight),
-            ]
-        )
-    }
-
-    private func safe(_ job: JobView, _ work: RemainingWork, _ situation: Situation, _ memory: Memory) -> Decision {
-        let early = work.left - (memory.predictedEnd.map { ($0 - situation.now).inSeconds } ?? work.left)
-        return Decision(
-            time: situation.now,
-            job: job.id,
-            kind: .deadlineSafe,
-            sentence:
-                "It will be on time again, about \(Duration.seconds(early).text) early.",
-            numbers: [
-                .init(name: "remainingCPUSeconds", value: work.work(0.5)),
-                .init(name: "deadlineSeconds", value: work.left),
-                .init(name: "slackSeconds", value: early),
-            ]
-        )
-    }
-
     /// What programs outside have to do with a late job, after a space; empty when that is less than a second.
-    package func outsideText(_ job: JobID) -> String {
-        let withheld = withheld(from: job)
-        guard withheld >= .seconds(1) else { return "" }
-        return " Programs outside Godwit took \(withheld.inSeconds.text(decimals: 0)) s of CPU time that it needed."
-    }
-
-    private func consumedText(_ job: JobView) -> String {
-        switch job.objective {
-        case .cpuTime(let amount, _):
-            "it has used \(job.consumed.text) of the declared \(amount.text) of CPU time"
-        case .iterations(let count, _, _, _):
-            "\(job.completedIterations) of \(count) iterations are done"
-        case nil: "it has used \(job.consumed.text) of CPU time"
-        }
-    }
+    package func outsideText(_ job: JobID) -> String { JobEvent.outsideText(withheld(from: job)) }
 
     // MARK: Changes of allocation
 
@@ -253,68 +165,7 @@ extension QoSController {
         }
         memory.told = outcome.allocation
         memory.toldAt = situation.now
-        let amount = VCPUCount(outcome.allocation)
-        let verb: String
-        if let told {
-            verb = "\(outcome.allocation > told ? "Raised" : "Lowered") from \(VCPUCount(told)) to \(amount) vCPUs"
-        } else {
-            verb = "Starts with \(amount) vCPUs"
-        }
-        // The number before tells a change by the policy from one by a user.
-        var numbers: [Decision.Number] = [
-            .init(name: "previousVCPUs", value: told ?? 0), .init(name: "allocationVCPUs", value: outcome.allocation),
-        ]
-        if let work = outcome.work {
-            numbers.append(.init(name: "remainingCPUSeconds", value: work.work(0.5)))
-            numbers.append(.init(name: "deadlineSeconds", value: work.left))
-            if let required = work.required { numbers.append(.init(name: "requiredVCPUs", value: required)) }
-        }
-        outcome.decisions.append(
-            Decision(
-                time: situation.now,
-                job: job.id,
-                kind: .resized,
-                sentence: "\(verb): \(reason(job, outcome, situation)).",
-                numbers: numbers
-            )
-        )
-    }
-
-    private func reason(_ job: JobView, _ outcome: Outcome, _ situation: Situation) -> String {
-        switch outcome.cause {
-        case .paper: return "the paper policy says so"
-        case .pinned where job.isHeldForArray == true: return "the admitted deadline of its array needs them"
-        case .pinned: return "it was set by hand"
-        case .service where job.isStarting == true: return "it is starting"
-        case .service:
-            let guarantee = job.guarantee ?? .zero
-            let isShort = outcome.allocation < guarantee.rawValue - 0.05
-            return "its service is guaranteed \(guarantee) vCPUs"
-                + (isShort ? ", but deadlines and other instances leave no more" : "")
-        case .bestEffort(let held):
-            let others =
-                situation.jobs.contains { $0.guarantee != nil } ? "services and deadlines" : "jobs with deadlines"
-            return
-                "it has no deadline, and \(others) need \(VCPUCount(held)) of \(VCPUCount(situation.capacity)) vCPUs"
-        case .surrendered where job.hasNoPromise == true:
-            return "its deadline was not admitted, so it gets only idle CPU"
-        case .surrendered: return "its deadline cannot be met together with the others, so it gets only idle CPU"
-        case .overdue: return "its deadline has passed, so it gets only idle CPU"
-        case .kept(let needed, let quantile):
-            guard let work = outcome.work else { return "its deadline is kept" }
-            let remaining = work.work(0.5)
-            var text =
-                "\(Duration.seconds(remaining).text) of CPU time is still to do in \(Duration.seconds(work.left).text)"
-            let reserve = (work.work(quantile) / remaining - 1) * 100
-            if reserve >= 1 { text += ", with \(reserve.text(decimals: 0)) % in reserve" }
-            if outcome.allocation > needed + 0.05 {
-                text += "; \(VCPUCount(needed)) would be enough, and the rest is spare capacity"
-            } else if let limit = job.cpuLimit, outcome.allocation > limit.rawValue - 0.05 {
-                text += "; its own CPU limit is \(limit) vCPUs"
-            } else if outcome.allocation < (work.required ?? 0) - 0.05 {
-                text += "; earlier deadlines go first"
-            }
-            return text
-        }
+        let event = JobEvent.allocationChanged(job, from: told, to: outcome, in: situation)
+        outcome.decisions.append(event.decision(for: job.id, at: situation.now))
     }
 }

@@ -279,25 +279,13 @@ package struct QoSController: Sendable, Codable, Equatable {
         outcome.allocation = share
         outcome.condition = memory.paperCondition ?? .ontime
         guard job.isRunning else { return }
-        func move(to condition: JobCondition, because reason: String, numbers: [Decision.Number]) {
+        func move(to condition: JobCondition, because finding: PaperFinding) {
             memory.paperCondition = condition
             outcome.condition = condition
             outcome.allocation = PaperPolicy.share(after: share, condition: condition, configuration: configuration)
             guard outcome.allocation != share else { return }
-            let verb = outcome.allocation > share ? "Raised" : "Lowered"
-            outcome.decisions.append(
-                Decision(
-                    time: now,
-                    job: job.id,
-                    kind: .resized,
-                    sentence:
-                        "\(verb) from \(VCPUCount(share)) to \(VCPUCount(outcome.allocation)) vCPUs by the paper policy: \(reason).",
-                    numbers: numbers + [
-                        .init(name: "previousVCPUs", value: share),
-                        .init(name: "allocationVCPUs", value: outcome.allocation),
-                    ]
-                )
-            )
+            let event = JobEvent.resizedByPaperPolicy(from: share, to: outcome.allocation, because: finding)
+            outcome.decisions.append(event.decision(for: job.id, at: now))
         }
         switch objective {
         case .cpuTime(let amount, let frame):
@@ -311,20 +299,17 @@ package struct QoSController: Sendable, Codable, Equatable {
                 maxOverprogress: job.maxOverprogress,
                 under: configuration.paperUnder
             )
-            let bound =
-                condition == .overprogress
-                ? "over \(((1 + job.maxOverprogress) * 100).text(decimals: 0)) %"
-                : "under \((configuration.paperUnder * 100).text(decimals: 0)) %"
+            let isOver = condition == .overprogress
+            let bound = isOver ? 1 + job.maxOverprogress : configuration.paperUnder
             move(
                 to: condition,
-                because:
-                    "\(job.consumed.inSeconds.text(decimals: 0)) of \(desired.inSeconds.text(decimals: 0)) desired CPU s"
-                    + " were consumed (\((performance * 100).text(decimals: 0)) %), \(bound)",
-                numbers: [
-                    .init(name: "performance", value: performance),
-                    .init(name: "consumedCPUSeconds", value: job.consumed.inSeconds),
-                    .init(name: "desiredCPUSeconds", value: desired.inSeconds),
-                ]
+                because: .performance(
+                    performance,
+                    consumed: job.consumed,
+                    desired: desired,
+                    isOver: isOver,
+                    bound: bound
+                )
             )
         case .iterations(let count, let expected, let startOverhead, let frame):
             guard job.completedIterations > memory.paperCompleted, job.completedIterations < count else { break }
@@ -341,16 +326,10 @@ package struct QoSController: Sendable, Codable, Equatable {
                 maxOverprogress: job.maxOverprogress,
                 configuration: configuration
             )
-            let side = end > window.upperBound ? "later" : "earlier"
+            let remaining = count - job.completedIterations
             move(
                 to: PaperPolicy.condition(predictedEnd: end, window: window),
-                because:
-                    "the predicted end, \((end - job.submitted).text) after submission, is \(side) than its window of"
-                    + " \((window.lowerBound - job.submitted).text) to \((window.upperBound - job.submitted).text)",
-                numbers: [
-                    .init(name: "predictedEndSeconds", value: (end - job.submitted).inSeconds),
-                    .init(name: "remainingIterations", value: Double(count - job.completedIterations)),
-                ]
+                because: .predictedEnd(end, window: window, submitted: job.submitted, remainingIterations: remaining)
             )
         }
     }

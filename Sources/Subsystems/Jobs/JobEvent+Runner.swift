@@ -87,6 +87,14 @@ extension JobEvent {
                 + "is cancelled."
         )
     }
+
+    static func cloned(from source: JobID, generation: CheckpointGeneration) -> Self {
+        Self(.transferred, code: "cloned", "Started from checkpoint \(generation) of \(source).")
+    }
+
+    static func cloneFailed(_ problem: String) -> Self {
+        Self(.warned, code: "cloneFailed", "Starts cold, because it could not be cloned: \(problem)")
+    }
 }
 
 extension Command {

@@ -58,11 +58,8 @@ struct ArrayDeadlines: Sendable {
             let end = inventory.course(of: array, demand)?.end, end > deadline.seconds
         else { return nil }
         told.insert(array.id)
-        let estimator = (end < 9e9 ? Timestamp(seconds: end) : nil).map {
-            "On the running and booting nodes it ends at \($0.secondsText), \(($0 - deadline).text) late."
-        }
-        let sentence = "\(cause) \(estimator ?? "No running or booting node can run its tasks.")"
-        return .job(.note([Decision(time: inventory.now, job: array.id, kind: .deadlineAtRisk, sentence: sentence)]))
+        let event = JobEvent.arrayLate(end: end < 9e9 ? Timestamp(seconds: end) : nil, deadline: deadline, after: cause)
+        return .job(.note([event.decision(for: array.id, at: inventory.now)]))
     }
 
     private static func delay(in inventory: MachineInventory) -> String? {

@@ -95,10 +95,8 @@ package struct ScalingPlan: Sendable {
         for record in waiting {
             let (job, old) = (PlacementCandidate(record, now: now), before[record.id])
             let failure = old.flatMap { look.failures[$0.machine] }
-            func tell(_ kind: Decision.Kind, _ sentence: String) {
-                outcome.commands.append(
-                    .job(.note([Decision(time: now, job: record.id, kind: kind, sentence: sentence)]))
-                )
+            func tell(_ event: JobEvent) {
+                outcome.commands.append(.job(.note([event.decision(for: record.id, at: now)])))
             }
             let way = cover.cover(job)
             follow(way, for: record, &look)
@@ -106,9 +104,7 @@ package struct ScalingPlan: Sendable {
                 let (name, end) = (look.inventory.records[number].name, now + .seconds(cover.time(of: job, on: number)))
                 awaited[record.id] = (name, old?.isLate ?? false)
                 outcome.estimator.append("Job '\(record.specification.name)' waits for \(name), to meet its deadline.")
-                if let failure {
-                    tell(.warned, "\(failure) With \(name) the job is still on time: \(end.secondsText).")
-                }
+                if let failure { tell(.stillOnTime(with: name, end: end, after: failure)) }
             }
             guard way == nil else { continue }
             let alone = cover.timeWithoutMachines(of: job)
@@ -116,7 +112,7 @@ package struct ScalingPlan: Sendable {
                 let (name, end) = (look.inventory.records[number].name, now + .seconds(time))
                 awaited[record.id] = (name, true)
                 guard old?.isLate != true else { continue }
-                tell(.deadlineAtRisk, "Machine \(name) comes too late; the job ends at \(end.secondsText) at best.")
+                tell(.machineTooLate(name, end: end))
             } else {
                 let end = alone.map { now + .seconds($0) }
                 let rest = end.map { "It runs on the existing nodes, until about \($0.secondsText)." }

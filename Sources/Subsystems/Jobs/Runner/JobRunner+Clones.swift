@@ -28,15 +28,13 @@ extension JobRunner {
             await offerGivingUp { shell.giveUp($0) }
             switch await shell.run() {
             case .running:
-                await note(
-                    JobEvent(.transferred, code: "cloned", "Started from checkpoint \(entry.generation) of \(source).")
-                )
+                await note(.cloned(from: source, generation: entry.generation))
                 return true
             case .failed(let reason, _): failure = reason
             case .startOver(let passedOver): failure = passedOver.last?.reason ?? "the restore failed"
             }
         } catch { failure = (error as? RestoreProblem)?.reason ?? "\(error)" }
-        await note(JobEvent(.warned, code: "cloneFailed", "Starts cold, because it could not be cloned: \(failure)"))
+        await note(.cloneFailed(failure))
         return false
     }
 }

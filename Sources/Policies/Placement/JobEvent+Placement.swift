@@ -1,0 +1,28 @@
+import JobModel
+import ClusterState
+
+// What the leader's plans for sites and machines add to a job's history.
+extension JobEvent {
+    static func siteCutOff(_ cutOff: CutOff, for job: JobRecord) -> Self { Self(.warned, cutOff.sentence(for: job)) }
+
+    static func siteBack(_ site: SiteID, after absence: Duration) -> Self {
+        Self(.warned, "Site \(site) is back after \(absence.text).")
+    }
+
+    /// `failure` is a sentence on the machine that the job waited for before.
+    static func stillOnTime(with machine: NodeID, end: Timestamp, after failure: String) -> Self {
+        Self(.warned, "\(failure) With \(machine) the job is still on time: \(end.secondsText).")
+    }
+
+    static func machineTooLate(_ machine: NodeID, end: Timestamp) -> Self {
+        Self(.deadlineAtRisk, "Machine \(machine) comes too late; the job ends at \(end.secondsText) at best.")
+    }
+
+    /// `cause` is a sentence on a machine that failed or is overdue; `end` is nil when no node can run the tasks.
+    static func arrayLate(end: Timestamp?, deadline: Timestamp, after cause: String) -> Self {
+        let estimate = end.map {
+            "On the running and booting nodes it ends at \($0.secondsText), \(($0 - deadline).text) late."
+        }
+        return Self(.deadlineAtRisk, "\(cause) \(estimate ?? "No running or booting node can run its tasks.")")
+    }
+}

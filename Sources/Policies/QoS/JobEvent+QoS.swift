@@ -1,0 +1,163 @@
+import JobModel
+
+// How a job stands with its deadline. `predicted` is in seconds from now, and `withheld` is the CPU time that programs
+// outside Godwit took from the job.
+extension JobEvent {
+    static func ended(slack: Duration, consumed: Duration) -> Self {
+        let isMet = slack >= .zero
+        let difference = Duration.seconds(abs(slack.inSeconds)).text
+        let used = "it used \(consumed.text) of CPU time"
+        return Self(
+            isMet ? .deadlineMet : .deadlineMissed,
+            isMet
+                ? "It met its deadline with \(difference) to spare; \(used)."
+                : "It missed its deadline by \(difference); \(used).",
+            ["slackSeconds": slack.inSeconds, "consumedCPUSeconds": consumed.inSeconds]
+        )
+    }
+
+    static func deadlinePassed(_ job: JobView, withheld: Duration) -> Self {
+        Self(
+            .deadlineMissed,
+            "It has missed its deadline: \(consumedText(job))." + outsideText(withheld),
+            ["consumedCPUSeconds": job.consumed.inSeconds]
+        )
+    }
+
+    static func needsMoreThanDeclared(_ job: JobView, _ work: RemainingWork) -> Self {
+        Self(
+            .warned,
+            "It needs more than was declared: \(consumedText(job)), and it is still running. Up to"
+                + " \(Duration.seconds(work.most).text) of further CPU time is planned.",
+            ["plannedCPUSeconds": work.most]
+        )
+    }
+
+    static func deadlineAtRisk(
+        _ job: JobView,
+        _ work: RemainingWork,
+        predicted: Double,
+        isSurrendered: Bool,
+        withheld: Duration
+    ) -> Self {
+        let remaining = work.work(0.5)
+        let fastest = remaining / work.limit(0.5)
+        let isOutOfReach = fastest > work.left
+        let overrun = Overrun(needed: isOutOfReach ? fastest : predicted, left: work.left)
+        let sentence: String
+        if isOutOfReach {
+            sentence =
+                "It will miss its deadline\(overrun.amount("at least")): even on the \(VCPUCount(work.limit(0.5))) vCPUs that it"
+                + " can use, \(overrun.comparison)."
+        } else if isSurrendered, job.hasNoPromise == true {
+            sentence = "It will probably miss its deadline\(overrun.amount("about")); that deadline was not admitted."
+        } else if isSurrendered {
+            sentence =
+                "It will miss its deadline\(overrun.amount("about")): this node cannot meet all deadlines, and the other jobs have"
+                + " a higher weight or need less CPU (this job's weight is \(job.weight.text(decimals: 2)))."
+        } else {
+            sentence = "It may miss its deadline\(overrun.amount("about")): at its current pace, \(overrun.comparison)."
+        }
+        let late = max(0, (isOutOfReach ? fastest : predicted) - work.left)
+        return Self(
+            .deadlineAtRisk,
+            sentence + outsideText(withheld),
+            ["remainingCPUSeconds": remaining, "deadlineSeconds": work.left, "lateSeconds": late, "weight": job.weight]
+        )
+    }
+
+    static func deadlineSafe(_ work: RemainingWork, predicted: Double) -> Self {
+        let early = work.left - predicted
+        return Self(
+            .deadlineSafe,
+            "It will be on time again, about \(Duration.seconds(early).text) early.",
+            ["remainingCPUSeconds": work.work(0.5), "deadlineSeconds": work.left, "slackSeconds": early]
+        )
+    }
+
+    static func outsideText(_ withheld: Duration) -> String {
+        guard withheld >= .seconds(1) else { return "" }
+        return " Programs outside Godwit took \(withheld.inSeconds.text(decimals: 0)) s of CPU time that it needed."
+    }
+
+    private static func consumedText(_ job: JobView) -> String {
+        switch job.objective {
+        case .cpuTime(let amount, _):
+            "it has used \(job.consumed.text) of the declared \(amount.text) of CPU time"
+        case .iterations(let count, _, _, _):
+            "\(job.completedIterations) of \(count) iterations are done"
+        case nil: "it has used \(job.consumed.text) of CPU time"
+        }
+    }
+}
+
+// Changes of a job's allocation.
+extension JobEvent {
+    /// `told` is the allocation that was last reported; nil at the start.
+    static func allocationChanged(
+        _ job: JobView,
+        from told: Double?,
+        to outcome: QoSController.Outcome,
+        in situation: QoSController.Situation
+    ) -> Self {
+        let amount = VCPUCount(outcome.allocation)
+        let verb: String
+        if let told {
+            verb = "\(outcome.allocation > told ? "Raised" : "Lowered") from \(VCPUCount(told)) to \(amount) vCPUs"
+        } else {
+            verb = "Starts with \(amount) vCPUs"
+        }
+        // The number before tells a change by the policy from one by a user.
+        var numbers: [Decision.Number] = [
+            .init(name: "previousVCPUs", value: told ?? 0), .init(name: "allocationVCPUs", value: outcome.allocation),
+        ]
+        if let work = outcome.work {
+            numbers.append(.init(name: "remainingCPUSeconds", value: work.work(0.5)))
+            numbers.append(.init(name: "deadlineSeconds", value: work.left))
+            if let required = work.required { numbers.append(.init(name: "requiredVCPUs", value: required)) }
+        }
+        return Self(.resized, reason: nil, "\(verb): \(explanation(job, outcome, situation)).", numbers: numbers)
+    }
+
+    private static func explanation(
+        _ job: JobView,
+        _ outcome: QoSController.Outcome,
+        _ situation: QoSController.Situation
+    ) -> String {
+        switch outcome.cause {
+        case .paper: return "the paper policy says so"
+        case .pinned where job.isHeldForArray == true: return "the admitted deadline of its array needs them"
+        case .pinned: return "it was set by hand"
+        case .service where job.isStarting == true: return "it is starting"
+        case .service:
+            let guarantee = job.guarantee ?? .zero
+            let isShort = outcome.allocation < guarantee.rawValue - 0.05
+            return "its service is guaranteed \(guarantee) vCPUs"
+                + (isShort ? ", but deadlines and other instances leave no more" : "")
+        case .bestEffort(let held):
+            let others =
+                situation.jobs.contains { $0.guarantee != nil } ? "services and deadlines" : "jobs with deadlines"
+            return
+                "it has no deadline, and \(others) need \(VCPUCount(held)) of \(VCPUCount(situation.capacity)) vCPUs"
+        case .surrendered where job.hasNoPromise == true:
+            return "its deadline was not admitted, so it gets only idle CPU"
+        case .surrendered: return "its deadline cannot be met together with the others, so it gets only idle CPU"
+        case .overdue: return "its deadline has passed, so it gets only idle CPU"
+        case .kept(let needed, let quantile):
+            guard let work = outcome.work else { return "its deadline is kept" }
+            let remaining = work.work(0.5)
+            var text =
+                "\(Duration.seconds(remaining).text) of CPU time is still to do in \(Duration.seconds(work.left).text)"
+            let reserve = (work.work(quantile) / remaining - 1) * 100
+            if reserve >= 1 { text += ", with \(reserve.text(decimals: 0)) % in reserve" }
+            if outcome.allocation > needed + 0.05 {
+                text += "; \(VCPUCount(needed)) would be enough, and the rest is spare capacity"
+            } else if let limit = job.cpuLimit, outcome.allocation > limit.rawValue - 0.05 {
+                text += "; its own CPU limit is \(limit) vCPUs"
+            } else if outcome.allocation < (work.required ?? 0) - 0.05 {
+                text += "; earlier deadlines go first"
+            }
+            return text
+        }
+    }
+}
