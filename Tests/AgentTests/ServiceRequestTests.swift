@@ -83,6 +83,25 @@ struct ServiceRequestTests {
         }
     }
 
+    @Test func `Only a voter or a node that an administrator has approved is trusted with keys`() async throws {
+        try await Self.with { agent in
+            func refusal(isVoter: Bool) async -> String? {
+                let shares = await agent.replica.state.shares
+                return await failure {
+                    try IngressCertificates.requireTrust(in: agent.node, isVoter: isVoter, shares: shares)
+                }?.message
+            }
+            #expect(await refusal(isVoter: true) == nil)
+            #expect(await refusal(isVoter: false)?.contains("godwit node label \(agent.node) ingress-keys=yes") == true)
+            let approval = WireNodeLabelRequest.with {
+                ($0.node, $0.labels) = (agent.node.rawValue, ["ingress-keys": "yes"])
+            }
+            _ = try await ClusterBench.oncePossible { try await agent.ask(.nodeLabel, approval) }
+            #expect(await failure { _ = try await agent.ask(.nodeLabel, approval, as: Self.bo) }?.code == .forbidden)
+            #expect(await refusal(isVoter: false) == nil)
+        }
+    }
+
     @Test func `A certificate is checked when it is named, and a node without ingress does not get it`() async throws {
         try await Self.with { agent in
             func store(_ text: String) async throws {

@@ -96,6 +96,7 @@ def routes(cluster: Cluster) -> None:
     names = ["-addext", "subjectAltName=DNS:own.example.org", "-keyout", key, "-out", certificate]
     subprocess.run(["openssl", *request.split(), *names], check=True, capture_output=True)
     (cluster.folder / "own.pem").write_text(certificate.read_text() + key.read_text())
+    cluster.godwit("node", "label", cluster.ingress.name, "ingress-keys=yes")
     cluster.godwit("secret", "set", "own", "--file", cluster.folder / "own.pem")
 
     with WebSocket(site.endpoint) as socket, Load(site.endpoint, method="POST") as load:

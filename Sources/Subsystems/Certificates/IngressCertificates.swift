@@ -11,10 +11,13 @@ import SwiftProtobuf
 import TLS
 import Transport
 
-/// Gets the certificates of services' routes from the leader, which gives them only to ingress nodes.
+/// Gets the certificates of services' routes from the leader, which gives them only to trusted ingress nodes.
 package struct IngressCertificates: Sendable {
     /// Decrypts a user's secret on the leader.
     package typealias SecretSource = @Sendable (_ name: String, _ owner: UserID) async throws -> [UInt8]
+
+    /// The label by which an administrator trusts an ingress node with the private keys of routes.
+    private static let approval = Label(key: "ingress-keys", value: "yes")
 
     private let certifier: Certifier
     private let secret: SecretSource
@@ -40,6 +43,14 @@ package struct IngressCertificates: Sendable {
         return (certificate.pem, certificate.notAfter)
     }
 
+    /// Refuses a node that neither votes nor is approved, since any node can call itself an ingress node.
+    static func requireTrust(in node: NodeID, isVoter: Bool, shares: ShareTable) throws(RPCFailure) {
+        // Not the labels of the node's record, which include those from its own configuration.
+        guard !isVoter, !shares.labels(of: node).contains(approval) else { return }
+        let command = "godwit node label \(node) \(approval.key)=\(approval.value)"
+        throw RPCFailure(.forbidden, "node \(node) is not approved for TLS keys; an administrator can run `\(command)`")
+    }
+
     fileprivate func answer(
         _ request: WireRouteCertificateRequest,
         of caller: NodeID
@@ -51,6 +62,8 @@ package struct IngressCertificates: Sendable {
         guard let node = state.node(caller), node.isIngress, node.state.isLive else {
             throw RPCFailure(.forbidden, "node \(caller) is not an ingress node, and only those get certificates")
         }
+        let isVoter = await certifier.replica.votes(caller)
+        try Self.requireTrust(in: caller, isVoter: isVoter, shares: state.shares)
         guard let service = state.service(JobID(rawValue: request.service)),
             let source = service.certificate(for: request.host)
         else { throw RPCFailure(.notFound, "that service has no HTTPS route for \(quoted(request.host))") }
