@@ -14,6 +14,8 @@ private struct QueueModel {
     /// The vCPUs that an instance can use, and that its node has left for it.
     var (threads, room) = (8.0, 8.0)
     var waiting = 0
+    /// How often the second instance has been restarted without becoming ready; nil if it is healthy.
+    var restartsOfSecond: Int?
     private(set) var view: ServiceView
     private(set) var latency = 0.0
     private(set) var commands = 0
@@ -57,7 +59,11 @@ private struct QueueModel {
         while view.instances.count < status.desired {
             var (record, flow) = (view.record, Flow())
             flow.instance = InstanceStatus(version: 1)
-            flow.instance?.readySince = now
+            if view.instances.count == 1, let restartsOfSecond {
+                flow.instance?.restarts = restartsOfSecond
+            } else {
+                flow.instance?.readySince = now
+            }
             (record.id, record.flow) = (JobID(rawValue: "instance\(view.instances.count)"), flow)
             view.instances.append(record)
         }
@@ -66,14 +72,15 @@ private struct QueueModel {
     /// One tick of an M/M/1 queue in each instance, with a backlog while it is overloaded.
     private mutating func serve() -> ServiceReport {
         var (report, proxy) = (ServiceReport(), ProxyTraffic())
-        let count = Double(max(1, view.instances.count))
+        let serving = view.instances.filter(\.isServing)
+        let count = Double(max(1, serving.count))
         let allocation = min(room, max(0.01, status.guarantee.rawValue))
         let (speed, demand) = (min(allocation, threads), rate * cost / count)
         let used = min(speed, demand + backlog / Self.tick)
         // Clients give up after a second.
         backlog = min(speed, backlog + (demand - used) * Self.tick)
         latency = delay + backlog / speed + 3 * cost / max(0.02, min(1, speed - demand))
-        for instance in view.instances {
+        for instance in serving {
             var (usage, server) = (InstanceUsage(), ProxyTraffic.Server())
             (usage.used, usage.allocation) = (VCPUCount(used), VCPUCount(allocation))
             usage.busiestThread = VCPUCount(used / threads)
@@ -153,6 +160,29 @@ struct ServiceScalerTests {
         (model.rate, model.threads, model.room) = (1000, threads, room)
         model.run(40)
         #expect(model.status.limit == limit && model.status.desired == 2)
+    }
+
+    @Test func `A guarantee that cannot be used is given back`() throws {
+        var waiting = try settled()
+        waiting.delay = 0.5
+        waiting.run(10)
+        #expect(waiting.status.guarantee == 2)
+        waiting.run(60)
+        #expect(waiting.status.limit == .notCPUBound && waiting.status.guarantee < 0.7)
+
+        var saturated = try settled(instances: 1...2)
+        (saturated.rate, saturated.threads) = (1000, 1)
+        saturated.run(120)
+        #expect(saturated.status.limit == .singleThread)
+        #expect(saturated.status.guarantee >= 1 && saturated.status.guarantee < 1.6)
+    }
+
+    @Test(arguments: [0, 3])
+    func `Adding instances waits for one that starts, but not for one that keeps failing`(restarts: Int) throws {
+        var model = try QueueModel(.cpuUse(0.5), cpus: 1)
+        (model.rate, model.restartsOfSecond) = (190, restarts)
+        model.run(50)
+        #expect(restarts == 0 ? model.status.desired == 2 : model.status.desired >= 5)
     }
 
     @Test func `CPU use and requests in flight give their number of instances`() throws {

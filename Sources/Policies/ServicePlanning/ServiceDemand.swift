@@ -10,7 +10,11 @@ struct ServiceReading {
     let guarantee: Double
     /// The vCPUs that one instance may be guaranteed.
     let width: Double
+    /// Why the target was last found to be out of reach.
+    let limit: ScalingLimit?
     let serving: Int
+    /// How many of the desired instances are not ready, and not worth waiting for.
+    let stuck: Int
     let lastReady: Timestamp?
     let usages: [InstanceUsage]
     let traffic: ServiceLoad.Traffic
@@ -20,7 +24,10 @@ struct ServiceReading {
         (desired, guarantee) = (service.status.desired, service.status.guarantee.rawValue)
         width = min(resources.cpus, resources.cpuLimit ?? resources.cpus).rawValue
         let instances = service.instances.filter(\.isServing)
-        serving = instances.count
+        (limit, serving) = (service.status.limit, instances.count)
+        let timeout = service.settings.update.progressTimeout
+        let failing = service.instances.count { Self.isStuck($0, startTimeout: timeout, now: now) }
+        stuck = min(failing, max(0, service.status.desired - instances.count))
         lastReady = instances.compactMap(\.instance?.readySince).max()
         usages = instances.compactMap { record in
             let age = now - (record.instance?.readySince ?? now)
@@ -29,6 +36,13 @@ struct ServiceReading {
         }
         let recent = load.traffic(of: id, within: .seconds(1), now: now)
         traffic = recent.requests >= Self.leastRequests ? recent : load.traffic(of: id, within: .seconds(10), now: now)
+    }
+
+    /// Whether an instance keeps exiting or fails its check after its start; a queued one only waits for a node.
+    private static func isStuck(_ job: JobRecord, startTimeout: Duration, now: Timestamp) -> Bool {
+        guard let instance = job.instance, instance.retirement == nil, !job.isServing else { return false }
+        let allowance = instance.wasReady ? ServiceView.startAllowance : startTimeout
+        return instance.restarts >= Rollout.restartLimit || job.state == .running && now - job.stateSince >= allowance
     }
 
     /// The vCPUs that the busiest instance uses.
@@ -101,8 +115,8 @@ struct ServiceDemand {
         value = total / Double(present)
         instances = Self.count(total / target)
         isShort = value > Self.tolerance * target
-        guard reading.isStarved else { return }
-        (isShort, limit, instances) = (true, .noCapacity, max(instances, present + 1))
+        if reading.isStarved { (isShort, limit, instances) = (true, .noCapacity, max(instances, present + 1)) }
+        if isShort { instances += reading.stuck }
     }
 
     private mutating func keep(
@@ -124,7 +138,6 @@ struct ServiceDemand {
         let slow = reading.traffic.latencies.reduce(0) { Double($1.key) > objective * 1000 ? $0 + $1.value : $0 }
         isShort = value > objective && slow >= 2 && reading.serving > 0
         guard isShort else { return }
-        guarantee = reading.width
         let busiest = reading.usages.compactMap(\.busiestThread?.rawValue).max() ?? 0
         let isBusy = reading.peak >= 0.5 * min(1, reading.width) || reading.usages.contains { $0.pressure > 0.2 }
         if reading.isStarved {
@@ -134,12 +147,18 @@ struct ServiceDemand {
             limit = .singleThread
         } else if !isBusy {
             limit = .notCPUBound
-        } else if reading.guarantee >= reading.width {
-            (model.peak, model.wasOverloaded) = (max(model.peak, 0.5 * min(1, reading.width)), true)
+        } else {
+            if reading.guarantee >= reading.width {
+                (model.peak, model.wasOverloaded) = (max(model.peak, 0.5 * min(1, reading.width)), true)
+            }
             if busiest >= 0.85, reading.width > 1.1 { limitAtMaximum = .singleThread }
         }
+        // Once the full guarantee has not helped, the part that cannot be used is left for deadlines.
+        let cause = limit ?? limitAtMaximum
+        let isFutile = cause == reading.limit && (cause == .notCPUBound || cause == .singleThread)
+        guarantee = isFutile ? min(guarantee, max(1, 1.2 * reading.peak)) : reading.width
         let helps = limit == nil || limit == .noCapacity
-        instances = helps ? max(instances, max(reading.desired, 1) + 1) : reading.desired
+        instances = helps ? max(instances + reading.stuck, max(reading.desired, 1) + 1) : reading.desired
     }
 
     /// Approximates -ln(1 - p) from above, since pure modules have no C library.

@@ -128,7 +128,8 @@ package struct ServiceScaler: Sendable {
         let mayChangeLimit = status.limit == nil || now - memory.limitChanged >= limitDelay
         guard let since = memory.shortSince else { return (desired, mayChangeLimit ? nil : status.limit) }
         // Instances that were just added must first show what they change.
-        guard reading.serving >= max(1, status.desired), now - max(since, reading.lastReady ?? since) >= upDelay else {
+        let isComplete = reading.serving >= max(1, status.desired - reading.stuck)
+        guard isComplete, now - max(since, reading.lastReady ?? since) >= upDelay else {
             return (desired, status.limit)
         }
         let wanted = max(desired, min(demand.instances, 2 * desired))

@@ -3,7 +3,7 @@ package import ClusterState
 
 extension ServiceView {
     /// How long an instance may take to become ready before `godwit status` reports it.
-    private static let startAllowance = Duration.seconds(30)
+    static let startAllowance = Duration.seconds(30)
 
     /// Says why the service lacks instances or its update is paused; nil if neither is so.
     package func problem(now: Timestamp) -> Problem? {
