@@ -23,7 +23,8 @@ let scenarios: [any Scenario.Type] = [
     DayCommands.self,
     FilesInAndOut.self, RegistryRequests.self, MachineShutdown.self, LeaseLoss.self,
     BackupAndRestore.self, LogsAcrossRestart.self, GatewayInterfaces.self,
-    ServiceUpdates.self, ServiceFailures.self, ServiceScaling.self, ServiceLatency.self, ServiceBenchmark.self,
+    ServiceUpdates.self, ServiceFailures.self, ServiceFeatures.self, ServiceScaling.self,
+    ServiceLatency.self, ServiceBenchmark.self,
 ]
 
 let usage = """

@@ -60,6 +60,19 @@ struct ServiceFailures: ServiceScenario {
     static let ownSettings = ["north2": ["limits.schedulesJobs=true"]]
 }
 
+/// Other systems' files, and the keys and commands that the short scenarios leave out.
+struct ServiceFeatures: ServiceScenario {
+    static let name = "ServiceFeatures"
+    static let promise =
+        "other systems' files become services that answer; a version keeps its image; a changed secret starts an "
+        + "update, also under a new leader"
+    static let module = "features"
+    static let nodes = ServiceFailures.nodes
+    static let settings = ServiceFailures.settings
+    static let ownSettings = ServiceFailures.ownSettings
+    static let isLong = true
+}
+
 /// A service follows its load, down to no instance.
 struct ServiceScaling: ServiceScenario {
     static let name = "ServiceScaling"

@@ -84,13 +84,17 @@ class Cluster:
         self.services: list[Service] = []
         self.jobs: list[str] = []
 
-    def attempt(self, *words: object, text: str = "", user: str = "administrator") -> subprocess.CompletedProcess[str]:
+    def environment(self, user: str = "administrator") -> dict[str, str]:
+        """Points `godwit` at the agents that are running."""
         agents = ",".join(node.address for node in self.nodes.values() if is_running(node.process))
-        variables = {"GODWIT_AGENT": agents, "GODWIT_IDENTITY": str(self.folder / f"{user}.pem")}
+        return os.environ | {"GODWIT_AGENT": agents, "GODWIT_IDENTITY": str(self.folder / f"{user}.pem")}
+
+    def attempt(self, *words: object, text: str = "", user: str = "administrator") -> subprocess.CompletedProcess[str]:
+        variables = self.environment(user)
         command = [str(word) for word in (self.programs / "godwit", *words)]
         try:
             return subprocess.run(
-                command, input=text, env=os.environ | variables, capture_output=True, text=True, timeout=90, check=False
+                command, input=text, env=variables, capture_output=True, text=True, timeout=90, check=False
             )
         except subprocess.TimeoutExpired as error:
             raise Late(f"`godwit {' '.join(command[1:])}` did not end") from error
