@@ -77,7 +77,9 @@ package struct Contexts: Sendable {
         try FileSystem.writeAtomically(name + "\n", to: choiceFile)
     }
 
-    /// Deletes a context with its key. If it was the current one, `default` is from now on.
+    /// Deletes a context with its key.
+    ///
+    /// If it was the current one, `default` is from now on.
     package func remove(_ name: String) throws {
         try require(name)
         guard name != Self.standard else {

@@ -9,7 +9,9 @@ import Transport
 
 /// All that a machine or a person needs to join a cluster; `proto/invitations.proto` has the layout.
 package struct InvitationToken: Sendable {
-    /// Whom the token is for. The cluster goes by its own record, so a changed token gains nothing.
+    /// Whom the token is for.
+    ///
+    /// The cluster goes by its own record, so a changed token gains nothing.
     package enum Holder: Sendable, Equatable {
         case node(site: SiteID, role: NodeRole)
         case user(UserID, role: UserRight)
@@ -70,7 +72,9 @@ package struct InvitationToken: Sendable {
         return bytes
     }
 
-    /// Reads a token, or the whole line that `invite` printed. Line breaks within the token do not matter.
+    /// Reads a token, or the whole line that `invite` printed.
+    ///
+    /// Line breaks within the token do not matter.
     init(_ text: String) throws {
         guard text.utf8.count <= Self.limitBytes, let start = text.firstRange(of: Self.prefix) else {
             throw RPCFailure(
@@ -101,7 +105,9 @@ package struct InvitationToken: Sendable {
         key = try InvitationKey(secret: [UInt8](wire.secret))
     }
 
-    /// FNV-1a. It catches a copying mistake before that costs a use of the invitation.
+    /// FNV-1a.
+    ///
+    /// It catches a copying mistake before that costs a use of the invitation.
     private static func checksum(_ bytes: [UInt8]) -> [UInt8] {
         let sum = bytes.reduce(UInt32(0x811C_9DC5)) { ($0 ^ UInt32($1)) &* 0x0100_0193 }
         return [24, 16, 8, 0].map { UInt8(truncatingIfNeeded: sum >> UInt32($0)) }

@@ -32,7 +32,9 @@ extension ClusterState {
         return time < invitation.expires ? .open : .expired
     }
 
-    /// Whether a user of this name has left a trace or has an open invitation. There is no list of users.
+    /// Whether a user of this name has left a trace or has an open invitation.
+    ///
+    /// There is no list of users.
     package func knows(user: UserID, at time: Timestamp) -> Bool {
         let isInvited = invitations.all.contains { invitation in
             guard case .user(user, _) = invitation.grant else { return false }
