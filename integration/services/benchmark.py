@@ -47,6 +47,7 @@ def updates(cluster: Cluster) -> None:
         for version in range(2, count + 2):
             app.apply(version)
     note(f"{count} updates of {(time.monotonic() - began) / count:.1f} s each: {load}")
+    note(f"{load.expired} idle connections had been closed by the proxy")
 
 
 def kills(cluster: Cluster) -> None:

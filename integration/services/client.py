@@ -4,6 +4,7 @@ import collections
 import http.client
 import json
 import queue
+import select
 import socket
 import ssl
 import threading
@@ -68,6 +69,7 @@ class Load:
         self.endpoint, self.path, self.method, self.rate = endpoint, path, method, rate
         self.answers: list[Answer] = []
         self._idle: queue.LifoQueue[http.client.HTTPConnection] = queue.LifoQueue()
+        self.expired = 0
         self._ended = threading.Event()
         self._pacer = threading.Thread(target=self._pace)
 
@@ -97,6 +99,10 @@ class Load:
             connection = self._idle.get_nowait()
         except queue.Empty:
             connection = self.endpoint.connection()
+        # As browsers do, send nothing on an idle connection that the proxy has already closed.
+        if connection.sock and select.select([connection.sock], [], [], 0)[0]:
+            self.expired += 1
+            connection.close()
         answer = self.endpoint.ask(self.path, self.method, connection)
         self.answers.append(answer)
         self._idle.put(connection)
