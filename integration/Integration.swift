@@ -25,6 +25,7 @@ let scenarios: [any Scenario.Type] = [
     BackupAndRestore.self, LogsAcrossRestart.self, GatewayInterfaces.self,
     ServiceUpdates.self, ServiceFailures.self, ServiceFeatures.self, ServiceScaling.self,
     ServiceLatency.self, ServiceBenchmark.self,
+    WebPage.self, WebViews.self,
 ]
 
 let usage = """

@@ -3,15 +3,21 @@ import ControlAPI
 import LinuxSystem
 import TLS
 
-/// A scenario whose checks are a module in `integration/services`; its first node has the ingress and the CA's key.
+/// A scenario whose checks are a Python module; its first node has the ingress and the CA's key.
 protocol ServiceScenario: SitesScenario {
     static var module: String { get }
+    /// The folder of `integration` that has the module, which can also import those of `services`.
+    static var folder: String { get }
+    /// The command that runs Python.
+    static var python: [String] { get }
     /// Words `section.key=value` for single nodes.
     static var ownSettings: [String: [String]] { get }
 }
 
 extension ServiceScenario {
     static var layout: [String] { ["north:public", "south:nat"] }
+    static var folder: String { "services" }
+    static var python: [String] { ["python3"] }
     static var ownSettings: [String: [String]] { [:] }
 
     func tell(_ sites: ThreeSites) async throws {
@@ -26,8 +32,8 @@ extension ServiceScenario {
         }
         try await sites.start()
 
-        var words = ["GODWIT_SITES=\(ThreeSites.label)", "python3", "-B", "integration/services/main.py"]
-        words += [Self.module, run.programs, run.folder]
+        var words = ["GODWIT_SITES=\(ThreeSites.label)", "PYTHONPATH=integration/\(Self.folder)"]
+        words += Self.python + ["-B", "integration/services/main.py", Self.module, run.programs, run.folder]
         for agent in sites.cluster.agents { words.append("\(agent.name)=\(agent.host)=\(await agent.pid ?? 0)") }
         let limit = Duration.seconds(Self.isBenchmark ? 3600 : 600)
         let result = try await ProcessRunner.run(ProgramCommand("env", words), timeout: limit)
