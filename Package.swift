@@ -197,6 +197,7 @@ let layers: [[Target]] = [
             module("Ingress", ["HAProxy", "Services"]),
             module("Notifications", ["HTTPClient"]),
             module("Files", ["Placement", "Digests", "Containers", "HTTPClient", "Secrets", "Jobs"]),
+            module("Functions"),
             module(
                 "Control",
                 [

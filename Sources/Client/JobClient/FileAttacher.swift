@@ -42,7 +42,9 @@ final class FileAttacher {
                 }
                 let key = "\(need) \(path)"
                 if known[key] == nil {
-                    known[key] = .some(try await attachment(need, path, isService: job.service != nil))
+                    known[key] = .some(
+                        try await attachment(need, path, isService: job.service != nil || job.function != nil)
+                    )
                 }
                 guard case let attachment?? = known[key] else { continue }
                 if need == .input, digests.contains(where: { $0 ?? attachment.sha256 != attachment.sha256 }) {

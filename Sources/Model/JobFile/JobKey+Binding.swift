@@ -91,8 +91,8 @@ extension JobKey {
     /// The order in which problems are reported; a reader may use the keys before it.
     static let readOrder = sections(
         """
-        service name image command arguments env workingDirectory user mounts files secrets envFile expandCommand output pull \
-        registryLogin checkFiles hostname attended capabilities stop logFile ulimits resources network objective kind \
+        function service name image command arguments env workingDirectory user mounts files secrets envFile expandCommand output \
+        pull registryLogin checkFiles hostname attended capabilities stop logFile ulimits resources network objective kind \
         policy maxOverprogress weight account queue reservation priority timeLimit retries array schedule after \
         ifNever checkAddress notify checkpoint checkpoint.otherSite labels constraints.site constraints.node \
         constraints spread onPartition port instances health liveness route update sleep checkService
@@ -101,8 +101,8 @@ extension JobKey {
 
     static let writeOrder = sections(
         """
-        name service kind image command arguments env workingDirectory user mounts hostname attended capabilities stop logFile \
-        ulimits files envFile expandCommand secrets output pull registryLogin resources network objective \
+        name function service kind image command arguments env workingDirectory user mounts hostname attended \
+        capabilities stop logFile ulimits files envFile expandCommand secrets output pull registryLogin resources network objective \
         port instances health liveness route update sleep array \
         schedule after ifNever account queue reservation priority timeLimit notify policy maxOverprogress weight \
         retries checkpoint labels constraints spread onPartition

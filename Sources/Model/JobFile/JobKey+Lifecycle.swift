@@ -6,7 +6,8 @@ extension JobSpecification {
 
 extension JobKey {
     static let failure: [JobKey] = [
-        JobKey.mapping("retries").field(\.retries, read: { $0.retries($1) }, write: { $0.document }),
+        JobKey.mapping("retries")
+            .field(\.retries, writtenIf: { $0.function != nil }, read: { $0.retries($1) }, write: { $0.document }),
         JobKey("retries.limit", "0 to 100", default: "0").help("how often the job is retried after its command fails"),
         JobKey("retries.backoff", "duration, at most `1d`", default: "`1s`")
             .help("the delay before the first retry; doubles each time"),

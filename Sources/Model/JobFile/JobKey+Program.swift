@@ -4,7 +4,7 @@ extension JobKey {
     static let program: [JobKey] = [
         JobKey("name", "1 to 63 of `a-z`, `0-9` and `-`")
             .help("the job's name, unique among the jobs that have not ended")
-            .custom(read: { $0.name($1) }, write: { $0.service == nil ? .text($0.name) : nil }),
+            .custom(read: { $0.name($1) }, write: { $0.service == nil && $0.function == nil ? .text($0.name) : nil }),
         JobKey("kind", "`batch` or `iterative`", default: "from the objective")
             .help(
                 "`batch` runs once; `iterative` runs its command `objective.iterations` times, each time in a new container"
@@ -14,7 +14,7 @@ extension JobKey {
             .help(
                 "the image to run: `python:3.12-slim` from a registry, `./folder` or `./image.tar` of a node or of the submitting machine"
             )
-            .custom(read: { $0.image($1) }, write: { $0.imageDocument }),
+            .custom(read: { $0.image($1) }, write: { $0.isWarm ? nil : $0.imageDocument }),
         JobKey("image.ociLayout", "path of a folder")
             .help("an OCI image layout; short form: `./folder` or `./folder:tag`"),
         JobKey("image.ociArchive", "path of a tar")

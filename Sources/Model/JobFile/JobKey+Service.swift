@@ -5,8 +5,14 @@ extension JobKey {
 
     private static let identity: [JobKey] = [
         JobKey("service", "1 to 63 of `a-z`, `0-9` and `-`", default: "none: the file is a job").since(10)
-            .help("the service's name, instead of `name`; inside the cluster `NAME.godwit` reaches its ready instances")
-            .custom(read: { $0.service($1) }, write: { $0.service == nil ? nil : .text($0.name) }),
+            .help(
+                "the service's name, instead of `name`; inside the cluster `NAME.godwit` reaches its ready instances. "
+                    + "Beside `function`, it names your service that each file is posted to"
+            )
+            .custom(
+                read: { $0.service($1) },
+                write: { $0.service == nil ? $0.function?.service.map(DocumentNode.text) : .text($0.name) }
+            ),
         JobKey("port", "1 to 65535", default: "none")
             .help("the port that the program listens on, on all addresses; it is passed in `PORT`")
             .optionalSetting(\.port, .integer(Parser.ports)),

@@ -16,6 +16,7 @@ package struct JobKey: Sendable {
         case flow = "Arrays, schedules and dependencies"
         case notify = "Notifications"
         case service = "Services"
+        case function = "Functions"
 
         fileprivate var declarations: [JobKey] {
             switch self {
@@ -30,6 +31,7 @@ package struct JobKey: Sendable {
             case .flow: JobKey.flow
             case .notify: JobKey.notify
             case .service: JobKey.service
+            case .function: JobKey.function
             }
         }
 
@@ -49,6 +51,9 @@ package struct JobKey: Sendable {
                 "A file with `service: NAME` is a service, for `godwit service apply`. Its instances are jobs with the "
                     + "file's other keys, each with its own address; `checkpoint.recovery` defaults to `restart` unless "
                     + "`checkpoint.interval` is set, and `checkpoint.tcpEstablished` to `true`."
+            case .function:
+                "A file with `function: NAME` is a function, for `godwit function apply`. Each call is a job with the "
+                    + "file's other keys; `retries.limit` defaults to 2, and a deadline counts from the file's arrival."
             case .terms: "`godwit account list` and `godwit queue list` show what administrators have set."
             case .network: "Without `network`, a container shares its node's network."
             case .objective:

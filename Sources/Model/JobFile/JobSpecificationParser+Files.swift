@@ -49,7 +49,7 @@ extension JobSpecificationParser {
     }
 
     /// A list, or one entry that stands for a list of itself; nil when it is empty.
-    private mutating func entries<Entry>(
+    mutating func entries<Entry>(
         _ node: DocumentNode?,
         _ path: String,
         _ read: (inout Self, DocumentNode, String) -> Entry?
@@ -58,11 +58,8 @@ extension JobSpecificationParser {
         var elements = [node]
         if case .sequence(let nodes) = node.content { elements = nodes }
         if elements.count > JobFiles.entryLimit {
-            reader.report(
-                node.place,
-                path,
-                "there are more than \(JobFiles.entryLimit); name a folder in place of several"
-            )
+            let remedy = ["files", "output.paths"].contains(path) ? "name a folder in place of several" : "remove some"
+            reader.report(node.place, path, "there are more than \(JobFiles.entryLimit); \(remedy)")
         }
         let all = elements.prefix(JobFiles.entryLimit).enumerated().compactMap { read(&self, $1, "\(path)[\($0)]") }
         return all.isEmpty ? nil : all
@@ -115,7 +112,7 @@ extension JobSpecificationParser {
         return input
     }
 
-    private static let storageNeedsLogin = "storage needs `login`, the name of a secret; see `godwit secret set --help`"
+    static let storageNeedsLogin = "storage needs `login`, the name of a secret; see `godwit secret set --help`"
 
     mutating func source(_ node: DocumentNode, _ path: String) -> InputFile.Source? {
         guard let text = reader.text(node, path: path, expected: "a path or a URL") else { return nil }

@@ -16,7 +16,7 @@ extension JobSpecificationParser {
 
     /// Makes the file a service, with a service's defaults; the keys that follow may change them.
     mutating func service(_ root: DocumentMapping) {
-        guard root["service"] != nil else { return }
+        guard root["service"] != nil, job.function == nil else { return }
         job.service = ServiceSettings()
         job.network = JobSpecification.Network()
         // A migration keeps the connections of clients.
@@ -88,16 +88,7 @@ extension JobSpecificationParser {
     private mutating func probe(_ mapping: DocumentMapping) -> HealthCheck.Probe? {
         switch (mapping["http"], mapping["tcp"], mapping["command"]) {
         case (let node?, nil, nil):
-            guard let text = reader.text(node, path: mapping.path("http"), expected: "a path") else { return nil }
-            // It is written into a request line.
-            if text.hasPrefix("/"), text.utf8.count <= 1024, text.utf8.allSatisfy({ (0x21...0x7E).contains($0) }) {
-                return .http(path: text)
-            }
-            reader.report(
-                node.place,
-                mapping.path("http"),
-                "write a path such as /healthz, in ASCII and without spaces"
-            )
+            return requestPath(node, mapping.path("http")).map { .http(path: $0) }
         case (nil, let node?, nil):
             if case .scalar(let text, _) = node.content, text.lowercased() == "true" { return .tcp }
             reader.report(node.place, mapping.path("tcp"), "write tcp: true; `port` beside it names another port")
@@ -113,6 +104,16 @@ extension JobSpecificationParser {
                 "write exactly one of http, tcp and command, as in {http: /healthz}"
             )
         }
+        return nil
+    }
+
+    /// A path that can be written into a request line.
+    mutating func requestPath(_ node: DocumentNode, _ path: String) -> String? {
+        guard let text = reader.text(node, path: path, expected: "a path") else { return nil }
+        if text.hasPrefix("/"), text.utf8.count <= 1024, text.utf8.allSatisfy({ (0x21...0x7E).contains($0) }) {
+            return text
+        }
+        reader.report(node.place, path, "write a path such as /healthz, in ASCII and without spaces")
         return nil
     }
 

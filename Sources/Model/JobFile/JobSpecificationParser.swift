@@ -56,7 +56,7 @@ package struct JobSpecificationParser {
 
 extension JobSpecificationParser {
     mutating func name(_ root: DocumentMapping) {
-        let key = job.service == nil ? "name" : "service"
+        let key = job.function != nil ? "function" : job.service == nil ? "name" : "service"
         guard let node = root[key] else {
             return reader.report(root.place, "name", "the job has no name; add name: my-job")
         }
@@ -98,6 +98,7 @@ extension JobSpecificationParser {
     private static let imageKinds = ["ociLayout", "ociArchive", "rootfs", "rootfsArchive", "registry"]
 
     mutating func image(_ root: DocumentMapping) {
+        guard !job.isWarm else { return }
         if let image = imageSource(root).flatMap({ readable($0, at: root["image"]?.place ?? root.place) }) {
             job.image = image
         }
@@ -417,7 +418,7 @@ extension JobSpecificationParser {
     }
 
     mutating func retries(_ node: DocumentNode) -> JobSpecification.Retries {
-        var result = JobSpecification.Retries()
+        var result = job.retries
         guard let mapping = reader.mapping(node, path: "retries") else { return result }
         if let node = mapping["limit"] { result.limit = reader.integer(node, path: "retries.limit", in: 0...100) ?? 0 }
         if let node = mapping["finalExitCodes"] { result.finalExitCodes = finalExitCodes(node) }

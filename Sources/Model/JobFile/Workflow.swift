@@ -50,6 +50,10 @@ package struct Workflow: Sendable, Equatable {
                     let remedy = "apply it with `godwit service apply`, and wait for it with `after`"
                     reader.report(node.place, "\(path).service", "a workflow cannot contain a service; \(remedy)")
                 }
+                if job.function != nil {
+                    let remedy = "apply it with `godwit function apply`"
+                    reader.report(node.place, "\(path).function", "a workflow cannot contain a function; \(remedy)")
+                }
                 jobs.append(job)
             } catch {
                 for problem in error.problems {

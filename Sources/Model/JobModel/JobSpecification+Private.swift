@@ -1,14 +1,14 @@
 // What only a job's owner, administrators and the node that runs it may read.
 extension JobSpecification {
     /// What is as private as the values of the environment: inline file texts, the queries of files' URLs, what
-    /// follows the host in the webhook's URL, and private extra keys.
+    /// follows the host in the webhook's URL, private extra keys, and the names of a call's files.
     ///
     /// Setting them keeps their number and order, so they can be taken out and put back.
     package var privateParts: [String] {
         get {
             (files.inputs ?? []).compactMap(\.privatePart)
                 + [notify?.url.flatMap(Self.webhookParts)?.hidden].compactMap(\.self)
-                + privateExtraPaths.compactMap { extraKeys[$0]?.text }
+                + privateExtraPaths.compactMap { extraKeys[$0]?.text } + (files.call?.inputs.map(\.name) ?? [])
         }
         set {
             var rest = newValue[...]
@@ -17,6 +17,9 @@ extension JobSpecification {
             }
             if let url = notify?.url.flatMap(Self.webhookParts) { notify?.url = url.visible + (rest.popFirst() ?? "") }
             for path in privateExtraPaths { extraKeys[path]?.text = rest.popFirst() ?? "" }
+            guard var call = files.call else { return }
+            for index in call.inputs.indices { call.inputs[index].name = rest.popFirst() ?? "" }
+            files.call = call
         }
     }
 

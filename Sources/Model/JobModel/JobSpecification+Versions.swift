@@ -35,7 +35,7 @@ extension JobSpecification {
 
     /// Replicas of all releases must agree on this; `JobKeyTests` compares it with the declarations of the keys.
     private var versionOfFields: Int {
-        if service != nil || after?.contains(where: { $0.on == .ready }) == true { return 10 }
+        if service != nil || function != nil || after?.contains(where: { $0.on == .ready }) == true { return 10 }
         let setup = container
         let flags = [setup.stopsAllProcesses, setup.stopsAtTimeLimit, setup.requiresCPUs, files.expandsCommand]
         if flags.contains(where: { $0 != nil }) || setup.logFile != nil { return 10 }

@@ -56,6 +56,8 @@ package struct JobSpecification: Sendable, Codable, Equatable {
     @Rare package var notify: Notify?
     /// Set for a service, its versions and its instances; version 10.
     @Rare package var service: ServiceSettings?
+    /// Set for a function and its calls; version 10.
+    @Rare package var function: FunctionSettings?
     /// The address of the container's own; nil means that it uses the node's network, as any process of the node does.
     @Rare package var network: Network?
 
@@ -67,7 +69,7 @@ package struct JobSpecification: Sendable, Codable, Equatable {
         case givenConstraints = "constraints"
         case givenSpread = "spread"
         case givenTerms = "terms"
-        case array, schedule, after, ifNever, notify, service
+        case array, schedule, after, ifNever, notify, service, function
         case givenArguments = "arguments"
         case givenContainer = "container"
         case givenFiles = "files"

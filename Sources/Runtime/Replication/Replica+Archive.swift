@@ -43,6 +43,12 @@ extension Replica {
                     .notFound,
                     "Service '\(name)' has no instance \(index). `godwit service show \(name)` lists them."
                 )
+            } else if parent.function != nil {
+                if let call = try await job(parent.id.child(index)) { return call }
+                throw Refusal(
+                    .notFound,
+                    "Function '\(name)' has no call \(index). `godwit function show \(name)` lists the newest."
+                )
             } else if let turn = try parent.name(ofTurn: index) {
                 reference = turn
             } else if let task = try parent.task(at: parent.position(ofTask: index)) {

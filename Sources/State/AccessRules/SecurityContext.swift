@@ -35,6 +35,7 @@ package struct SecurityContext: Sendable, Hashable {
             )
         }
         if let folder = job.outputFolder { try check(folder, isWritten: true) }
+        if let folder = job.files.trigger?.folder { try check(folder, isWritten: false) }
         for mount in job.mounts { try check(mount.source, isWritten: !mount.isReadOnly) }
         for path in job.pathsOnNode { try check(path, isWritten: false) }
         if job.seesNode, let wanted = job.container.furtherCapabilities.first {
@@ -113,15 +114,15 @@ extension AccessPolicy {
     package func admit(_ job: JobSpecification, of user: UserID) throws(AccessDenial) -> Account? {
         guard isClosed(.paths) || job.runsOnNodeFiles else { return nil }
         // With every other transport skopeo reads files or stores of the node, as root.
-        if case .registry(let reference) = job.image, !reference.hasPrefix("docker://") {
+        if case .registry(let reference) = job.image, !reference.hasPrefix("docker://"), !job.isWarm {
             throw AccessDenial(
                 "The image \(reference) would be read as root, which needs the admin role.",
                 remedy:
                     "Name a registry (`docker://`), `image.ociLayout` or `image.ociArchive`, or ask an administrator."
             )
         }
-        guard let path = job.runsOnNodeFiles ? "the node's own programs" : job.pathsOnNode.first ?? job.outputFolder
-        else { return nil }
+        let first = job.pathsOnNode.first ?? job.outputFolder ?? job.files.trigger?.folder
+        guard let path = job.runsOnNodeFiles ? "the node's own programs" : first else { return nil }
         guard let account = account(of: user) else {
             throw AccessDenial(
                 "The job uses \(path), and \(user) has no Unix user on the nodes.",

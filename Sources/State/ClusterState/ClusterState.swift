@@ -74,6 +74,7 @@ package struct ClusterState: Sendable, Equatable {
         case .job(let command): try accept(addressed(command))
         case .flow(let command): try jobTable.apply(command, in: context)
         case .service(let command): try jobTable.apply(command, in: context)
+        case .function(let command): try jobTable.apply(command, in: context)
         case .checkpoint(let command): try jobTable.apply(command, in: context)
         case .copy(let command): try jobTable.apply(command, in: context)
         case .steer(let command): try jobTable.apply(command, shares: shares, in: context)
@@ -129,7 +130,7 @@ extension ClusterState: Codable {
         case network
         case perimeter, secrets
         // From version 10.
-        case runNumbers, invitations
+        case runNumbers, handledObjects, invitations
         // Only after a recovery; a program that does not know it is not heard by the others then.
         case recovery
         // Once a job was archived.
@@ -168,6 +169,8 @@ extension ClusterState: Codable {
         shares = try container.decodeIfPresent(ShareTable.self, forKey: .shares) ?? ShareTable()
         jobTable.usage = try container.decodeIfPresent(UsageLedger.self, forKey: .usage) ?? UsageLedger()
         jobTable.runNumbers = try container.decodeIfPresent(RunNumbers.self, forKey: .runNumbers) ?? RunNumbers()
+        let handled = try container.decodeIfPresent([String: HandledObjects].self, forKey: .handledObjects)
+        for (function, objects) in handled ?? [:] { jobTable.handled[JobID(rawValue: function)] = objects }
         machines = try container.decodeIfPresent(MachineTable.self, forKey: .machines) ?? MachineTable()
         auditLog = try container.decodeIfPresent(AuditLog.self, forKey: .audit) ?? AuditLog()
         keys = CheckpointKeys(try container.decodeIfPresent([CheckpointKey].self, forKey: .checkpointKeys) ?? [])
@@ -196,6 +199,8 @@ extension ClusterState: Codable {
         if shares != ShareTable() { try container.encode(shares, forKey: .shares) }
         if usage != UsageLedger() { try container.encode(usage, forKey: .usage) }
         if jobTable.runNumbers != RunNumbers() { try container.encode(jobTable.runNumbers, forKey: .runNumbers) }
+        let handled = Dictionary(uniqueKeysWithValues: jobTable.handled.map { ($0.rawValue, $1) })
+        if !handled.isEmpty { try container.encode(handled, forKey: .handledObjects) }
         if machines != MachineTable() { try container.encode(machines, forKey: .machines) }
         try container.encode(auditLog, forKey: .audit)
         if !keys.all.isEmpty { try container.encode(keys.all, forKey: .checkpointKeys) }

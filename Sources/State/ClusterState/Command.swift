@@ -25,6 +25,7 @@ package indirect enum Command: Sendable, Equatable {
     case secret(SecretCommand)
     case invitation(InvitationCommand)
     case service(ServiceCommand)
+    case function(FunctionCommand)
 
     /// What the capability's own rules are given.
     package var content: any SubsystemCommand {
@@ -48,6 +49,7 @@ package indirect enum Command: Sendable, Equatable {
         case .secret(let command): command
         case .invitation(let command): command
         case .service(let command): command
+        case .function(let command): command
         }
     }
 
@@ -61,7 +63,7 @@ package indirect enum Command: Sendable, Equatable {
             reading(Self.job), reading(Self.flow), reading(Self.checkpoint), reading(Self.copy),
             reading(Self.migration),
             reading(Self.node), reading(Self.trust), reading(Self.access), reading(Self.sealing),
-            reading(Self.secret), reading(Self.invitation), reading(Self.service),
+            reading(Self.secret), reading(Self.invitation), reading(Self.service), reading(Self.function),
         ].joined()
     )
 

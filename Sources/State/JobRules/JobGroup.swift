@@ -40,6 +40,14 @@ package enum JobGroup: Sendable, Comparable {
     case scheduled
     /// The parent records of live services.
     case services
+    /// Live functions.
+    case functions
+    /// The ended calls of a function.
+    case endedCalls(of: JobID)
+    /// Those of them that its trigger made, and that are listed as failed.
+    case failedCalls(of: JobID)
+    /// Those of them that the leader is to run again.
+    case dueCalls(of: JobID)
     /// Live parents of which a child has started.
     case begunParents
     /// Those with an environment that is sealed under this key; 0: that is not sealed.
@@ -61,11 +69,13 @@ extension JobRecord {
     /// Whether it has ended and nothing needs its record.
     ///
     /// A job whose checkpoint files are still on a disk is kept, so that nobody forgets to delete them.
-    var mayLeaveState: Bool { ended != nil && catalog.isEmpty && owedNotifications.isEmpty }
+    var mayLeaveState: Bool { ended != nil && catalog.isEmpty && owedNotifications.isEmpty && !isKeptForRetry }
 
     /// Whether it is in ``JobGroup/needingFiles``.
     package var needsFiles: Bool {
-        !state.isFinal && specification.hasFiles && index == nil && !specification.files.digests.isEmpty
+        // Other children have the files of their parent.
+        !state.isFinal && specification.hasFiles && (index == nil || call != nil)
+            && !specification.files.digests.isEmpty
     }
 
     /// The groups that it belongs to, except those of ``DependencyIndex``; they follow from the record alone.
@@ -81,7 +91,7 @@ extension JobRecord {
         if !hasSealedParts, !specification.privateParts.isEmpty { groups.append(.plainParts) }
         if !owedNotifications.isEmpty { groups.append(.owingNotifications) }
         if mayLeaveState { groups.append(isTask ? .leavingTasks : .leaving) }
-        guard !state.isFinal else { return groups + [.ended] }
+        guard !state.isFinal else { return groups + [.ended] + endedCallGroups }
         groups += [.live, onlyWaits ? .waiting : .active]
         groups += flowGroups
         if onlyWaits, !isGated, specification.objective != nil { groups.append(.waitingDeadline) }

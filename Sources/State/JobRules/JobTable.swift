@@ -33,6 +33,8 @@ package struct JobTable: Sendable, Equatable {
     package var usage = UsageLedger()
     /// The run numbers that output destinations have had.
     package var runNumbers = RunNumbers()
+    /// What the trigger of each function has made calls for.
+    package var handled: [JobID: HandledObjects] = [:]
     var records = RecordTable()
     /// The number of the newest decision.
     package private(set) var lastDecision: UInt64
@@ -201,6 +203,9 @@ extension JobTable {
         let name = submission.specification.name
         guard submission.specification.service == nil || submission.flow?.service != nil else {
             throw Refusal(.invalid, "'\(name)' is a service or part of one. Start it with `godwit service apply`.")
+        }
+        guard submission.specification.function == nil || submission.flow?.function != nil else {
+            throw Refusal(.invalid, "'\(name)' is a function or a call of one. Use `godwit function apply` or `retry`.")
         }
         if let key = submission.idempotencyKey {
             guard (1...64).contains(key.utf8.count) else {

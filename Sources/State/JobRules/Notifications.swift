@@ -12,9 +12,10 @@ package struct JobNotification: Sendable, Codable, Hashable {
 extension JobRecord {
     /// The notifications of its end that are neither sent nor given up; its record stays in the state for them.
     ///
-    /// An array is told of as a whole, a schedule by its turns.
+    /// An array is told of as a whole, a schedule by its turns, and a function by its calls.
     package var owedNotifications: [JobNotification] {
         guard let notify = specification.notify, let ended, !isTask, !isTemplate, flow?.turns == nil,
+            function == nil,
             notify.on.holds(for: state, isSkipped: isSkipped)
         else { return [] }
         return notify.ways.map { JobNotification(job: id, way: $0, end: ended) }.filter {

@@ -15,7 +15,9 @@ extension JobSpecification {
     /// The paths that the submitting machine is to send; an image only where the nodes lack it.
     package var needs: [(need: Need, path: String)] {
         var needs = (files.environmentFiles ?? []).map { (Need.variables, $0) }
-        for input in files.inputs ?? [] { if case .upload(let path) = input.source { needs.append((.input, path)) } }
+        for input in (files.inputs ?? []) + (files.samples ?? []) {
+            if case .upload(let path) = input.source { needs.append((.input, path)) }
+        }
         switch image {
         case .ociFolder(let path, _), .ociArchive(let path, _), .rootArchive(let path): needs.append((.image, path))
         case .rootFolder, .registry: break
@@ -25,7 +27,7 @@ extension JobSpecification {
 
     /// A file that the job cannot do without, and that was not sent.
     package var missingAttachment: String? {
-        for input in files.inputs ?? [] where input.digest == nil {
+        for input in (files.inputs ?? []) + (files.samples ?? []) where input.digest == nil {
             if case .upload(let path) = input.source { return path }
         }
         return files.environmentFiles?.first
@@ -42,7 +44,7 @@ extension JobSpecification {
         files.environmentFiles = left.isEmpty ? nil : left
         for variable in environment { values[variable.name] = variable.value }
         environment = values.sorted { $0.key < $1.key }.map { EnvironmentVariable(name: $0, value: $1) }
-        files.inputs = files.inputs?.map { input in
+        func completed(_ input: InputFile) -> InputFile {
             guard case .upload(let path) = input.source, input.digest == nil,
                 case .upload(let digest, let isFolder, let isExecutable) = attached(.input, path)
             else { return input }
@@ -52,6 +54,7 @@ extension JobSpecification {
             input.isExecutable = (input.isExecutable || isExecutable) && !input.unpacks
             return input
         }
+        (files.inputs, files.samples) = (files.inputs?.map(completed), files.samples?.map(completed))
         if files.imageDigest == nil, case (.image, let path)? = needs.last,
             case .upload(let digest, _, _) = attached(.image, path)
         {

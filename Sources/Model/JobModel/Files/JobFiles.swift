@@ -27,23 +27,33 @@ package struct JobFiles: Sendable, Codable, Equatable {
     package var environmentFiles: [String]?
     /// Whether the command and the arguments are templates; nil rather than false; version 10.
     package var expandsCommand: Bool?
+    /// Of a function, and of the calls that it starts; version 10, as are the next two.
+    package var trigger: FunctionTrigger?
+    /// Uploads that callers of a function may use as their input; each target is a plain file name.
+    package var samples: [InputFile]?
+    /// Of a call of a function.
+    package var call: FunctionCall?
 
     /// Those of a job that has none.
     package init() {}
 
     /// The secrets that it needs, sorted.
     package var secretNames: [String] {
-        let logins = (inputs ?? []).map(\.login) + [registryLogin, output?.login]
+        let logins = (inputs ?? []).map(\.login) + [registryLogin, output?.login, trigger?.login]
         return Set((secrets ?? []).map(\.name) + logins.compactMap(\.self)).sorted()
     }
 
     /// The digests of what was sent from the submitting machine.
     package var uploads: [String] {
-        (inputs ?? []).filter(\.isUpload).compactMap(\.digest) + [imageDigest].compactMap(\.self)
+        (inputs ?? []).filter(\.isUpload).compactMap(\.digest) + otherUploads
+    }
+
+    private var otherUploads: [String] {
+        ([imageDigest] + (samples ?? []).map(\.digest) + (call?.inputs ?? []).map(\.digest)).compactMap(\.self)
     }
 
     /// Those, and the digests of what is fetched.
-    package var digests: [String] { ((inputs ?? []).map(\.digest) + [imageDigest]).compactMap(\.self) }
+    package var digests: [String] { (inputs ?? []).compactMap(\.digest) + otherUploads }
 
     /// Whether a text is a SHA-256 in small hexadecimal digits.
     package static func isDigest(_ text: String) -> Bool {

@@ -85,9 +85,9 @@ extension ClusterState {
                     on: ActSubject(record)
                 )
             }
-        case .onService(let id, let what):
+        case .onParent(let id, let what):
             guard let record = (id ?? acceptance.submitted).flatMap(job) else { break }
-            let sentence = "\(what) service '\(record.specification.name)'."
+            let sentence = "\(what) \(record.function == nil ? "service" : "function") '\(record.specification.name)'."
             auditLog.add(sentence, reason: requestReason(command), of: act, on: ActSubject(record))
         case .onNode(let node): auditLog.attribute(after: before, to: act, on: .node(name: node))
         case .onCluster, nil: auditLog.attribute(after: before, to: act, on: nil)

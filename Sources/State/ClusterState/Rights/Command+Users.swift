@@ -7,8 +7,8 @@ extension Command {
         /// With the beginning of a sentence that ends with the job.
         case onJob(JobID, String)
         case onJobs([JobID], String)
-        /// The same of a service; nil is the one that the command created or changed.
-        case onService(JobID?, String)
+        /// The same of a service or a function; nil is the one that the command created or changed.
+        case onParent(JobID?, String)
         case onNode(NodeID)
         case onCluster
     }
@@ -37,6 +37,11 @@ extension Command {
         case .steer(.steer(let steering, let jobs)): .onJobs(jobs, steering.verb.past)
         case .steer: nil
         case .service(let command): command.userAct
+        case .function(.applyFunction): .onParent(nil, "Applied")
+        case .function(.callFunction(let function, _)): .onParent(function, "Called")
+        case .function(.settleCalls(let function, _, let retries, _, _)):
+            .onParent(function, "\(retries ? "Retried" : "Discarded") failed calls of")
+        case .function(.addCall): nil
         case .share(.labelNode(let node, _, _, _)): .onNode(node)
         case .share: .onCluster
         case .machine(.setClass), .machine(.removeClass), .machine(.scale): .onCluster
@@ -58,11 +63,11 @@ extension Command {
 extension ServiceCommand {
     fileprivate var userAct: Command.UserAct? {
         switch self {
-        case .applyService: .onService(nil, "Applied a version of")
-        case .restartService(let service, nil, _, _): .onService(service, "Restarted")
-        case .rollBackService(let service, _, _, _): .onService(service, "Rolled back")
-        case .promoteService(let service, let version, .some, _): .onService(service, "Promoted version \(version) of")
-        case .boundService(let service, _, _, _): .onService(service, "Scaled")
+        case .applyService: .onParent(nil, "Applied a version of")
+        case .restartService(let service, nil, _, _): .onParent(service, "Restarted")
+        case .rollBackService(let service, _, _, _): .onParent(service, "Rolled back")
+        case .promoteService(let service, let version, .some, _): .onParent(service, "Promoted version \(version) of")
+        case .boundService(let service, _, _, _): .onParent(service, "Scaled")
         case .restartService, .promoteService, .scaleService, .addInstance, .retireInstance, .stopInstance,
             .wakeInstance, .finishUpdate, .failUpdate, .reportHealth:
             nil

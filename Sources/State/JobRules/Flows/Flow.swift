@@ -31,6 +31,10 @@ package struct Flow: Sendable, Codable, Equatable {
     package var service: ServiceStatus?
     /// Of an instance of a service.
     package var instance: InstanceStatus?
+    /// Of a function.
+    package var function: FunctionStatus?
+    /// Of a call of a function.
+    package var call: CallStatus?
 
     /// Ties to nothing.
     package init() {}
@@ -136,9 +140,9 @@ extension JobRecord {
     package var index: Int? { flow?.index }
     /// The tasks of an array.
     package var tasks: TaskTable? { flow?.tasks }
-    /// Whether it has no container of its own: an array, a schedule, a workflow, a service, or a template.
+    /// Whether it has no container of its own: an array, a schedule, a workflow, a service, a function or a template.
     package var isParent: Bool {
-        isTemplate || tasks != nil || flow?.turns != nil || flow?.steps != nil || service != nil
+        isTemplate || tasks != nil || flow?.turns != nil || flow?.steps != nil || service != nil || function != nil
     }
     /// See ``Flow/isTemplate``.
     package var isTemplate: Bool { flow?.isTemplate == true }
@@ -167,7 +171,7 @@ extension JobRecord {
         guard isParent else { return }
         if isTemplate, specification.service == nil { throw templateRefusal }
         let name = specification.name
-        let first = specification.array?.indices[0] ?? max(1, service?.lastInstance ?? 1)
+        let first = specification.array?.indices[0] ?? max(1, service?.lastInstance ?? function?.lastCall ?? 1)
         let child = flow?.steps?.first?.name ?? "\(name.prefix { $0 != "@" })[\(first)]"
         let example = flow?.turns.map { "\(name)[\(max(1, $0.last))]" } ?? child
         throw Refusal(.conflict, "'\(name)' has no container of its own. Name one of its jobs, such as '\(example)'.")
@@ -178,6 +182,7 @@ extension JobRecord {
         guard let flow else { return [] }
         var groups: [JobGroup] = flow.turns?.due == nil ? [] : [.scheduled]
         if service != nil { groups.append(.services) }
+        if function != nil { groups.append(.functions) }
         if isParent, firstStarted != nil { groups.append(.begunParents) }
         if let parent, isTemplate {
             groups.append(.templates(of: parent))

@@ -17,6 +17,7 @@ extension JobTable {
             guard let job = records[acceptance.changed[position]] else { continue }
             isTied = isTied || job.flow != nil
             if job.state.isFinal { noteEnd(of: job, for: &pending, at: time, in: cluster, into: &acceptance) }
+            if job.state.isFinal { noteEnd(ofCall: job, at: time, in: cluster, into: &acceptance) }
             if job.parent != nil { report(job, &pending, at: time, in: cluster, into: &acceptance) }
             if job.isParent { tend(job.id, at: time, in: cluster, into: &acceptance) }
         }
@@ -69,6 +70,7 @@ extension JobTable {
             return cancelChildren(of: id, grace: .zero, by: parent.submitter, at: time, in: cluster, into: &acceptance)
         }
         if parent.service != nil { return tendService(parent, at: time, in: cluster, into: &acceptance) }
+        if parent.function != nil { return tendFunction(parent, at: time, in: cluster, into: &acceptance) }
         var change = JobChange(parent, at: time, in: cluster)
         makeUpRun(of: &change, in: cluster, into: &acceptance)
         while let child = nextChild(of: change.record) {

@@ -81,7 +81,7 @@ extension JobTable {
     /// How many more children of a parent may run.
     func room(of parent: JobRecord) -> Int {
         guard parent.mayBeget else { return 0 }
-        var limit = parent.specification.array?.atOnce ?? .max
+        var limit = parent.specification.array?.atOnce ?? parent.specification.function?.atOnce ?? .max
         if let schedule = parent.specification.schedule { limit = schedule.overlap == .allow ? Turns.atOnceLimit : 1 }
         return max(0, limit - count(of: .children(of: parent.id)) + count(of: .throttled(by: parent.id)))
     }
@@ -122,6 +122,7 @@ extension JobRecord {
     mutating func throttle() {
         flow?.isThrottled = true
         message = isTask ? "Waits until its array lets it start." : "Waits for the end of the run before it."
+        if call != nil { message = "Waits for other calls of its function to end (`atOnce`)." }
     }
 }
 

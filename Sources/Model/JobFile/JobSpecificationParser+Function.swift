@@ -1,0 +1,198 @@
+import JobModel
+
+// The keys of a function.
+extension JobSpecificationParser {
+    /// Keys of a job that a function cannot have, with the reason.
+    private static let jobOnlyKeys: KeyValuePairs = [
+        "name": "`function` names it", "array": "use `atOnce` and `batch`", "schedule": "files and callers start it",
+        "after": "chain functions by `output` and `trigger`", "attended": "nobody attends a call",
+    ]
+
+    /// Keys that describe a container, which a warm function does not have.
+    private static let containerKeys = [
+        "image", "command", "arguments", "env", "envFile", "mounts", "files", "secrets", "resources", "network",
+        "workingDirectory", "user", "stdin", "batch", "checkpoint",
+    ]
+
+    /// Makes the file a function, with a function's defaults; the keys that follow may change them.
+    mutating func function(_ root: DocumentMapping) {
+        guard root["function"] != nil else { return }
+        (job.function, job.retries.limit) = (FunctionSettings(), 2)
+        guard let node = root["service"] else { return }
+        let name = reader.text(node, path: "service", expected: "the name of a service")
+        if let name, !isLabel(name) { reader.report(node.place, "service", "write the name of one of your services") }
+        job.function?.service = name ?? ""
+        // Every job has an image. No registry is asked for this one, and it names no path of a node.
+        job.image = .registry(reference: "service:\(name ?? "")")
+    }
+
+    mutating func shortText(_ node: DocumentNode, _ path: String, limit: Int) -> String? {
+        guard let text = reader.text(node, path: path) else { return nil }
+        if text.utf8.count <= limit { return text }
+        reader.report(node.place, path, "it has \(text.utf8.count) bytes; shorten it to \(limit)")
+        return nil
+    }
+
+    mutating func callers(_ node: DocumentNode, _ path: String) -> [String]? {
+        entries(node, path) { parser, node, path in
+            if case .scalar(FunctionSettings.everyone, _) = node.content { return FunctionSettings.everyone }
+            return (parser.identifier(node, path) as AccountID?)?.rawValue
+        }
+    }
+
+    // MARK: The trigger
+
+    mutating func trigger(_ node: DocumentNode) -> FunctionTrigger? {
+        guard let mapping = reader.mapping(node, path: "trigger"), let source = triggerSource(mapping) else {
+            return nil
+        }
+        var trigger = FunctionTrigger(source)
+        switch source {
+        case .folder: refuse(mapping, keys: ["login"], "is not needed for a folder")
+        case .storage:
+            refuse(mapping, keys: ["settle", "marker"], "belongs to a folder; an object appears when it is whole")
+            if mapping["login"] == nil { reader.report(node.place, "trigger.login", Self.storageNeedsLogin) }
+        case .dicom: refuse(mapping, keys: ["settle", "marker", "suffix"], "does not apply to studies")
+        }
+        trigger.login = mapping["login"].flatMap { secretName($0, "trigger.login") }
+        trigger.suffixes = entries(mapping["suffix"], "trigger.suffix") { $0.shortText($1, $2, limit: 255) } ?? []
+        if let node = mapping["suffix"], trigger.suffixes.contains(where: { $0.hasPrefix("*") }) {
+            reader.report(node.place, "trigger.suffix", "a suffix is not a pattern; write it without the *")
+        }
+        trigger.existing = mapping["existing"].flatMap { reader.choice($0, path: "trigger.existing") } ?? .process
+        func duration(_ key: String, from least: Duration) -> Duration? {
+            mapping[key].flatMap { reader.duration($0, path: mapping.path(key), in: least ... .seconds(86400)) }
+        }
+        trigger.interval = duration("interval", from: .milliseconds(100)) ?? trigger.interval
+        trigger.settleTime = duration("settle", from: .zero) ?? trigger.settleTime
+        if let node = mapping["marker"], let name = reader.text(node, path: "trigger.marker") {
+            if !FunctionCall.Input.isName(name) || name.contains("/") {
+                reader.report(node.place, "trigger.marker", "write a file name without a folder, such as DONE")
+            }
+            trigger.marker = name
+        }
+        return trigger
+    }
+
+    private mutating func triggerSource(_ mapping: DocumentMapping) -> FunctionTrigger.Source? {
+        switch (mapping["folder"], mapping["s3"], mapping["dicom"]) {
+        case (let node?, nil, nil): return nodePath(node, "trigger.folder").map { .folder(path: $0) }
+        case (nil, let node?, nil):
+            guard let text = reader.text(node, path: "trigger.s3") else { return nil }
+            if let place = StoragePlace(text: text.contains("://") ? text : "s3://\(text)") { return .storage(place) }
+            reader.report(node.place, "trigger.s3", "write s3://BUCKET/PREFIX; the server's URL belongs in the `login`")
+        case (nil, nil, let node?):
+            guard let text = reader.text(node, path: "trigger.dicom") else { return nil }
+            let url = String(text.dropLast(text.reversed().prefix { $0 == "/" }.count))
+            if ["http://", "https://"].contains(where: url.hasPrefix), url.utf8.count <= 1024,
+                url.utf8.allSatisfy({ (33..<127).contains($0) && !"@?#".utf8.contains($0) })
+            {
+                return .dicom(url: url)
+            }
+            // Not quoted: it may hold a password.
+            reader.report(
+                node.place,
+                "trigger.dicom",
+                "write the URL of Orthanc's REST API, such as http://pacs:8042, with a user only in `login`"
+            )
+        default:
+            reader.report(mapping.place, "trigger", "write exactly one of folder, s3 and dicom, as in {folder: /inbox}")
+        }
+        return nil
+    }
+
+    // MARK: The catalogue
+
+    mutating func parameters(_ node: DocumentNode, _ path: String) -> [FunctionParameter]? {
+        var taken = Set(job.environment.map(\.name) + (job.files.secrets ?? []).compactMap(\.variable))
+        taken.formUnion(["INPUT_FILE_PATH", "TMP_OUTPUT_DIR"])
+        return entries(node, path) { parser, node, path in
+            guard let parameter = parser.parameter(node, path) else { return nil }
+            if !taken.insert(parameter.name).inserted || parameter.name.hasPrefix("GODWIT_") {
+                let message = "the environment variable \(parameter.name) is set already; choose another name"
+                parser.reader.report(node.place, "\(path).name", message)
+            }
+            return parameter
+        }
+    }
+
+    private mutating func parameter(_ node: DocumentNode, _ path: String) -> FunctionParameter? {
+        guard let mapping = reader.mapping(node, path: path) else { return nil }
+        let name = mapping["name"].flatMap { reader.text($0, path: mapping.path("name")) } ?? ""
+        guard (1...64).contains(name.count), name.first?.isNumber == false,
+            name.allSatisfy({ $0.isASCII && ($0.isLetter || $0.isNumber || $0 == "_") })
+        else {
+            reader.report(
+                node.place,
+                mapping.path("name"),
+                "write the name of an environment variable, as in THRESHOLD"
+            )
+            return nil
+        }
+        var parameter = FunctionParameter(name: name)
+        parameter.kind = mapping["type"].flatMap { reader.choice($0, path: mapping.path("type")) } ?? .text
+        if let node = mapping["description"] {
+            parameter.description = shortText(node, mapping.path("description"), limit: 200) ?? ""
+        }
+        func bound(_ key: String, from least: Double?) -> Double? {
+            mapping[key].flatMap { reader.number($0, path: mapping.path(key), in: (least ?? -1e15)...1e15) }
+        }
+        parameter.minimum = bound("min", from: nil)
+        parameter.maximum = bound("max", from: parameter.minimum)
+        parameter.choices =
+            entries(mapping["choices"], mapping.path("choices")) { $0.shortText($1, $2, limit: 200) } ?? []
+        if ![.integer, .number].contains(parameter.kind) {
+            refuse(mapping, keys: ["min", "max"], "needs the type integer or number")
+        }
+        if (parameter.kind == .choice) == parameter.choices.isEmpty {
+            reader.report(node.place, mapping.path("choices"), "write both `type: choice` and `choices`, or neither")
+        } else if let node = mapping["default"], let value = reader.text(node, path: mapping.path("default")) {
+            parameter.defaultValue = value
+            if let expected = parameter.expectation(unmetBy: value) {
+                reader.report(node.place, mapping.path("default"), "write \(expected)")
+            }
+        }
+        return parameter
+    }
+
+    mutating func samples(_ node: DocumentNode) -> [InputFile]? {
+        var names = Set<String>()
+        return entries(node, "samples") { parser, node, path in
+            guard let file = parser.nodePath(node, path) else { return nil }
+            let name = String(file.split(separator: "/").last ?? "")
+            if !FunctionCall.Input.isName(name) || !names.insert(name).inserted {
+                parser.reader.report(node.place, path, "each sample needs a file name of its own; rename the file")
+            }
+            return InputFile(.upload(path: file), target: name)
+        }
+    }
+
+    // MARK: Across keys
+
+    mutating func checkFunction(_ root: DocumentMapping) {
+        guard let function = job.function else { return }
+        func report(_ key: String, if isWrong: Bool = true, _ message: String) {
+            guard isWrong, let node = root[key], !faultyKeys.contains(key) else { return }
+            reader.report(node.place, key, message)
+        }
+        for (key, why) in Self.jobOnlyKeys { report(key, "a function cannot have this key: \(why); remove it") }
+        report("network", if: job.network?.address != nil, "calls cannot share an address; remove `address`")
+        report("objective", if: job.kind == .iterative, "a call has no iterations; write cpuTime and deadline")
+        if job.isWarm {
+            for key in Self.containerKeys { report(key, "a warm function starts no container; set it in the service") }
+        }
+        report("servicePath", if: !job.isWarm, "it belongs to a warm function; add `service`, or remove it")
+        report("batch", if: function.batchFiles == 1 && function.batchWait > .zero, "`wait` needs `files` above 1")
+        report("samples", if: function.input == .none, "a function with `input: none` takes no files; remove them")
+        report("mounts", if: job.mounts.contains { "\($0.target)/".hasPrefix("/godwit/") }, Self.reservedFolder)
+        guard root["trigger"] != nil else {
+            return report("output", "results of direct calls are kept for their callers; remove it, or add a `trigger`")
+        }
+        report("trigger", if: function.input == .none, "a function with `input: none` takes no files; remove it")
+        if let open = function.parameters.first(where: { $0.defaultValue == nil }) {
+            report("parameters", "the trigger's calls need a value for \(open.name); give it a `default`")
+        }
+    }
+
+    private static let reservedFolder = "/godwit holds the input and the output of a call; choose another target"
+}

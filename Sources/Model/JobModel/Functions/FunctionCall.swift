@@ -1,0 +1,60 @@
+/// The files that one call of a function works on.
+package struct FunctionCall: Sendable, Codable, Equatable {
+    /// One of them.
+    package struct Input: Sendable, Codable, Equatable {
+        /// A relative path, or Orthanc's ID of a study. It is one of the job's private parts, so a record lacks it.
+        package var name: String
+        /// 0 where it is not known.
+        package var size: ByteCount
+        /// The SHA-256 of an upload, which is stored as the owner's; nil for a file of the trigger's source.
+        package var digest: String?
+
+        package init(name: String, size: ByteCount, digest: String? = nil) {
+            (self.name, self.size, self.digest) = (name, size, digest)
+        }
+
+        /// Whether a name stays below the folder that it is appended to, and fits into a path.
+        package static func isName(_ text: String) -> Bool {
+            let parts = text.utf8.split(separator: UInt8(ascii: "/"), omittingEmptySubsequences: false)
+            return text.utf8.count <= 1024 && !text.utf8.contains(0)
+                && parts.allSatisfy { $0.count <= 255 && ($0.count > 2 || !$0.allSatisfy(".".utf8.contains)) }
+        }
+    }
+
+    /// The folder of the container that holds the inputs, each under its name.
+    package static let inputFolder = "/godwit/input"
+    /// The folder of the container that `TMP_OUTPUT_DIR` names.
+    package static let outputFolder = "/godwit/output"
+    /// The most inputs of one call.
+    package static let inputLimit = 500
+
+    /// Empty for a call of a job template.
+    package var inputs: [Input]
+    /// Who made a direct call; nil for a call of the trigger.
+    package var caller: UserID?
+
+    package init(inputs: [Input], caller: UserID? = nil) { (self.inputs, self.caller) = (inputs, caller) }
+}
+
+extension JobSpecification {
+    /// The path below `output.to` for the results of a call; empty for none. It needs the decrypted private parts.
+    package var resultFolder: String { function?.results == .flat ? "" : files.call?.inputs.first?.name ?? "" }
+
+    /// The job of one call of this function.
+    ///
+    /// The results of a direct call belong to its caller, so it has neither the trigger nor the output.
+    package func call(_ call: FunctionCall, parameters values: [String: String] = [:]) -> JobSpecification {
+        var job = self
+        let parameters = (function?.parameters ?? []).map {
+            EnvironmentVariable(name: $0.name, value: values[$0.name] ?? $0.defaultValue ?? "")
+        }
+        job.environment = (environment + parameters).sorted { $0.name < $1.name }
+        (job.files.call, job.files.samples) = (call, nil)
+        if call.caller != nil { (job.files.trigger, job.files.output) = (nil, nil) }
+        job.function?.callers = []
+        job.function?.title = ""
+        job.function?.description = ""
+        job.function?.parameters = parameters.map { FunctionParameter(name: $0.name) }
+        return job
+    }
+}

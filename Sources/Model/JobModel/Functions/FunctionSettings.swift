@@ -1,0 +1,88 @@
+/// What a function has beyond the keys of a job; its trigger and samples are among the job's ``JobFiles``.
+package struct FunctionSettings: Sendable, Codable, Equatable {
+    /// Whether a direct call brings a file.
+    package enum Input: String, Sendable, Codable, CaseIterable {
+        case required, optional
+        /// The function is a job template: a call has only parameters.
+        case none
+    }
+
+    /// Where in `output.to` the results of a call go.
+    package enum Results: String, Sendable, Codable, CaseIterable {
+        /// Into a folder with the name of the input.
+        case byInput
+        /// Into `output.to` itself; the program must choose names that differ.
+        case flat
+    }
+
+    /// The range of ``atOnce``.
+    package static let atOnceRange = 1...1000
+    /// Among ``callers``, stands for all users who may submit jobs.
+    package static let everyone = "*"
+
+    /// The most calls that run at once.
+    package var atOnce = 20
+    /// The most files in one call.
+    package var batchFiles = 1
+    /// How long the first file of a batch waits for the others.
+    package var batchWait = Duration.zero
+    package var results = Results.byInput
+    package var input = Input.required
+    /// The accounts whose users may call it, beside its owner.
+    package var callers: [String] = []
+    /// Set for a warm function: the owner's service that each file is posted to, instead of starting a container.
+    package var service: String?
+    /// The path of that request.
+    package var servicePath = "/"
+    package var title = ""
+    package var description = ""
+    package var parameters: [FunctionParameter] = []
+
+    /// Those of a file that sets none of the keys.
+    package init() {}
+}
+
+/// A value that a caller chooses, and that the program gets as an environment variable.
+package struct FunctionParameter: Sendable, Codable, Equatable {
+    /// Which values are allowed.
+    package enum Kind: String, Sendable, Codable, CaseIterable {
+        case text, integer, number, boolean, choice
+    }
+
+    /// The name of the environment variable.
+    package var name: String
+    package var kind = Kind.text
+    package var description = ""
+    /// Nil when every call must give a value.
+    package var defaultValue: String?
+    /// The bounds of an integer or a number.
+    package var minimum: Double?
+    package var maximum: Double?
+    /// The values of a choice.
+    package var choices: [String] = []
+
+    /// A text without a default.
+    package init(name: String) { self.name = name }
+
+    /// What a value must be, as in "a number from 0 to 1"; nil when this one is allowed.
+    package func expectation(unmetBy value: String) -> String? {
+        switch kind {
+        case .text: return value.utf8.count <= 4096 && !value.utf8.contains(0) ? nil : "a text of at most 4096 bytes"
+        case .boolean: return ["true", "false"].contains(value) ? nil : "true or false"
+        case .choice: return choices.contains(value) ? nil : "one of \(choices.joined(separator: ", "))"
+        case .integer, .number:
+            let isDecimal = value.utf8.count <= 64 && value.utf8.allSatisfy("0123456789+-.eE".utf8.contains)
+            let number = kind == .integer ? Int(value).map(Double.init) : Double(value)
+            if isDecimal, let number, number.isFinite, number >= minimum ?? number, number <= maximum ?? number {
+                return nil
+            }
+            let bounds = [minimum.map { " from \($0.documentText)" }, maximum.map { " up to \($0.documentText)" }]
+            return (kind == .integer ? "a whole number" : "a number") + bounds.compactMap(\.self).joined()
+        }
+    }
+}
+
+extension JobSpecification {
+    /// Whether it is a warm function or a call of one; such a job has no image and no container.
+    package var isWarm: Bool { function?.service != nil }
+}

@@ -1,0 +1,72 @@
+/// The place whose new files start the calls of a function.
+package struct FunctionTrigger: Sendable, Codable, Equatable {
+    /// What is listed.
+    package enum Source: Sendable, Codable, Equatable, CustomStringConvertible {
+        /// An absolute path on the nodes, with the folders below it.
+        case folder(path: String)
+        /// The objects below `KEY/`.
+        case storage(StoragePlace)
+        /// The studies of an Orthanc server; the URL has no slash at its end.
+        case dicom(url: String)
+
+        package var description: String {
+            switch self {
+            case .folder(let text), .dicom(let text): text
+            case .storage(let place): place.description
+            }
+        }
+    }
+
+    /// What happens to the files that are there when the trigger is created.
+    package enum Existing: String, Sendable, Codable, CaseIterable {
+        case process, skip
+    }
+
+    package var source: Source
+    /// The owner's secret with the credentials for S3, or with `USER:PASSWORD` for Orthanc.
+    package var login: String?
+    /// Only names that end with one of these count; empty means all names.
+    package var suffixes: [String] = []
+    package var existing = Existing.process
+    /// The time between two listings when no event arrives.
+    package var interval = Duration.seconds(10)
+    /// How long a file in a folder must be unchanged, unless its writer is known to have finished.
+    package var settleTime = Duration.seconds(5)
+    /// If set, a file in a folder counts only once a file of this name is beside it or in a folder above it.
+    package var marker: String?
+
+    /// With the defaults.
+    package init(_ source: Source) { self.source = source }
+
+    /// The folder that is listed; nil for other sources.
+    package var folder: String? { if case .folder(let path) = source { path } else { nil } }
+
+    /// Whether the suffixes select a name.
+    package func selects(_ name: String) -> Bool {
+        suffixes.isEmpty || suffixes.contains { name.utf8.reversed().starts(with: $0.utf8.reversed()) }
+    }
+
+    /// Whether results that are stored at a destination could appear in this trigger's listing.
+    package func sees(_ destination: JobOutput.Destination) -> Bool {
+        // Both are paths or both are S3 URLs, or else their first components differ.
+        func components(_ text: String) -> [Substring] { text.split(separator: "/") }
+        let (own, other) = (components(source.description), components(destination.description))
+        return own.starts(with: other) || other.starts(with: own)
+    }
+}
+
+/// One version of a finished file, object or study, as a listing shows it.
+package struct SourceObject: Sendable, Equatable {
+    /// The path below the trigger's folder or prefix, or Orthanc's ID of a study; it may name a patient.
+    package var name: String
+    /// Changes when the content does, and at no other time: an ETag, size and modification time, or a count of images.
+    package var version: String
+    /// 0 where it is not known.
+    package var size: ByteCount
+    /// When this version appeared, by the clock of the source.
+    package var arrived: Timestamp
+
+    package init(name: String, version: String, size: ByteCount, arrived: Timestamp) {
+        (self.name, self.version, self.size, self.arrived) = (name, version, size, arrived)
+    }
+}

@@ -1,0 +1,104 @@
+package import ControlMessages
+import TLS
+
+extension Method<WireFunctionApplyRequest, WireFunctionApplyReply> {
+    /// Creates a function or replaces its file.
+    package static let functionApply = Self(
+        .functionApply,
+        place: .leader,
+        right: .user(.submit),
+        on: .ownJob,
+        since: 10,
+        repeated: { $0 },
+        timeout: { _ in .seconds(300) }
+    )
+}
+
+extension Method<WireFunctionListRequest, WireFunctionListReply> {
+    /// The functions that the user owns or may call.
+    package static let functionList = Self(
+        .functionList,
+        place: .leaderElseHere,
+        right: .user(.read),
+        on: .ownJob,
+        repeated: { $0 }
+    )
+}
+
+extension Method<WireFunctionShowRequest, WireFunctionReply> {
+    /// One of them.
+    package static let functionShow = Self(
+        .functionShow,
+        place: .leaderElseHere,
+        right: .user(.read),
+        on: .ownJob,
+        repeated: { $0 }
+    )
+}
+
+extension Method<WireFunctionChangeRequest, WireFunctionReply> {
+    /// Pauses, resumes or removes a function, or retries or discards its failed calls.
+    package static let functionChange = Self(
+        .functionChange,
+        place: .leader,
+        right: .user(.submit),
+        on: .ownJob,
+        since: 10
+    )
+}
+
+extension Method<WireFunctionCallRequest, WireFunctionCallReply> {
+    /// Calls a function with uploaded files, and may wait for the end of the call.
+    package static let functionCall = Self(
+        .functionCall,
+        place: .leader,
+        right: .user(.submit),
+        on: .ownJob,
+        since: 10,
+        repeated: { request in
+            var request = request
+            if request.idempotencyKey.isEmpty {
+                request.idempotencyKey = String(UInt128.random(in: .min ... .max), radix: 16)
+            }
+            return request
+        },
+        isEndless: { $0.waitSeconds > 0 },
+        timeout: { _ in .seconds(90) }
+    )
+}
+
+extension Method<WireFunctionCallListRequest, WireFunctionCallListReply> {
+    /// The newest calls of a function.
+    package static let functionCallList = Self(
+        .functionCallList,
+        place: .leaderElseHere,
+        right: .user(.read),
+        on: .ownJob,
+        repeated: { $0 }
+    )
+}
+
+extension Method<WireFunctionCallShowRequest, WireFunctionCallReply> {
+    /// One call; it may wait for its end.
+    package static let functionCallShow = Self(
+        .functionCallShow,
+        place: .leaderElseHere,
+        right: .user(.read),
+        on: .ownJob,
+        repeated: { $0 },
+        isEndless: { $0.waitSeconds > 0 },
+        timeout: { _ in .seconds(90) }
+    )
+}
+
+extension Method<WireFunctionNotifyRequest, WireFunctionNotifyReply> {
+    /// Has the leader list the source of a function's trigger now.
+    package static let functionNotify = Self(
+        .functionNotify,
+        place: .leader,
+        right: .user(.read),
+        on: .ownJob,
+        effect: .view,
+        repeated: { $0 }
+    )
+}

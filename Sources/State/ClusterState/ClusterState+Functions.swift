@@ -1,0 +1,29 @@
+package import JobModel
+
+// What can be read of functions.
+extension ClusterState {
+    /// A user's function of this name, unless it has ended.
+    package func function(named name: String, of owner: UserID) -> JobRecord? {
+        jobTable.function(named: name, of: owner)
+    }
+
+    /// What the trigger of a function has made calls for.
+    package func handledObjects(of function: JobID) -> HandledObjects { jobTable.handled[function] ?? HandledObjects() }
+
+    /// The calls that failed and were neither replaced nor discarded, oldest first.
+    package func callsForRetry(of function: JobID) -> [JobRecord] { jobTable.callsForRetry(of: function) }
+
+    /// Refuses a function whose results would reach its own trigger.
+    package func requireNoLoop(through function: JobSpecification, of owner: UserID) throws(Refusal) {
+        try jobTable.requireNoLoop(through: function, of: owner)
+    }
+
+    /// Whether a user owns a function, or belongs to an account that may call it.
+    package func mayCall(_ function: JobRecord, as user: UserID) -> Bool {
+        function.submitter == user
+            || (function.specification.function?.callers ?? []).contains { name in
+                [FunctionSettings.everyone, user.rawValue].contains(name)
+                    || shares.account(AccountID(rawValue: name))?.members.contains(user) == true
+            }
+    }
+}

@@ -1,0 +1,60 @@
+package import JobModel
+
+/// How a function stands; the specification of its record is the template of its calls.
+package struct FunctionStatus: Sendable, Codable, Equatable {
+    /// The most functions in a cluster.
+    package static let countLimit = 1000
+    /// With so many failed calls of its trigger, a function takes no further files.
+    package static let failureLimit = 1000
+    /// The most direct calls of one user that may wait or run in one function.
+    package static let callerLimit = 200
+
+    /// Rises with each file that is applied.
+    package var version = 1
+    /// The number of the newest call.
+    package var lastCall = 0
+    /// How many calls have completed.
+    package var completed = 0
+    /// When the trigger got its present source; no deadline counts from an earlier time.
+    package var triggerSince: Timestamp
+}
+
+/// What the state knows of a call beyond its job.
+package struct CallStatus: Sendable, Codable, Equatable {
+    /// What is left to do about it.
+    package enum Phase: String, Sendable, Codable {
+        case live
+        /// It failed or was cancelled, and `function retry` would run it again.
+        case failed
+        /// The leader is to replace it by a new call.
+        case due
+        /// It has completed, or was replaced or discarded.
+        case closed
+    }
+
+    package var phase = Phase.live
+    /// Hashes of the names of its trigger's files, so that two versions of one file do not run side by side.
+    package var names: [UInt64] = []
+}
+
+extension JobRecord {
+    /// Set for a function.
+    package var function: FunctionStatus? { flow?.function }
+    /// Set for a call of a function.
+    package var call: CallStatus? { flow?.call }
+    /// Who made this direct call.
+    package var caller: UserID? { specification.files.call?.caller }
+
+    /// Whether it is a call whose state, input and result a user without the admin role may see.
+    package func isCall(visibleTo user: UserID) -> Bool { call != nil && (submitter == user || caller == user) }
+
+    /// Whether a retry needs its record: the archive does not keep the names of its files.
+    var isKeptForRetry: Bool { call?.phase == .due || call?.phase == .failed && caller == nil }
+
+    /// The groups that an ended job is in for being a call.
+    var endedCallGroups: [JobGroup] {
+        guard let call, let parent else { return [] }
+        guard isKeptForRetry else { return [.endedCalls(of: parent)] }
+        return [.endedCalls(of: parent), call.phase == .due ? .dueCalls(of: parent) : .failedCalls(of: parent)]
+    }
+}

@@ -1,0 +1,167 @@
+package import JobModel
+import StateCore
+
+// The calls of functions: how they are made, counted, listed as failed and run again.
+extension JobTable {
+    /// The idempotency key in the record of a direct call, which is stored under the function's owner.
+    package static func callKey(_ key: String, of caller: UserID, in function: JobID) -> String {
+        "\(function) \(caller) \(key)"
+    }
+
+    /// The calls that failed and were neither replaced nor discarded, oldest first.
+    package func callsForRetry(of function: JobID) -> [JobRecord] {
+        jobs(in: .endedCalls(of: function)).filter { $0.call?.phase == .failed || $0.call?.phase == .due }
+    }
+
+    mutating func addDirectCall(_ call: Submission, of id: JobID, in cluster: JobContext) throws(Refusal) -> Acceptance
+    {
+        let function = try liveFunction(id).record
+        let (name, caller) = (function.specification.name, call.specification.files.call?.caller)
+        var acceptance = Acceptance()
+        acceptance.submitted = call.idempotencyKey.flatMap { job(submittedBy: function.submitter, withKey: $0) }
+        guard acceptance.submitted == nil else { return acceptance }
+        guard !function.isOnHold else {
+            throw Refusal(
+                .conflict,
+                "Function '\(name)' is paused. Its owner resumes it with `godwit function resume \(name)`."
+            )
+        }
+        guard jobs(in: .children(of: id)).count(where: { $0.caller == caller }) < FunctionStatus.callerLimit else {
+            throw Refusal(
+                .exhausted,
+                "\(FunctionStatus.callerLimit) of your calls of '\(name)' have not ended. Wait for one of them."
+            )
+        }
+        try requireCapacity()
+        insertCall(call, names: [], of: function, at: call.time, in: cluster, into: &acceptance)
+        return acceptance
+    }
+
+    mutating func addCall(
+        _ call: Submission,
+        _ origin: FunctionCommand.Origin,
+        of id: JobID,
+        version: Int,
+        at time: Timestamp,
+        in cluster: JobContext
+    ) throws(Refusal) -> Acceptance {
+        guard let function = records[id], function.function?.version == version, function.mayBeget else {
+            throw Refusal(.stale, "Function \(id) was changed, paused or removed meanwhile.")
+        }
+        try requireCapacity()
+        var acceptance = Acceptance()
+        switch origin {
+        case .trigger(let objects, let names):
+            guard !objects.contains(where: { handled[id]?.contains($0) == true }) else {
+                throw Refusal(.stale, "Function \(id) has handled one of these objects.")
+            }
+            remember(objects, for: id)
+            insertCall(call, names: names, of: function, at: time, in: cluster, into: &acceptance)
+        case .retry(let earlier):
+            guard let failed = records[earlier], failed.parent == id, failed.call?.phase == .due else {
+                throw Refusal(.stale, "Call \(earlier) is not due for a retry.")
+            }
+            insertCall(call, names: failed.call?.names ?? [], of: function, at: time, in: cluster, into: &acceptance)
+            var change = JobChange(failed, at: time, in: cluster)
+            change.record.flow?.call?.phase = .closed
+            let successor = acceptance.submitted.flatMap(job)?.specification.name ?? ""
+            change.decide(JobEvent(.restarted, "It runs again as \(successor)."))
+            take(change, into: &acceptance)
+        }
+        return acceptance
+    }
+
+    private mutating func remember(_ objects: [HandledObjects.Key], for function: JobID) {
+        for key in objects { handled[function, default: HandledObjects()].insert(key) }
+        while handled.values.reduce(0, { $0 + $1.count }) > HandledObjects.clusterLimit,
+            let largest = handled.max(by: { ($0.value.count, $0.key) < ($1.value.count, $1.key) })?.key
+        {
+            handled[largest]?.fold()
+        }
+    }
+
+    /// Stores the next call as throttled; `settle` then lets it join the queue if the function has room.
+    private mutating func insertCall(
+        _ call: Submission,
+        names: [UInt64],
+        of function: JobRecord,
+        at time: Timestamp,
+        in cluster: JobContext,
+        into acceptance: inout Acceptance
+    ) {
+        let index = (function.function?.lastCall ?? 0) + 1
+        var record = function.child(index, id: function.id.child(index), variables: [("GODWIT_CALL", "\(index)")])
+        let name = record.specification.name
+        (record.specification, record.sealedEnvironment) = (call.specification, call.sealedEnvironment)
+        (record.specification.name, record.idempotencyKey, record.admission) = (name, call.idempotencyKey, nil)
+        record.sealedEnvironment?.job = call.id
+        // The deadline counts from here.
+        (record.submitted, record.stateSince) = (call.time, time)
+        record.flow?.call = CallStatus(names: names)
+        record.throttle()
+        var (parent, child) = (JobChange(function, at: time, in: cluster), JobChange(record, at: time, in: cluster))
+        parent.record.flow?.function?.lastCall = index
+        let count = call.specification.files.call?.inputs.count ?? 0
+        let files = count == 1 ? "one file" : "\(count) files"
+        child.decide(JobEvent(.admitted, "\(record.caller.map { "Called by \($0)" } ?? "Triggered") with \(files)."))
+        take(parent, into: &acceptance)
+        take(child, into: &acceptance)
+        acceptance.submitted = record.id
+    }
+
+    /// Counts a call that has ended, or lists it as failed; it does nothing a second time.
+    mutating func noteEnd(
+        ofCall call: JobRecord,
+        at time: Timestamp,
+        in cluster: JobContext,
+        into acceptance: inout Acceptance
+    ) {
+        guard call.call?.phase == .live, var function = call.parent.flatMap(job), !function.state.isFinal else {
+            return
+        }
+        let isListed = call.state != .completed && function.request == nil
+        setPhase(isListed ? .failed : .closed, of: [call], at: time, in: cluster, into: &acceptance)
+        if call.state == .completed { function.flow?.function?.completed += 1 }
+        take(JobChange(function, at: time, in: cluster), into: &acceptance)
+    }
+
+    mutating func settleCalls(
+        _ named: [JobID]?,
+        of id: JobID,
+        retries: Bool,
+        by user: UserID,
+        at time: Timestamp,
+        in cluster: JobContext
+    ) throws(Refusal) -> Acceptance {
+        let function = try liveFunction(id).record
+        let (name, wanted) = (function.specification.name, named.map(Set.init))
+        let calls = callsForRetry(of: id).filter { wanted?.contains($0.id) ?? true }
+        if let other = wanted?.subtracting(calls.map(\.id)).min() {
+            throw Refusal(
+                .conflict,
+                "Call \(other) is not among the failed calls of '\(name)'. `godwit function show \(name) --failed` "
+                    + "lists them."
+            )
+        }
+        var (change, acceptance) = (JobChange(function, at: time, in: cluster), Acceptance())
+        guard !calls.isEmpty else { return acceptance }
+        setPhase(retries ? .due : .closed, of: calls, at: time, in: cluster, into: &acceptance)
+        let sentence = "\(user) \(retries ? "retried" : "discarded") \(calls.count) of its failed calls."
+        change.decide(JobEvent(.restarted, code: "callsSettled", user: user, sentence))
+        take(change, into: &acceptance)
+        return acceptance
+    }
+
+    mutating func setPhase(
+        _ phase: CallStatus.Phase,
+        of calls: [JobRecord],
+        at time: Timestamp,
+        in cluster: JobContext,
+        into acceptance: inout Acceptance
+    ) {
+        for var call in calls {
+            call.flow?.call?.phase = phase
+            take(JobChange(call, at: time, in: cluster), into: &acceptance)
+        }
+    }
+}

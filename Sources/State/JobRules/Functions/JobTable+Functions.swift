@@ -1,0 +1,134 @@
+package import JobModel
+package import StateCore
+
+// Creating and changing functions, and what follows for one when a call has changed.
+extension JobTable {
+    /// Carries a command out, or refuses it and changes nothing.
+    package mutating func apply(_ command: FunctionCommand, in cluster: JobContext) throws(Refusal) -> Acceptance {
+        switch command {
+        case .applyFunction(let submission, let skipped): try applyFunction(submission, skipped: skipped, in: cluster)
+        case .callFunction(let id, let call): try addDirectCall(call, of: id, in: cluster)
+        case .settleCalls(let id, let calls, let retries, let user, let time):
+            try settleCalls(calls, of: id, retries: retries, by: user, at: time, in: cluster)
+        case .addCall(let id, let version, let call, let origin, let time):
+            try addCall(call, origin, of: id, version: version, at: time, in: cluster)
+        }
+    }
+
+    /// A user's function of this name, unless it has ended.
+    package func function(named name: String, of owner: UserID) -> JobRecord? {
+        jobs(in: .functions).first { $0.submitter == owner && $0.specification.name == name }
+    }
+
+    /// The record and status of a function that has not been removed.
+    func liveFunction(_ id: JobID) throws(Refusal) -> (record: JobRecord, status: FunctionStatus) {
+        guard let record = records[id], !record.state.isFinal, let status = record.function else {
+            throw Refusal(.notFound, "There is no function \(id). `godwit function list` shows them all.")
+        }
+        guard record.request == nil else {
+            throw Refusal(.conflict, "Function '\(record.specification.name)' is being removed. Wait until it is gone.")
+        }
+        return (record, status)
+    }
+
+    private mutating func applyFunction(
+        _ submission: Submission,
+        skipped: HandledObjects?,
+        in cluster: JobContext
+    ) throws(Refusal) -> Acceptance {
+        let (new, time) = (submission.specification, submission.time)
+        guard let settings = new.function, FunctionSettings.atOnceRange.contains(settings.atOnce), !new.hasFlow else {
+            throw Refusal(.invalid, "'\(new.name)' is not a function. Submit it with `godwit job submit`.")
+        }
+        try requireNoLoop(through: new, of: submission.submitter)
+        guard let known = function(named: new.name, of: submission.submitter) else {
+            guard count(of: .functions) < FunctionStatus.countLimit else {
+                throw Refusal(.exhausted, "A cluster has at most \(FunctionStatus.countLimit) functions. Remove one.")
+            }
+            var first = submission
+            (first.idempotencyKey, first.flow) = (nil, Flow())
+            first.flow?.function = FunctionStatus(triggerSince: time)
+            let acceptance = try submit(first, in: cluster)
+            handled[submission.id] = skipped
+            return acceptance
+        }
+        let version = try liveFunction(known.id).status.version + 1
+        var (change, acceptance) = (JobChange(known, at: time, in: cluster), Acceptance())
+        (change.record.specification, change.record.account) = (new, submission.account)
+        change.record.sealedEnvironment = submission.sealedEnvironment
+        change.record.sealedEnvironment?.job = submission.id
+        change.record.flow?.function?.version = version
+        if new.files.trigger?.source != known.specification.files.trigger?.source {
+            handled[known.id] = skipped
+            change.record.flow?.function?.triggerSince = time
+            // A retry would look for their files in the new source.
+            let outdated = callsForRetry(of: known.id).filter { $0.caller == nil }
+            setPhase(.closed, of: outdated, at: time, in: cluster, into: &acceptance)
+        }
+        change.decide(.functionUpdated(to: version, by: submission.submitter))
+        take(change, into: &acceptance)
+        acceptance.submitted = known.id
+        return acceptance
+    }
+
+    /// Refuses a function whose results would reach its own trigger, directly or through other functions.
+    package func requireNoLoop(through new: JobSpecification, of owner: UserID) throws(Refusal) {
+        guard let trigger = new.files.trigger, let first = new.files.output?.destination else { return }
+        var others = jobs(in: .functions).filter { $0.submitter != owner || $0.specification.name != new.name }
+        // Another user's bucket of the same name may be on another server.
+        others.removeAll { $0.submitter != owner && $0.specification.files.trigger?.folder == nil }
+        var open = [(destination: first, through: [String]())]
+        while let (destination, through) = open.popLast() {
+            guard !trigger.sees(destination) else {
+                let path = through.isEmpty ? "" : ", through \(through.prefix(10).joined(separator: " and "))"
+                throw Refusal(
+                    .invalid,
+                    "Function '\(new.name)' would trigger itself: its results in \(first) reach its trigger "
+                        + "\(trigger.source)\(path). Choose an `output.to` that is neither inside nor above a trigger "
+                        + "that leads here.",
+                    reason: Reason(.functionLoop)
+                )
+            }
+            others.removeAll { other in
+                guard other.specification.files.trigger?.sees(destination) == true else { return false }
+                let name = other.submitter == owner ? "'\(other.specification.name)'" : "a function of another user"
+                if let next = other.specification.files.output?.destination { open.append((next, through + [name])) }
+                return true
+            }
+        }
+    }
+
+    /// Lets the next calls of a function join the queue, and ends a removed one after its last call.
+    mutating func tendFunction(
+        _ function: JobRecord,
+        at time: Timestamp,
+        in cluster: JobContext,
+        into acceptance: inout Acceptance
+    ) {
+        while let call = nextChild(of: function) { take(JobChange(call, at: time, in: cluster), into: &acceptance) }
+        guard case .cancel(_, _, let user) = function.request, count(of: .children(of: function.id)) == 0 else {
+            return
+        }
+        setPhase(.closed, of: callsForRetry(of: function.id), at: time, in: cluster, into: &acceptance)
+        handled[function.id] = nil
+        var change = JobChange(function, at: time, in: cluster)
+        change.finish(.functionRemoved(by: user))
+        take(change, into: &acceptance)
+    }
+}
+
+extension JobEvent {
+    fileprivate static func functionUpdated(to version: Int, by user: UserID) -> Self {
+        let sentence = "Version \(version) was applied by \(user)."
+        return Self(.admitted, code: "versionAdded", user: user, sentence, ["version": Double(version)])
+    }
+
+    fileprivate static func functionRemoved(by user: UserID) -> Self {
+        Self(.cancelled, "The function was removed by \(user).")
+    }
+}
+
+extension Reason.Code {
+    /// The results of a function would reach its own trigger.
+    package static let functionLoop = Self(rawValue: "functionLoop")
+}

@@ -1,0 +1,29 @@
+package import ClusterState
+package import JobModel
+
+/// Lists the folders, buckets and DICOM servers that trigger functions; only the leader asks.
+package protocol TriggerSource: Sendable {
+    /// Hands every finished object of a function's trigger to `page`, in any order, whatever its suffix.
+    ///
+    /// It throws unless the listing was complete. The error's description is shown to the owner and stored, so it
+    /// must name no file.
+    func list(_ function: JobRecord, page: ([SourceObject]) -> Void) async throws -> ListingSummary
+
+    /// Calls `hint` whenever a new listing may show more, until the task is cancelled.
+    ///
+    /// It returns at once for a source without events. If it returns later, it is called again after a pause.
+    func watch(_ function: JobRecord, hint: @escaping @Sendable () -> Void) async
+}
+
+/// What a listing left out.
+package struct ListingSummary: Sendable, Equatable {
+    /// Files that are still being written, and studies that are not stable.
+    package var unfinished = 0
+    /// Entries that can never be an input, such as links and names that are not UTF-8.
+    package var skipped = 0
+    /// When the first unfinished one may count; the next listing is no later.
+    package var settlesIn: Duration?
+
+    /// Nothing was left out.
+    package init() {}
+}
