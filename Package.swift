@@ -196,7 +196,7 @@ let layers: [[Target]] = [
             module("Services", ["ServicePlanning", "Storage"]),
             module("Ingress", ["HAProxy", "Services"]),
             module("Notifications", ["HTTPClient"]),
-            module("Files", ["Placement", "Digests", "Containers", "HTTPClient", "Secrets", "Jobs"]),
+            module("Files", ["AccessRules", "Placement", "Digests", "Containers", "HTTPClient", "Secrets", "Jobs"]),
             module("Functions"),
             module(
                 "Control",

@@ -1,3 +1,4 @@
+import ClusterState
 import AgentConfiguration
 import JobModel
 import ControlMessages
@@ -392,7 +393,10 @@ final class FixedRouting: CallRouting {
         }
     }
     func isCutOff(_ node: NodeID) -> Bool { false }
-    func holder(ofJob reference: String) async -> JobHolder { state.withLock { $0.holders[reference] ?? .unknown } }
+    func requestRate() -> Int? { nil }
+    func holder(ofJob reference: String, for viewer: Viewer) async -> JobHolder {
+        state.withLock { $0.holders[reference] ?? .unknown }
+    }
 }
 
 /// A clock that stands until it is moved.

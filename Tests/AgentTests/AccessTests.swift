@@ -24,7 +24,7 @@ struct AccessTests {
     @Test func `A new installation is closed, and only administrators import checkpoints`() async throws {
         try await ClusterBench.with(["north"]) { _, agents in
             let (shown, status) = try await (agents[0].ask(.accessShow, .init()), agents[0].ask(.status, .init()))
-            #expect(shown.closedGates == ["unsigned-acts", "paths"])
+            #expect(shown.closedGates == ["unsigned-acts", "paths", "privacy"])
             #expect(status.warnings.isEmpty && status.voters == ["north"])
             let piece = WireCheckpointImportRequest.with { $0.upload = "one" }
             let refusal = await failure { _ = try await agents[0].ask(.checkpointImport, piece, as: Self.bob) }

@@ -56,7 +56,7 @@ struct ServiceRequestTests {
     @Test func `An instance is found by its name`() async throws {
         try await Self.with { agent in
             _ = try await ClusterBench.oncePossible { try await agent.ask(.serviceApply, Self.file()) }
-            try await ClusterBench.until { await agent.replica.state.service(named: "shop")?.instances.count == 1 }
+            try await ClusterBench.until { await agent.replica.state.services.first?.instances.count == 1 }
             #expect(try await agent.ask(.jobShow, .with { $0.job.nameOrID = "shop[1]" }).job.name == "shop[1]")
             let unknown = await failure { _ = try await agent.ask(.jobShow, .with { $0.job.nameOrID = "shop[9]" }) }
             #expect(unknown?.code == .notFound && unknown?.message.contains("has no instance 9") == true)

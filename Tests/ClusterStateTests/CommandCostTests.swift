@@ -57,7 +57,7 @@ struct CommandCostTests {
             for name in (0...number).map({ "j\($0)" }) {
                 let waiting = jobs.filter { $0.flow?.awaited?.contains { $0.name == name && !$0.isMet } == true }
                 #expect(Array(bench.state.jobs(in: .after(name))) == waiting)
-                #expect(waiting.isEmpty || bench.state.liveJob(named: name) != nil)
+                #expect(waiting.isEmpty || (try? bench.state.resolve(name))?.state.isFinal == false)
             }
         }
     }

@@ -154,7 +154,7 @@ struct ServiceTests {
         let failure = UpdateFailure.restarts(3, cause: "It crashed.")
         shop.run(.service(.failUpdate(service: shop.id, version: 2, failure: failure, time: shop.now)))
         #expect(shop.status.target == 1 && shop.status.update?.phase == .rolling)
-        #expect(shop.bench.state.service(named: "shop")?.settings.port == 8080)
+        #expect(shop.bench.state.services.first?.settings.port == 8080)
         #expect(shop.status.versions.map(\.failure) == [nil, failure])
         shop.run(.service(.failUpdate(service: shop.id, version: 1, failure: failure, time: shop.now)))
         #expect(shop.status.update?.phase == .paused)

@@ -276,7 +276,7 @@ struct NodeControllerSamplingTests {
         let id = try await bench.running(Bench.specification("solver"))
         await bench.quiet()
         await bench.advance(2)
-        #expect(bench.registry.render().contains("godwit_job_cpu_seconds{job=\"solver\"} 2.0\n"))
+        #expect(bench.registry.render().contains("godwit_job_cpu_seconds{job=\"solver\",user=\"ada\"} 2.0\n"))
         bench.host.end(bench.key(id), .exited(code: 0))
         try await bench.until(id, "it completed") { $0.state == .completed }
         await bench.gone(id)

@@ -87,7 +87,14 @@ struct MetricsRegistryTests {
     @Test func everyMetricOfTheAgentIsDeclaredWithASentence() {
         let registry = MetricsRegistry()
         let metrics = AgentMetrics(registry: registry)
-        metrics.setJob(name: "j", allocation: 1, usage: 0.5, consumed: .seconds(3), memory: .mebibytes(1))
+        metrics.setJob(
+            name: "j",
+            user: UserID(rawValue: "ada"),
+            allocation: 1,
+            usage: 0.5,
+            consumed: .seconds(3),
+            memory: .mebibytes(1)
+        )
         let lines = registry.render().split(separator: "\n")
         let types = lines.filter { $0.hasPrefix("# TYPE godwit_") && !$0.contains("godwit_metrics_dropped") }
         #expect(types.count >= 20)
@@ -100,14 +107,21 @@ struct MetricsRegistryTests {
                 "\(type): names of counters, and of nothing else, end with _total"
             )
         }
-        metrics.removeJob(name: "j")
+        metrics.removeJob(name: "j", user: UserID(rawValue: "ada"))
         #expect(!registry.render().contains("job="))
     }
 
     @Test func everyLineIsOneThatPrometheusReads() throws {
         let registry = MetricsRegistry()
         let metrics = AgentMetrics(registry: registry)
-        metrics.setJob(name: "solver", allocation: 1, usage: 0.5, consumed: .seconds(3), memory: .mebibytes(1))
+        metrics.setJob(
+            name: "solver",
+            user: UserID(rawValue: "ada"),
+            allocation: 1,
+            usage: 0.5,
+            consumed: .seconds(3),
+            memory: .mebibytes(1)
+        )
         metrics.commit.recordNanoseconds(1_000_000)
         let text = registry.render()
         #expect(text.hasSuffix("\n"))

@@ -35,7 +35,7 @@ struct ServiceWorld {
     private var busyUntil: [NodeID: [JobID: Timestamp]] = [:]
     private var applied = 0
 
-    var service: ServiceView? { state.service(named: "shop") }
+    var service: ServiceView? { state.services.first { $0.record.specification.name == "shop" } }
     var instances: [JobRecord] { service?.instances ?? [] }
     var status: ServiceStatus { service?.status ?? ServiceStatus() }
     /// The versions of the instances that get requests, in ascending order.

@@ -335,11 +335,13 @@ package struct RescuePlan: Sendable {
             missing.devices -= victim.candidate.devices
             left.removeAll { $0.id == victim.record.id }
             let pause = move?.pause ?? pause(of: victim.record)
+            let isNamed = situation.state.mayName(record, to: victim.record)
+            let cause = isNamed ? "\(record.specification.name) (\(record.id))" : "Another job"
             option.steps.append(
                 Step(
                     job: victim.record.id,
                     way: target.map { .move(to: $0) } ?? .preempt(for: record.id),
-                    reason: "\(record.specification.name) (\(record.id)) has a deadline and needs the capacity that "
+                    reason: "\(cause) has a deadline and needs the capacity that "
                         + "this job, which has none, uses on node \(node.node). "
                         + (target.map { "It migrates to node \($0), with a pause of about \(pause.duration.text)." }
                             ?? "It is preempted with a checkpoint and resumes when capacity is free.")

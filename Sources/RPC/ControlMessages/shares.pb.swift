@@ -128,6 +128,16 @@ package nonisolated struct WireShareAccount: @unchecked Sendable {
     set {_uniqueStorage()._members = newValue}
   }
 
+  /// its members see each other's work, although `privacy` is enforced
+  package var sharesWork: Bool {
+    get {_storage._sharesWork ?? false}
+    set {_uniqueStorage()._sharesWork = newValue}
+  }
+  /// Returns true if `sharesWork` has been explicitly set.
+  package var hasSharesWork: Bool {_storage._sharesWork != nil}
+  /// Clears the value of `sharesWork`. Subsequent reads from it will return its default value.
+  package mutating func clearSharesWork() {_uniqueStorage()._sharesWork = nil}
+
   /// Only in replies.
   package var held: WireAmounts {
     get {_storage._held ?? WireAmounts()}
@@ -597,7 +607,7 @@ nonisolated extension WireAmounts: SwiftProtobuf.Message, SwiftProtobuf._Message
 
 nonisolated extension WireShareAccount: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
   package static let protoMessageName: String = _protobuf_package + ".ShareAccount"
-  package static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}name\0\u{1}weight\0\u{1}quota\0\u{3}longest_run_seconds\0\u{3}highest_priority\0\u{1}members\0\u{1}held\0\u{1}used\0\u{1}share\0\u{1}usage\0\u{3}waiting_jobs\0")
+  package static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}name\0\u{1}weight\0\u{1}quota\0\u{3}longest_run_seconds\0\u{3}highest_priority\0\u{1}members\0\u{1}held\0\u{1}used\0\u{1}share\0\u{1}usage\0\u{3}waiting_jobs\0\u{3}shares_work\0")
 
   fileprivate class _StorageClass {
     var _name: String = String()
@@ -606,6 +616,7 @@ nonisolated extension WireShareAccount: SwiftProtobuf.Message, SwiftProtobuf._Me
     var _longestRunSeconds: Double? = nil
     var _highestPriority: Int32? = nil
     var _members: [String] = []
+    var _sharesWork: Bool? = nil
     var _held: WireAmounts? = nil
     var _used: WireAmounts? = nil
     var _share: Double = 0
@@ -627,6 +638,7 @@ nonisolated extension WireShareAccount: SwiftProtobuf.Message, SwiftProtobuf._Me
       _longestRunSeconds = source._longestRunSeconds
       _highestPriority = source._highestPriority
       _members = source._members
+      _sharesWork = source._sharesWork
       _held = source._held
       _used = source._used
       _share = source._share
@@ -661,6 +673,7 @@ nonisolated extension WireShareAccount: SwiftProtobuf.Message, SwiftProtobuf._Me
         case 9: try { try decoder.decodeSingularDoubleField(value: &_storage._share) }()
         case 10: try { try decoder.decodeSingularDoubleField(value: &_storage._usage) }()
         case 11: try { try decoder.decodeSingularUInt32Field(value: &_storage._waitingJobs) }()
+        case 12: try { try decoder.decodeSingularBoolField(value: &_storage._sharesWork) }()
         default: break
         }
       }
@@ -706,6 +719,9 @@ nonisolated extension WireShareAccount: SwiftProtobuf.Message, SwiftProtobuf._Me
       if _storage._waitingJobs != 0 {
         try visitor.visitSingularUInt32Field(value: _storage._waitingJobs, fieldNumber: 11)
       }
+      try { if let v = _storage._sharesWork {
+        try visitor.visitSingularBoolField(value: v, fieldNumber: 12)
+      } }()
     }
     try unknownFields.traverse(visitor: &visitor)
   }
@@ -721,6 +737,7 @@ nonisolated extension WireShareAccount: SwiftProtobuf.Message, SwiftProtobuf._Me
         if _storage._longestRunSeconds != rhs_storage._longestRunSeconds {return false}
         if _storage._highestPriority != rhs_storage._highestPriority {return false}
         if _storage._members != rhs_storage._members {return false}
+        if _storage._sharesWork != rhs_storage._sharesWork {return false}
         if _storage._held != rhs_storage._held {return false}
         if _storage._used != rhs_storage._used {return false}
         if _storage._share != rhs_storage._share {return false}

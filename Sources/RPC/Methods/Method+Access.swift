@@ -35,3 +35,13 @@ extension Method<WireAccessScriptsRequest, WireAccessReply> {
     /// Says where files run that name no image.
     package static let accessScripts = Self(.accessScripts, place: .leader, right: .user(.admin), since: 9)
 }
+
+extension Method<WireAccessImageRequest, WireAccessReply> {
+    /// Adds or removes a trusted source of images.
+    package static let accessImage = Self(.accessImage, place: .leader, right: .user(.admin), since: 10)
+}
+
+extension Method<WireAccessRateRequest, WireAccessReply> {
+    /// Sets how many requests per second a user may make.
+    package static let accessRate = Self(.accessRate, place: .leader, right: .user(.admin), since: 10)
+}

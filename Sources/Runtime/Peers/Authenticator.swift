@@ -78,6 +78,14 @@ package struct Authenticator: Authenticating {
             guard method.right == .user(.read), method.scope != .output, !error.isFinal else {
                 throw RPCFailure(.forbidden, "node \(agent) passed this on for \(named) without proof: \(error.text)")
             }
+            // The read role would show this user more than their own does. The agent that they asked answers instead.
+            if await replica.state.visibility(for: named.viewer).isRestricted {
+                throw RPCFailure(
+                    .forbidden,
+                    "node \(agent) passed this on for \(named) without proof: \(error.text)",
+                    wasNotBegun: true
+                )
+            }
             // No more than that agent may see itself.
             guard case .user(let cluster, let user, _) = named else { return (sender, .connection) }
             return (.user(cluster: cluster, user: user, right: .read), .word(of: agent))
@@ -167,7 +175,7 @@ package struct Authenticator: Authenticating {
             guard named == node || state.node(named) != nil else { throw RPCFailure.noNode(name, state) }
             command = .handedOn(act: act, subject: .node(name: named), what: "Asked to \(verb) node \(named).")
         } else {
-            let job = try state.resolve(name)
+            let job = try state.resolve(name, for: request.peer.viewer)
             try request.requireOwner(of: job)
             command = .handedOn(
                 act: act,
@@ -176,6 +184,14 @@ package struct Authenticator: Authenticating {
             )
         }
         if let refusal = try await replica.propose(.attributed(command)).refusal { throw refusal }
+    }
+}
+
+extension PeerIdentity {
+    /// Who this is to the security setting `privacy`.
+    package var viewer: Viewer {
+        if case .user(_, let user, let right) = self { return Viewer(user: user, seesAll: right != .submit) }
+        return node == nil ? .anonymous : .agent
     }
 }
 

@@ -1,3 +1,5 @@
+import Replication
+import ClusterState
 import SwiftProtobuf
 package import ClusterModel
 import ControlMessages
@@ -53,7 +55,9 @@ package struct RouteTable: RPCHandler {
         if isOfUser { metrics.requests.increment() }
         do {
             try admit(call.request, to: route.method)
-            try await route.answer(call) { try requireLineage($0, of: call.request.callingNode()) }
+            try await Viewer.$present.withValue(call.peer.viewer) {
+                try await route.answer(call) { try requireLineage($0, of: call.request.callingNode()) }
+            }
         } catch {
             guard let failure = RPCFailure(refusing: error) else { throw error }
             if isOfUser { metrics.requestsRefused.increment() }

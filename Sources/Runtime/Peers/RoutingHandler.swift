@@ -1,3 +1,4 @@
+package import ClusterState
 package import ClusterModel
 import ControlMessages
 import Methods
@@ -36,8 +37,11 @@ package protocol CallRouting: Sendable {
 
     /// Whether a node is at another site, which the leader has found cut off.
     func isCutOff(_ node: NodeID) async -> Bool
-    /// Which node holds the job with this name or identity.
-    func holder(ofJob reference: String) async -> JobHolder
+    /// Which node holds the job that this name or identity means to a viewer.
+    func holder(ofJob reference: String, for viewer: Viewer) async -> JobHolder
+
+    /// The requests per second that a user without the admin role may make; nil when there is no limit.
+    func requestRate() async -> Int?
 }
 
 /// Brings every call to the agent that can answer it, so that a user may ask any.
@@ -51,6 +55,7 @@ package struct RoutingHandler: RPCHandler {
     private let routing: any CallRouting
     private let authenticator: any Authenticating
     private let leaderTimeout: Duration
+    private let limiter = RequestLimiter()
 
     /// Calls that this agent answers go to `routes`.
     ///
@@ -99,6 +104,13 @@ package struct RoutingHandler: RPCHandler {
     }
 
     private func route(_ call: DeclaredCall, _ arrival: Arrival) async throws {
+        guard case .user(_, let user, let right) = call.rpc.peer, right != .admin,
+            let rate = await routing.requestRate()
+        else { return try await routeAdmitted(call, arrival) }
+        try await limiter.run(for: user, perSecond: rate) { try await routeAdmitted(call, arrival) }
+    }
+
+    private func routeAdmitted(_ call: DeclaredCall, _ arrival: Arrival) async throws {
         guard call.method.effect != .view, call.evidence != .recorded, await authenticator.recordsActs else {
             return try await bringReviewed(call, arrival)
         }
@@ -137,7 +149,7 @@ package struct RoutingHandler: RPCHandler {
             }
         case .jobsNode(let elseHere):
             let reference = call.subject.name
-            switch reference.isEmpty ? .nobody : await routing.holder(ofJob: reference) {
+            switch reference.isEmpty ? .nobody : await routing.holder(ofJob: reference, for: call.rpc.peer.viewer) {
             case .here: try await answer(call)
             case .at(let holder): try await askHolder(call, holder, elseHere: elseHere)
             case .nobody, .unknown:

@@ -32,6 +32,8 @@ extension Replica {
     }
 
     /// Finds a job as the state does; a whole name or identity in the archive comes before a beginning of one.
+    ///
+    /// A job that the present caller may not see is treated like a missing one.
     package func resolve(_ reference: String) async throws -> JobRecord {
         var reference = reference
         // Through the parent: an older one of its name may have had the same index.
@@ -50,24 +52,50 @@ extension Replica {
                     "Function '\(name)' has no call \(index). `godwit function show \(name)` lists the newest."
                 )
             } else if let turn = try parent.name(ofTurn: index) {
-                reference = turn
+                reference = "\(parent.submitter)/\(turn)"
             } else if let task = try parent.task(at: parent.position(ofTask: index)) {
                 return try await job(task.id) ?? task
             }
         }
-        let found = Result { try state.resolve(reference) }
+        let (viewer, wanted) = (visibility, QualifiedName(reference))
+        let found = Result { try state.resolve(reference, for: .present) }
         let known = try? found.get()
-        if let known, known.specification.name == reference || known.id.rawValue == reference { return known }
-        for query in [ArchiveQuery.id(JobID(rawValue: reference)), .name(reference)] {
-            if let record = try await archived(query).first { return record }
+        if let known, known.id.rawValue == reference { return known }
+        let named = known?.specification.name == wanted.name ? known : nil
+        // The caller's own job comes before those of others, however long ago it ended.
+        if viewer.isPrivate, wanted.owner == nil, let user = viewer.user, named?.submitter != user,
+            let own = try await archived(QualifiedName(wanted.name, of: user), for: viewer)
+        {
+            return own
         }
+        if let named { return named }
+        if case .failure(let refusal as Refusal) = found, refusal.reason?.code == .ambiguousName { throw refusal }
+        if let record = try await archived(.id(JobID(rawValue: reference))).first(where: viewer.includes) {
+            return record
+        }
+        if let record = try await archived(wanted, for: viewer) { return record }
         guard case .failure(let error) = found, (error as? Refusal)?.code == .notFound else { return try found.get() }
-        if let task = try await job(JobID(rawValue: reference)) { return task }
-        let matches = try await archived(.idBeginning(reference), limit: 2)
+        if let task = try await job(JobID(rawValue: reference)), viewer.includes(task) { return task }
+        let limit = viewer.isRestricted ? Self.candidateLimit : 2
+        let matches = try await archived(.idBeginning(reference), limit: limit).filter(viewer.includes)
         guard matches.count < 2 else {
             throw Refusal(.conflict, "'\(reference)' matches several jobs that have ended. Give more characters.")
         }
         return try matches.first ?? found.get()
+    }
+
+    /// Archived jobs of any owner that are read to find one that the caller means.
+    private static let candidateLimit = 100
+
+    /// The newest archived job of a name.
+    private func archived(_ wanted: QualifiedName, for viewer: Visibility) async throws -> JobRecord? {
+        // The archive has no column for the owner, because 0.4.0 could not write to a table with one.
+        let owner = wanted.owner.map { #""submitter":"\#($0)""# } ?? ""
+        let limit = viewer.isPrivate && wanted.owner == nil ? Self.candidateLimit : 1
+        let matches = try await archived(.name(wanted.name, containing: owner), limit: limit)
+            .filter { viewer.includes($0) && wanted.owner ?? $0.submitter == $0.submitter }
+        try wanted.requireOneOwner(among: matches.map(\.submitter))
+        return matches.first
     }
 
     private func archived(_ query: ArchiveQuery, limit: Int = 1) async throws -> [JobRecord] {

@@ -84,6 +84,7 @@ package struct AgentMetrics: Sendable {
     /// Sets the gauges of one job; without `checkpointAge` it has no checkpoint that outlives its node.
     package func setJob(
         name: String,
+        user: UserID,
         allocation: VCPUCount,
         usage: VCPUCount,
         consumed: Duration,
@@ -93,15 +94,18 @@ package struct AgentMetrics: Sendable {
         let values = [
             allocation.rawValue, usage.rawValue, consumed.inSeconds, Double(memory.rawValue), checkpointAge?.inSeconds,
         ]
+        let key = "\(user)/\(name)"
         jobs.byName.withLock { byName in
-            guard byName.count < registry.seriesLimit || byName[name] != nil else { return }
-            var meters = byName[name] ?? []
+            guard byName.count < registry.seriesLimit || byName[key] != nil else { return }
+            var meters = byName[key] ?? []
             for case (let rank, let value?) in values.enumerated() {
                 if rank == meters.count {
                     let (label, sentence) = Self.jobGauges[rank]
                     registry.describe(label, sentence)
-                    meters.append(Meter(label: label, dimensions: [("job", name)], factory: registry))
-                    byName[name] = meters
+                    meters.append(
+                        Meter(label: label, dimensions: [("job", name), ("user", user.rawValue)], factory: registry)
+                    )
+                    byName[key] = meters
                 }
                 meters[rank].set(value)
             }
@@ -109,8 +113,8 @@ package struct AgentMetrics: Sendable {
     }
 
     /// Forgets the gauges of a job that has ended.
-    package func removeJob(name: String) {
-        for meter in jobs.byName.withLock({ $0.removeValue(forKey: name) }) ?? [] { meter.destroy() }
+    package func removeJob(name: String, user: UserID) {
+        for meter in jobs.byName.withLock({ $0.removeValue(forKey: "\(user)/\(name)") }) ?? [] { meter.destroy() }
     }
 
     /// Only the last can be without a value.

@@ -4,7 +4,9 @@ import StateCore
 /// Changes what administrators allow.
 package enum AccessCommand: SubsystemCommand {
     /// Closes gates, or opens them again; `by` is nil when a new cluster begins closed.
-    case setGates([AccessGate], closed: Bool, by: UserID?, time: Timestamp)
+    ///
+    /// `startsPrivate` enforces `privacy` in a new cluster without raising its version, so that 0.4.0 can still join.
+    case setGates([AccessGate], closed: Bool, by: UserID?, time: Timestamp, startsPrivate: Bool? = nil)
     /// Allows a path, instead of what was said of it for the same user.
     case allowPath(AllowedPath, by: UserID, time: Timestamp)
     /// Takes back what was said of a path for one user, or for all.
@@ -19,15 +21,21 @@ package enum AccessCommand: SubsystemCommand {
     case setScripts(ScriptRules, by: UserID, time: Timestamp)
     /// Allows host names or ports for routes, or withdraws that.
     case setClaim(RouteClaim, isAllowed: Bool, by: UserID, time: Timestamp)
+    /// Allows the images of a scope, in place of an earlier rule for it.
+    case setImageRule(ImageRule, by: UserID, time: Timestamp)
+    case removeImageRule(scope: String, by: UserID, time: Timestamp)
+    case setRequestRate(perSecond: Int, by: UserID, time: Timestamp)
 
     /// The names in the stored form.
     package enum CodingKeys: String, CodingKey, CaseIterable {
         case setGates, allowPath, withdrawPath, setAccount, setAddress, allowVoters, setScripts, setClaim
+        case setImageRule, removeImageRule, setRequestRate
     }
 
     package var requiredVersion: Int {
         switch self {
-        case .setClaim: 10
+        case .setGates(let gates, _, _, _, _): gates.map(\.since).max() ?? 8
+        case .setClaim, .setImageRule, .removeImageRule, .setRequestRate: 10
         case .setScripts: 9
         default: 8
         }
@@ -35,9 +43,10 @@ package enum AccessCommand: SubsystemCommand {
 
     package var time: Timestamp? {
         switch self {
-        case .setGates(_, _, _, let time), .allowPath(_, _, let time), .withdrawPath(_, _, _, let time),
+        case .setGates(_, _, _, let time, _), .allowPath(_, _, let time), .withdrawPath(_, _, _, let time),
             .setAccount(_, _, _, let time), .setAddress(_, _, _, let time), .allowVoters(_, _, let time),
-            .setScripts(_, _, let time), .setClaim(_, _, _, let time):
+            .setScripts(_, _, let time), .setClaim(_, _, _, let time), .setImageRule(_, _, let time),
+            .removeImageRule(_, _, let time), .setRequestRate(_, _, let time):
             time
         }
     }

@@ -7,12 +7,18 @@ package enum AccessGate: String, Sendable, Codable, CaseIterable {
     case unsignedActs
     /// Any path of a node, for any job.
     case paths
+    /// Users with the submit role see each other's work, and share the nodes without limits.
+    case privacy
+
+    /// The version of the state that all nodes must know before it can be changed.
+    package var since: Int { self == .privacy ? 10 : 8 }
 
     /// What administrators call it.
     package var name: String {
         switch self {
         case .unsignedActs: "unsigned-acts"
         case .paths: "paths"
+        case .privacy: "privacy"
         }
     }
 }
@@ -31,8 +37,10 @@ package struct ScriptRules: Sendable, Codable, Equatable {
 
 /// What administrators allow.
 package struct AccessPolicy: Sendable, Codable, Equatable {
-    /// In the order of their declaration.
-    package private(set) var closedGates: [AccessGate] = []
+    /// In the order of their declaration, without `privacy`: 0.4.0 could not read that name.
+    private var closedGates: [AccessGate] = []
+    /// Whether `privacy` is enforced; nil when it is not.
+    private var isPrivate: Bool?
     /// Sorted by path, then by user.
     package private(set) var paths: [AllowedPath] = []
     /// By the names of users.
@@ -46,6 +54,11 @@ package struct AccessPolicy: Sendable, Codable, Equatable {
     /// Nil until an administrator says something.
     package private(set) var scripts: ScriptRules?
 
+    /// Sorted by scope; left out of the stored form until there is one.
+    var images: [ImageRule]?
+    /// Nil until an administrator sets it.
+    private var rate: Int?
+
     /// Most paths, most accounts, and most addresses.
     package static let entryLimit = 2048
     /// Most bytes of a path.
@@ -55,7 +68,15 @@ package struct AccessPolicy: Sendable, Codable, Equatable {
     package init() {}
 
     /// Whether what a gate stands for is refused.
-    package func isClosed(_ gate: AccessGate) -> Bool { closedGates.contains(gate) }
+    package func isClosed(_ gate: AccessGate) -> Bool {
+        gate == .privacy ? isPrivate == true : closedGates.contains(gate)
+    }
+
+    /// The requests per second of one user that an agent answers while `privacy` is enforced.
+    package var requestRate: Int { rate ?? 100 }
+
+    /// Relaxes `privacy` because a node has joined that cannot enforce it.
+    package mutating func givePrivacyUp() { isPrivate = nil }
 
     /// The account that a user's name stands for.
     package func account(of user: UserID) -> Account? { accounts[user.rawValue] }
@@ -72,7 +93,7 @@ package struct AccessPolicy: Sendable, Codable, Equatable {
     /// Carries a command out, or refuses it and changes nothing.
     package mutating func apply(_ command: AccessCommand, audit: inout AuditLog) throws(Refusal) -> Acceptance {
         switch command {
-        case .setGates(let gates, let closed, let user, let time):
+        case .setGates(let gates, let closed, let user, let time, let startsPrivate):
             for gate in gates where isClosed(gate) != closed {
                 audit.add(
                     "Security setting \(gate.name) is \(closed ? "enforced" : "relaxed").",
@@ -80,7 +101,19 @@ package struct AccessPolicy: Sendable, Codable, Equatable {
                     at: time
                 )
             }
-            closedGates = AccessGate.allCases.filter { gates.contains($0) ? closed : isClosed($0) }
+            let enforced = AccessGate.allCases.filter { gates.contains($0) ? closed : isClosed($0) }
+            closedGates = enforced.filter { $0 != .privacy }
+            isPrivate = enforced.contains(.privacy) || startsPrivate == true ? true : nil
+        case .setImageRule(let rule, let by, let time):
+            audit.add(try set(rule), by: by.rawValue, at: time)
+        case .removeImageRule(let scope, let by, let time):
+            audit.add(try removeImageRule(scope), by: by.rawValue, at: time)
+        case .setRequestRate(let perSecond, let by, let time):
+            guard (1...1_000_000).contains(perSecond) else {
+                throw Refusal(.invalid, "The rate is 1 to 1000000 requests per second.")
+            }
+            rate = perSecond
+            audit.add("Each user may make \(perSecond) requests per second.", by: by.rawValue, at: time)
         case .allowPath(let allowed, let by, let time):
             audit.add(try allow(allowed), by: by.rawValue, at: time)
         case .withdrawPath(let path, let user, let by, let time):

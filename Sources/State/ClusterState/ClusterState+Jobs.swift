@@ -2,7 +2,7 @@ package import JobModel
 
 // What can be read of jobs.
 extension ClusterState {
-    var context: JobContext { JobContext(nodes: nodeTable, version: version) }
+    var context: JobContext { JobContext(nodes: nodeTable, version: version, isPrivate: access.isClosed(.privacy)) }
 
     /// The same state with these records in the place of its own: a large one is stored in parts.
     package func replacingJobs(by jobs: [JobRecord]) -> ClusterState {
@@ -52,8 +52,15 @@ extension ClusterState {
     /// The jobs that were stored or removed between two states, sorted; takes time for those, not for all.
     package func changedJobs(since older: ClusterState) -> [JobID] { jobTable.changedJobs(since: older.jobTable) }
 
-    /// The job of that name that has not ended.
-    package func liveJob(named name: String) -> JobRecord? { jobTable.liveJob(named: name) }
+    /// The live job that keeps a user from giving a new job this name.
+    package func holder(ofName name: String, for user: UserID) -> JobRecord? {
+        jobTable.holder(ofName: name, for: user, in: context)
+    }
+
+    /// The job that `NAME` or `USER/NAME` means to a viewer, if it has not ended.
+    package func liveJob(named name: String, for viewer: Visibility) throws(Refusal) -> JobRecord? {
+        try jobTable.job(named: name, for: viewer).flatMap { $0.state.isFinal ? nil : $0 }
+    }
 
     /// The number of the newest job that left for the archive.
     package var lastArchived: UInt64 { jobTable.lastArchived }
@@ -105,7 +112,9 @@ extension ClusterState {
 
     /// Finds a job by the name of one that has not ended, by its identity, by the name of the newest ended one, or by
     /// an identity's unambiguous beginning, in this order.
-    package func resolve(_ reference: String) throws(Refusal) -> JobRecord { try jobTable.resolve(reference) }
+    package func resolve(_ reference: String, for viewer: Viewer = .agent) throws(Refusal) -> JobRecord {
+        try jobTable.resolve(reference, for: visibility(for: viewer))
+    }
 
     /// Jobs with a container on a node, or about to have one, by rising submission time: what a drain waits for.
     package func jobsLeft(on node: NodeID) -> [JobRecord] { jobTable.jobsLeft(on: node) }

@@ -50,7 +50,10 @@ extension ClusterState {
         registration.network = registration.network ?? network.offer(of: node)
         let wasLost = nodeTable[node]?.state == .lost
         let isFurtherSite = !nodes.isEmpty && !nodes.contains { $0.site == registration.site }
+        let isOlderNewcomer = !nodes.isEmpty && nodeTable[node] == nil && registration.speaks < AccessGate.privacy.since
         guard try nodeTable.register(registration, version: version, audit: &auditLog) else { return Acceptance() }
+        // Only possible before the first private job, which raises the version.
+        if isOlderNewcomer { access.givePrivacyUp() }
         _ = bind(node)
         if isFurtherSite, version >= 8 { sites.noteFurtherSite(at: registration.time) }
         var acceptance = Acceptance(changing: node)

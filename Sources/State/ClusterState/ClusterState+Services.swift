@@ -8,8 +8,10 @@ extension ClusterState {
     /// The live service with this ID.
     package func service(_ id: JobID) -> ServiceView? { job(id).flatMap(jobTable.view) }
 
-    /// The live service of this name.
-    package func service(named name: String) -> ServiceView? { liveJob(named: name).flatMap(jobTable.view) }
+    /// The live service that `NAME` or `USER/NAME` means to a viewer.
+    package func service(named name: String, for viewer: Visibility) throws(Refusal) -> ServiceView? {
+        try liveJob(named: name, for: viewer).flatMap(jobTable.view)
+    }
 
     /// The record with the specification, files and encrypted environment of a version that is kept.
     package func template(of service: ServiceView, version: Int) -> JobRecord? {

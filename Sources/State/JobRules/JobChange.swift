@@ -12,6 +12,7 @@ struct JobChange {
     let keepsWaitingRestores: Bool
     let countsUsage: Bool
     let usesVersion10Rules: Bool
+    let isPrivate: Bool
     /// What set this transition off; the reason of its decisions, unless they have their own.
     var trigger: Reason?
     private(set) var decisions: [Decision] = []
@@ -22,6 +23,7 @@ struct JobChange {
         nodes = cluster.nodes
         countsUsage = cluster.countsUsage
         usesVersion10Rules = cluster.usesVersion10Rules
+        isPrivate = cluster.isPrivate
         keepsWaitingRestores = cluster.keepsWaitingRestores
     }
 

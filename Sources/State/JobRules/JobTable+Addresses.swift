@@ -52,12 +52,15 @@ extension JobTable {
     }
 
     /// Refuses a submission that names the address of another job.
-    func requireFree(_ network: JobSpecification.Network) throws(Refusal) {
+    func requireFree(_ network: JobSpecification.Network, for user: UserID, in cluster: JobContext) throws(Refusal) {
         guard let address = network.address,
             let holder = jobs(in: .addressed).first(where: {
                 ($0.address?.address ?? $0.specification.network?.address) == address
             })
         else { return }
+        guard !cluster.isPrivate || holder.submitter == user else {
+            throw Refusal(.conflict, "The address \(address) is in use. Name another, or write `address: automatic`.")
+        }
         throw Refusal(
             .conflict,
             "The address \(address) belongs to job '\(holder.specification.name)' (\(holder.id)), which has not ended. "

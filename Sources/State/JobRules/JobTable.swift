@@ -1,7 +1,7 @@
 package import JobModel
 package import NodeRules
 package import ShareRules
-package import StateCore
+import StateCore
 
 /// What the rules of jobs need to know of the rest of the state.
 package struct JobContext: Sendable {
@@ -15,14 +15,17 @@ package struct JobContext: Sendable {
     /// Whether every node applies the rules that version 10 changed: for schedules, dependencies, failed starts, the
     /// state's size, and which jobs a command visits.
     let usesVersion10Rules: Bool
+    /// Whether names are unique only per user, and messages name no jobs of other users.
+    package let isPrivate: Bool
 
     /// Of a cluster with these nodes, all of which know this version of the state.
-    package init(nodes: NodeTable, version: Int) {
+    package init(nodes: NodeTable, version: Int, isPrivate: Bool) {
         self.nodes = nodes
         countsUsage = version >= 9
         keepsWaitingRestores = nodes.all.isEmpty || version >= 7
         archivesJobs = version >= 9
         usesVersion10Rules = version >= 10
+        self.isPrivate = isPrivate && version >= 10
     }
 }
 
@@ -87,45 +90,9 @@ extension JobTable {
     /// The record of a job.
     package func job(_ id: JobID) -> JobRecord? { records[id] }
 
-    /// The job of that name that has not ended.
-    package func liveJob(named name: String) -> JobRecord? {
-        records.job(named: name).flatMap { $0.state.isFinal ? nil : $0 }
-    }
-
     /// The job that a user's submission with this idempotency key made, while it is remembered.
     package func job(submittedBy user: UserID, withKey key: String) -> JobID? {
         records.job(submittedBy: user, withKey: key)
-    }
-
-    /// Finds a job by the name of one that has not ended, by its identity, by the name of the newest ended one, or by
-    /// an identity's unambiguous beginning, in this order.
-    package func resolve(_ reference: String) throws(Refusal) -> JobRecord {
-        if let record = liveJob(named: reference) ?? records[JobID(rawValue: reference)] { return record }
-        guard !reference.isEmpty else {
-            throw Refusal(.invalid, "Name a job by its name, its ID, or the first characters of its ID.")
-        }
-        guard (try? splitRange(reference)) == nil else {
-            throw Refusal(.invalid, "'\(reference)' is a range, but only one job can be named here. Give one index.")
-        }
-        if let task = try task(named: reference) ?? unborn(JobID(rawValue: reference)) { return task }
-        if let record = records.job(named: reference) { return record }
-        // The identities of tasks begin with that of their array.
-        let matches = records.ids(beginningWith: reference).filter { $0.lineage == nil }
-        let first = matches.prefix(5).compactMap(job).sorted { $0.mark < $1.mark }
-        if matches.count == 1 { return first[0] }
-        if matches.count > 1 {
-            let some = first.map { "\($0.id) (\($0.specification.name))" }.joined(separator: ", ")
-            throw Refusal(
-                .conflict,
-                "'\(reference)' matches \(matches.count) jobs: \(some). Give more characters."
-            )
-        }
-        var message = "There is no job '\(reference)'."
-        // Among very many names a guess takes long, and one is always near.
-        if jobCount <= 2000, let closest = closestText(to: reference, among: jobs(in: .all).map(\.specification.name)) {
-            message += " Did you mean '\(closest)'?"
-        }
-        throw Refusal(.notFound, message + " `godwit job list --all` shows every job.")
     }
 
     /// Checkpoints whose files are to be deleted.
@@ -227,13 +194,15 @@ extension JobTable {
                 return acceptance
             }
         }
-        if let holder = liveJob(named: name)?.id {
+        if let holder = holder(ofName: name, for: submission.submitter, in: cluster)?.id {
             throw .nameTaken(name, by: holder)
         }
         guard records[submission.id] == nil else {
             throw Refusal(.conflict, "The job ID \(submission.id) is taken. Submit the job again to get another.")
         }
-        if let network = submission.specification.network { try requireFree(network) }
+        if let network = submission.specification.network {
+            try requireFree(network, for: submission.submitter, in: cluster)
+        }
         // Half of the largest snapshot that a member takes.
         let byteCount = records.textByteCount + (cluster.usesVersion10Rules ? records.listByteCount : 0)
         guard !cluster.archivesJobs || byteCount < Self.textLimit else {

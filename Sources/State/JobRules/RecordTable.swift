@@ -11,13 +11,18 @@ struct RecordTable: Sendable, Equatable {
     }
 
     /// Of the jobs of one name the live one comes first, then the newest.
-    private struct NameKey: Comparable {
+    struct NameKey: Comparable {
         let name: String
         let rank: Int
         let mark: JobMark
+        let owner: UserID
+        let account: AccountID?
+
+        var isLive: Bool { rank == 0 }
 
         init(_ record: JobRecord) {
             (name, rank, mark) = (record.specification.name, record.state.isFinal ? 1 : 0, record.mark)
+            (owner, account) = (record.submitter, record.specification.terms.account)
         }
 
         static func < (left: Self, right: Self) -> Bool {
@@ -95,10 +100,9 @@ struct RecordTable: Sendable, Equatable {
         return keys
     }
 
-    /// The live job of that name, else the newest ended one.
-    func job(named name: String) -> JobRecord? {
-        var found = names.entries { $0.name >= name }
-        return found.next().flatMap { $0.key.name == name ? self[$0.value] : nil }
+    /// The jobs of that name: the live ones, then the ended ones, each newest first.
+    func jobs(named name: String) -> some Sequence<NameKey> {
+        names.entries { $0.name >= name }.lazy.map(\.key).prefix { $0.name == name }
     }
 
     func job(submittedBy user: UserID, withKey key: String) -> JobID? { submissions["\(user) \(key)"] }

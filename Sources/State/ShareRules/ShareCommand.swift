@@ -18,7 +18,9 @@ package enum ShareCommand: SubsystemCommand {
         case setAccountShare, removeAccountShare, setHalfLife, setQueue, removeQueue, reserve, unreserve, labelNode
     }
 
-    package var requiredVersion: Int { 9 }
+    package var requiredVersion: Int {
+        if case .setAccountShare(let account, _, _) = self, account.sharesWork != nil { 10 } else { 9 }
+    }
 
     package var time: Timestamp? { act.time }
 

@@ -13,10 +13,15 @@ package struct ShareAccount: Sendable, Codable, Equatable {
     package var members: [UserID]
     /// The most that they may give their jobs.
     package var highestPriority = 0
+    /// Whether its members see the work that is charged to it, although `privacy` is enforced; nil is no.
+    package var sharesWork: Bool?
 
     package init(name: AccountID, weight: Double = 1, quota: Quota = Quota(), members: [UserID] = []) {
         (self.name, self.weight, self.quota, self.members) = (name, weight, quota, members)
     }
+
+    /// Whether a user may use it.
+    package func hasMember(_ user: UserID) -> Bool { name.rawValue == user.rawValue || members.contains(user) }
 }
 
 /// The most that the jobs of an account have at once; nil is no limit.

@@ -64,7 +64,7 @@ extension ShareTable {
 
     private func choose(_ wanted: AccountID?, for user: UserID, isAdministrator: Bool) throws(Refusal) -> AccountID? {
         let own = AccountID(rawValue: user.rawValue)
-        let usable = accounts.lazy.filter { $0.name == own || $0.members.contains(user) }.map(\.name)
+        let usable = accounts.lazy.filter { $0.hasMember(user) }.map(\.name)
         guard let wanted else { return account(own) != nil ? own : usable.first }
         // A member has no account of their own to evade the quotas with.
         if usable.contains(wanted) || (wanted == own && usable.isEmpty) { return wanted }

@@ -112,6 +112,10 @@ package struct ShareTable: Sendable, Codable, Equatable {
             account.name != ShareAccount.standard || account.members.isEmpty,
             "The account 'default' applies to each user without another account, and has no members. Choose another name."
         )
+        try require(
+            account.name != ShareAccount.standard || account.sharesWork == nil,
+            "The account 'default' has no members to share work with. Choose another name."
+        )
         try accounts.put(account, at: \.name, "account", limit: 4096)
         return sentence(
             "Account '\(account.name)'",
@@ -119,7 +123,7 @@ package struct ShareTable: Sendable, Codable, Equatable {
                 "weight": account.weight, "vCPUs": quota.vcpus, "memory": quota.memory, "GPUs": quota.gpus,
                 "jobs": quota.jobs,
                 "longest run": quota.longestRun?.text, "highest priority": account.highestPriority,
-                "members": list(account.members),
+                "members": list(account.members), "work": account.sharesWork.map { _ in "shared" },
             ]
         )
     }

@@ -238,7 +238,9 @@ struct SystemAgent: Sendable {
         )
         services.append(LeadershipService(replica: base.replica))
         if configuration.metrics.isEnabled {
-            let endpoint = LocalEndpoint(registry: base.registry) { await assembly.problems.all() }
+            let endpoint = LocalEndpoint(registry: base.registry, state: { [base] in await base.replica.state }) {
+                await assembly.problems.all()
+            }
             let (address, port) = (configuration.metrics.address, configuration.metrics.port)
             services.append(HTTPListener(host: address, port: port, group: group, respond: endpoint.respond))
         }

@@ -1,7 +1,7 @@
 package import AgentConfiguration
 package import SubsystemCore
 package import ClusterModel
-import ClusterState
+package import ClusterState
 package import Gossip
 package import Logging
 package import Peers
@@ -436,8 +436,13 @@ package final class ClusterNode: CallRouting, Service {
         return state.node(node).map { $0.site != facts.site && state.sites[$0.site].cutOffSince != nil } ?? false
     }
 
-    package func holder(ofJob reference: String) async -> JobHolder {
-        guard let record = try? await replica.state.resolve(reference) else { return .unknown }
+    package func requestRate() async -> Int? {
+        let access = await replica.state.access
+        return access.isClosed(.privacy) ? access.requestRate : nil
+    }
+
+    package func holder(ofJob reference: String, for viewer: Viewer) async -> JobHolder {
+        guard let record = try? await replica.state.resolve(reference, for: viewer) else { return .unknown }
         guard record.state.mayHaveContainer, let holder = record.node else { return .nobody }
         return holder == facts.node ? .here : .at(holder)
     }

@@ -21,8 +21,10 @@ extension FileService {
     // MARK: What users ask
 
     func listKept(_ request: WireKeptOutputRequest, _ call: RPCCall) async throws -> WireKeptOutputReply {
+        let viewer = await replica.visibility
         let order = WireKeptOutputOrder.with {
-            ($0.id, $0.user) = (request.job, call.peer.right == .admin ? "" : call.peer.commonName)
+            let isOwnOnly = call.peer.right != .admin && viewer.sharedAccounts.isEmpty
+            ($0.id, $0.user) = (request.job, isOwnOnly ? call.peer.commonName : "")
         }
         let others = await replica.state.nodes.filter { $0.node != node }
         var all = try await carryOut(order, on: node)
@@ -41,6 +43,14 @@ extension FileService {
                 all.outputs += reply.outputs
                 all.warnings += reply.warnings
             }
+        }
+        if !viewer.sharedAccounts.isEmpty {
+            var shown: [WireKeptOutput] = []
+            for kept in all.outputs {
+                let job = try await replica.job(JobID(rawValue: kept.job))
+                if kept.user == call.peer.commonName || job.map(viewer.includes) == true { shown.append(kept) }
+            }
+            all.outputs = shown
         }
         return Self.bounded(all)
     }
@@ -122,7 +132,12 @@ extension FileService {
     /// The kept output that a request names; there is at least one.
     private func named(by request: WireKeptOutputRequest, _ call: RPCCall) async throws -> WireKeptOutputReply {
         guard !request.job.isEmpty else { throw RPCFailure(.invalid, "name a job; `godwit output list` shows them") }
-        let found = try await listKept(request, call)
+        var found = try await listKept(request, call)
+        // A name means the caller's own job if there is one, and only reading is shared.
+        let own = found.outputs.filter { $0.user == call.peer.commonName }
+        if await replica.visibility.isPrivate, !own.isEmpty || call.method != .keptFetch && call.peer.right != .admin {
+            found.outputs = own
+        }
         guard found.outputs.isEmpty else { return found }
         if let job = try? await replica.resolve(request.job) { try call.request.requireOwner(of: job) }
         throw RPCFailure(

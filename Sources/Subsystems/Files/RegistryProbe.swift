@@ -1,3 +1,4 @@
+import AccessRules
 import Containers
 import FoundationEssentials
 import LinuxSystem
@@ -105,34 +106,5 @@ struct RegistryProbe: Sendable {
         decoder.keyDecodingStrategy = .convertFromSnakeCase
         guard answer.isSuccess, let grant = try? decoder.decode(Grant.self, from: Data(answer.body)) else { return nil }
         return grant.token ?? grant.accessToken
-    }
-}
-
-/// The parts of a `docker://` reference, with Docker's defaults.
-private struct RegistryName {
-    let domain: String
-    let repository: String
-    /// A digest, or else a tag.
-    let version: String
-
-    var host: String { domain == "docker.io" ? "registry-1.docker.io" : domain }
-
-    init?(_ reference: String) {
-        let text = reference.dropFirst("docker://".count)
-        guard reference.hasPrefix("docker://"), !text.contains(".."),
-            text.allSatisfy({ $0.isASCII && ($0.isLetter || $0.isNumber || "._-/:@".contains($0)) })
-        else { return nil }
-        let halves = text.split(separator: "@", maxSplits: 1)
-        var parts = halves.first?.split(separator: "/") ?? []
-        guard let last = parts.popLast()?.split(separator: ":", maxSplits: 1), let image = last.first else {
-            return nil
-        }
-        let hasDomain = parts.first.map { $0 == "localhost" || $0.contains(".") || $0.contains(":") } ?? false
-        let written = hasDomain ? String(parts.removeFirst()) : "docker.io"
-        domain = written == "index.docker.io" ? "docker.io" : written
-        repository = (parts.isEmpty && domain == "docker.io" ? ["library", image] : parts + [image]).joined(
-            separator: "/"
-        )
-        version = String(halves.dropFirst().first ?? last.dropFirst().first ?? "latest")
     }
 }

@@ -110,6 +110,13 @@ package actor StartEstimator: Service {
     package func requirePromisesKept(by commands: [Command], outcome: String, remedy: String) async throws {
         await look()
         guard let broken = await Self.aside({ [scheduler] in scheduler.promise(brokenBy: commands) }) else { return }
+        guard await replica.visibility.includes(broken.promise) else {
+            throw Refusal(
+                .conflict,
+                "\(outcome): the admitted deadline of another user's job counts on what this would take or keep. "
+                    + "\(remedy), or try again later."
+            )
+        }
         let (promise, cause) = (broken.promise.specification.name, broken.cause.specification.name)
         let way =
             broken.promise.state == .queued

@@ -42,7 +42,7 @@ package struct ClusterEndpoint: Sendable {
             if path == ["metrics"] { return .metrics(try await clusterMetrics(for: user)) }
             if path == ["targets"] { return try await targets(at: request.host) }
             if path.count == 3, path[0] == "nodes", path[2] == "metrics" {
-                return try await metrics(of: NodeID(rawValue: path[1]))
+                return try await metrics(of: NodeID(rawValue: path[1]), for: replica.state.visibility(for: user.viewer))
             }
             return .init(.notFound, "This port serves /targets, /metrics and /nodes/NAME/metrics.\n")
         } catch {
@@ -71,15 +71,21 @@ package struct ClusterEndpoint: Sendable {
         let known = try await routes.answer(.serviceList, WireServiceListRequest(), for: user).services
         let leader = NodeID(rawValue: name)
         guard !known.isEmpty, !name.isEmpty, leader != own.node else { return known }
-        return (try? await link.call(.serviceList, .init(), on: leader, timeout: .seconds(2)))?.services ?? known
+        let told = try? await link.call(.serviceList, .init(), on: leader, timeout: .seconds(2)).services
+        guard let told, await replica.state.visibility(for: user.viewer).isRestricted else { return told ?? known }
+        // The leader has answered this agent, which sees everything.
+        return told.filter { service in known.contains { $0.id == service.id } }
     }
 
-    private func metrics(of node: NodeID) async throws -> HTTPListener.Response {
-        if node == own.node { return .metrics(registry.render()) }
+    private func metrics(of node: NodeID, for viewer: Visibility) async throws -> HTTPListener.Response {
+        if node == own.node { return .metrics(registry.render(), for: viewer) }
         guard let record = await replica.state.node(node), record.state != .left else {
             return .init(.notFound, "The cluster has no such node; /targets lists its nodes.\n")
         }
-        return .metrics(try await link.call(.nodeMetrics, .init(), on: node, timeout: Self.nodeTimeout).text)
+        return .metrics(
+            try await link.call(.nodeMetrics, .init(), on: node, timeout: Self.nodeTimeout).text,
+            for: viewer
+        )
     }
 
     /// One group of Prometheus's HTTP service discovery.

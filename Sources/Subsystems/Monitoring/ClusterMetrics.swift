@@ -105,8 +105,8 @@ struct ClusterMetrics {
     }
 
     private func addService(_ service: WireService) {
-        let labels = [("service", service.name)]
-        let facts = [("user", service.user), ("state", service.state), ("limit", service.scalingLimit)]
+        let labels = [("service", service.name), ("user", service.user)]
+        let facts = [("state", service.state), ("limit", service.scalingLimit)]
         set("service_info", 1, labels + facts, "1 for each service, with its owner, state and scaling limit.")
         set("service_version", service.targetVersion, labels, "The version that new instances get.")
         set("service_desired_instances", service.desired, labels, "Instances that should be ready.")

@@ -19,6 +19,13 @@ struct ScaleService: Sendable {
         var reply = await status(for: call)
         if request.plan { reply.plan = try await plan(state) }
         if request.eventLimit > 0 { reply.events = try events(about: request.about, state, limit: request.eventLimit) }
+        // The reasons for scaling name the jobs that caused it.
+        if state.visibility(for: .present).isRestricted {
+            (reply.plan, reply.events) = (
+                request.plan ? ["The plan is shown only to the roles read and admin."] : [], []
+            )
+            for index in reply.machines.indices { reply.machines[index].reason = "" }
+        }
         guard !request.imageOf.isEmpty else { return reply }
         try call.require(.admin)
         let settings = try state.machines.known(request.imageOf)

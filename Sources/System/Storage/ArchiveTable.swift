@@ -68,7 +68,12 @@ struct ArchiveTable: JobArchive {
             let (condition, values): (String, [Database.Value]) =
                 switch query {
                 case .id(let id): ("id = ?", [.text(id.rawValue)])
-                case .name(let name): ("name = ? ORDER BY submitted DESC, number DESC", [.text(name)])
+                case .name(let name, ""): ("name = ? ORDER BY submitted DESC, number DESC", [.text(name)])
+                case .name(let name, let part):
+                    (
+                        "name = ? AND instr(record, ?) ORDER BY submitted DESC, number DESC",
+                        [.text(name), .bytes(Array(part.utf8))]
+                    )
                 // The identities of tasks begin with that of their array.
                 case .idBeginning(let text):
                     ("id >= ? AND id < ? AND id NOT LIKE '%-%' ORDER BY id", [.text(text), .text(text + "~")])

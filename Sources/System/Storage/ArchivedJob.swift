@@ -29,8 +29,8 @@ package struct ArchivedJob: Sendable, Codable, Equatable {
 /// Which archived jobs are wanted.
 package enum ArchiveQuery: Sendable {
     case id(JobID)
-    /// The newest first.
-    case name(String)
+    /// The newest first; only those whose record has this text in it, unless it is empty.
+    case name(String, containing: String = "")
     case idBeginning(String)
     case submission(String)
     /// In their order.

@@ -20,7 +20,11 @@ final class InMemoryArchive: JobArchive {
         let found =
             switch query {
             case .id(let id): all.filter { $0.id == id }
-            case .name(let name): all.reversed().filter { $0.name == name }.sorted { $0.submitted > $1.submitted }
+            case .name(let name, let part):
+                all.reversed().filter {
+                    $0.name == name && (part.isEmpty || Array($0.record).contains(Array(part.utf8)))
+                }
+                .sorted { $0.submitted > $1.submitted }
             case .idBeginning(let text):
                 all.filter { $0.id.rawValue.hasPrefix(text) && !$0.id.rawValue.contains("-") }.sorted { $0.id < $1.id }
             case .submission(let text): all.filter { $0.submission == text }

@@ -221,7 +221,9 @@ extension Scheduler {
         let fit = roster.present.filter { UnschedulableReason.first(to: job, on: roster.views[$0]) == nil }
         if fit.allSatisfy({ isInTheWayOfPromises(job, on: $0, booked) }) { return .guaranteedVCPUs }
         guard case .turn(let nodes) = hindrance else { return .reservationFull }
-        guard let first = booked.first(where: { nodes.contains($0.node) }), let other = self.record(first.job) else {
+        guard let first = booked.first(where: { nodes.contains($0.node) }), let other = self.record(first.job),
+            state.mayName(other, to: record)
+        else {
             return .priority(keptFor: nil)
         }
         return .priority(keptFor: (other.id, other.specification.name, roster.node(first.node)))

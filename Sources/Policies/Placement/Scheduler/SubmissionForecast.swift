@@ -50,7 +50,8 @@ package struct SubmissionForecast: Sendable {
         _ = after.apply(.job(.submit(submission)))
         guard let array = Placement.array(lateIn: after, since: state, suspects: suspects, now: now) else { return }
         (admission.verdict, admission.predictedEnd, isLate, obstacle) = (.infeasible, nil, true, nil)
-        admission.reason = "The admitted deadline of '\(array.specification.name)' needs the vCPUs that it would take."
+        let name = state.mayName(array, to: JobRecord(submission)) ? "'\(array.specification.name)'" : "another job"
+        admission.reason = "The admitted deadline of \(name) needs the vCPUs that it would take."
     }
 
     private mutating func addMachine(

@@ -8,11 +8,11 @@ import SwiftProtobuf
 struct AccessGroup: ParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "access",
-        abstract: "Control which node paths jobs may use, and which nodes may vote.",
+        abstract: "Control privacy, the paths and images that jobs may use, and which nodes may vote.",
         subcommands: [
             AccessShow.self, AccessEnforce.self, AccessRelax.self, AccessPathsGroup.self, AccessUnixUsersGroup.self,
             AccessAddressesGroup.self, AccessHostsGroup.self, AccessPortsGroup.self, AccessScripts.self,
-            AccessVoters.self,
+            AccessImagesGroup.self, AccessRate.self, AccessVoters.self,
         ]
     )
 }
@@ -38,7 +38,7 @@ struct AccessShow: GodwitCommand {
 /// A security setting; an upgraded cluster leaves it relaxed until an administrator enforces it.
 enum SecuritySetting: String, CaseIterable, ExpressibleByArgument {
     case signedRequests = "signed-requests"
-    case paths
+    case paths, privacy
 
     init?(argument: String) {
         guard let setting = Self.allCases.first(where: { $0.rawValue == argument || $0.wireName == argument }) else {
@@ -59,12 +59,13 @@ struct AccessEnforce: GodwitCommand {
         discussion: """
             With 'signed-requests', the leader accepts a forwarded request only if the user signed it. With 'paths', \
             new jobs of non-administrators can use only allowed paths, with the permissions of their Unix users, and \
-            only administrators can import checkpoints. All nodes must be upgraded first. Requires the admin role. \
+            only administrators can import checkpoints. With 'privacy', users with the submit role see only their own \
+            work, and their containers are isolated. All nodes must be upgraded first. Requires the admin role. \
             JSON: AccessReply.
             """
     )
 
-    @Argument(help: ArgumentHelp("The settings to enforce. Default: both.", valueName: "setting"))
+    @Argument(help: ArgumentHelp("The settings to enforce. Default: all.", valueName: "setting"))
     var settings: [SecuritySetting] = []
 
     @OptionGroup(title: "Global options") var options: ClusterOptions
@@ -82,7 +83,8 @@ struct AccessRelax: GodwitCommand {
         abstract: "Stop enforcing security settings.",
         discussion: """
             Without 'signed-requests', any agent can make requests in a user's name. Without 'paths', anyone who can \
-            submit jobs can become root on the nodes. Requires the admin role. JSON: AccessReply.
+            submit jobs can become root on the nodes. Without 'privacy', every user sees all jobs and their output. \
+            Requires the admin role. JSON: AccessReply.
             """
     )
 
@@ -357,6 +359,27 @@ struct AccessScripts: GodwitCommand {
         if let image { request.image = image == "none" ? "" : image }
         if let onNodes { request.runsOnNodes = onNodes }
         return try await options.printAccess(.accessScripts, request, in: context)
+    }
+}
+
+/// `godwit access rate`.
+struct AccessRate: GodwitCommand {
+    static let configuration = CommandConfiguration.ofCommand(
+        commandName: "rate",
+        abstract: "Limit the requests per second of each user.",
+        discussion: """
+            Applies to users without the admin role while the setting 'privacy' is enforced. Requests over the rate \
+            are delayed, and refused if too many wait. Requires the admin role. JSON: AccessReply.
+            """
+    )
+
+    @Argument(help: ArgumentHelp("Requests per second. Initially 100.", valueName: "number"))
+    var rate: UInt32
+
+    @OptionGroup(title: "Global options") var options: ClusterOptions
+
+    func run(in context: CommandContext) async throws -> ExitStatus {
+        try await options.printAccess(.accessRate, .with { $0.requestsPerSecond = rate }, in: context)
     }
 }
 

@@ -97,11 +97,15 @@ struct AccountSet: GodwitCommand {
     @Option(help: ArgumentHelp("Remove a user from the account; may be repeated.", valueName: "user"))
     var removeMember: [String] = []
 
+    @Flag(inversion: .prefixedNo, help: "Whether members see each other's jobs in this account. Initially no.")
+    var shareWork: Bool?
+
     @OptionGroup(title: "Global options") var options: ClusterOptions
 
     func run(in context: CommandContext) async throws -> ExitStatus {
         var request = WireAccountSetRequest()
         (request.account.name, request.account.members, request.removeMembers) = (name, addMember, removeMember)
+        if let shareWork { request.account.sharesWork = shareWork }
         if let weight { request.account.weight = weight }
         if let cpus { request.account.quota.vcpus = cpus }
         if let memory { request.account.quota.memoryBytes = memory }

@@ -33,6 +33,9 @@ extension Presentation {
             return "\(what) (for \(claim.user.isEmpty ? "all users" : claim.user))"
         }
         if !claims.isEmpty { add("routes", lines: claims) }
+        let images = reply.imageRules.map { $0.scope + ($0.key.isEmpty ? "" : " (signed)") }
+        if !images.isEmpty { add("images", lines: images) }
+        if reply.requestsPerSecond > 0 { fields.add("request rate", "\(reply.requestsPerSecond) per second and user") }
         fields.add("default image", reply.defaultImage)
         fields.add("node software", reply.runsOnNodes ? "available to jobs" : "")
         add("may vote", names: reply.allowedVoters.isEmpty ? ["any node"] : reply.allowedVoters, .plain)

@@ -60,7 +60,9 @@ extension JobChange {
         record.quickLosses = 0
         if moves {
             let place =
-                yieldsTo.map { ", preempted by \($0 == record.id ? "a reservation" : "job \($0)")" }
+                yieldsTo.map {
+                    ", preempted by \($0 == record.id ? "a reservation" : isPrivate ? "another job" : "job \($0)")"
+                }
                 ?? record.node.map { ", because node \($0) is being drained" } ?? ""
             return goOn(from: entry, because: "It was stopped with checkpoint \(entry.generation)\(place).")
         }

@@ -52,7 +52,7 @@ package struct Awaited: Sendable, Codable, Equatable {
     package var end: JobState?
 
     /// Whose it is.
-    var owner: UserID?
+    package internal(set) var owner: UserID?
     /// Set when it was skipped.
     var isSkipped: Bool?
     /// Set once the service has been ready.

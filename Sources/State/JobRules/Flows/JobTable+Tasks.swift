@@ -1,3 +1,4 @@
+import ShareRules
 package import JobModel
 package import StateCore
 
@@ -72,9 +73,9 @@ extension JobTable {
     }
 
     /// The task that `NAME[17]` means; nil when the state has no such array.
-    func task(named reference: String) throws(Refusal) -> JobRecord? {
-        guard let (name, index) = splitIndex(reference), let array = try? resolve(name) else { return nil }
-        if let turn = try array.name(ofTurn: index) { return records.job(named: turn) }
+    func task(named reference: String, for viewer: Visibility) throws(Refusal) -> JobRecord? {
+        guard let (name, index) = splitIndex(reference), let array = try? resolve(name, for: viewer) else { return nil }
+        if let turn = try array.name(ofTurn: index) { return try job(named: "\(array.submitter)/\(turn)", for: viewer) }
         return try array.task(at: array.position(ofTask: index)).map { records[$0.id] ?? unborn($0.id) ?? $0 }
     }
 

@@ -11,7 +11,7 @@ extension JobTable {
         }
         try settings.check()
         var (table, acceptance, id) = (self, Acceptance(), submission.id)
-        if let known = liveJob(named: name), known.service != nil {
+        if let known = holder(ofName: name, for: submission.submitter, in: cluster), known.service != nil {
             guard known.submitter == submission.submitter else {
                 throw Refusal(.conflict, "Service '\(name)' belongs to \(known.submitter). Choose another name.")
             }
@@ -76,7 +76,7 @@ extension JobTable {
     ) throws(Refusal) {
         let (service, status) = try liveService(id)
         try requireCapacity()
-        try requireFreeRoutes(of: source, in: id)
+        try requireFreeRoutes(of: source, in: id, cluster)
         let number = (status.versions.last?.number ?? 0) + 1
         // The round keeps its ID apart from that of the instance with the same number.
         var template = source.child(number, id: id.child(number, round: 1), variables: [])
@@ -106,7 +106,7 @@ extension JobTable {
     }
 
     /// Refuses a version with a route that another service has, or would get back by an automatic rollback.
-    func requireFreeRoutes(of version: JobRecord, in service: JobID) throws(Refusal) {
+    func requireFreeRoutes(of version: JobRecord, in service: JobID, _ cluster: JobContext) throws(Refusal) {
         let wanted = version.specification.service?.routes ?? []
         guard !wanted.isEmpty else { return }
         for other in jobs(in: .services) where other.id != service {
@@ -116,6 +116,10 @@ extension JobTable {
                 for route in wanted {
                     guard let claim = route.conflict(with: taken, hasSameOwner: other.submitter == version.submitter)
                     else { continue }
+                    guard !cluster.isPrivate || other.submitter == version.submitter else {
+                        let message = "\(claim) belongs to a service of another user. Choose another."
+                        throw Refusal(.conflict, message, reason: Reason(.routeTaken))
+                    }
                     throw .routeTaken(claim, by: other)
                 }
             }

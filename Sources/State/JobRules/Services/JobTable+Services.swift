@@ -25,7 +25,7 @@ extension JobTable {
             try changeService(id, at: time, in: cluster) { [self] (change, status) throws(Refusal) in
                 let version = try status.rollbackTarget(version, of: change.record.specification.name)
                 let template = try template(version, of: status)
-                try requireFreeRoutes(of: template, in: id)
+                try requireFreeRoutes(of: template, in: id, cluster)
                 change.setTarget(version, template, isRollback: true)
                 change.announce(.rolledBack(to: version, by: user))
             }

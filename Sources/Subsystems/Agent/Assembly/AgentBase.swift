@@ -69,7 +69,10 @@ struct AgentBase: Sendable {
         guard isAlone else { return }
         // Before any other command, so that a crash leaves it closed or new; earlier releases stored a key at once.
         if await replica.state == ClusterState() {
-            try await replica.propose(.access(.setGates(AccessGate.allCases, closed: true, by: nil, time: now())))
+            let gates = AccessGate.allCases.filter { $0 != .privacy }
+            try await replica.propose(
+                .access(.setGates(gates, closed: true, by: nil, time: now(), startsPrivate: true))
+            )
         }
         if await replica.state.limits != settings.limits {
             try await replica.propose(.job(.configure(settings.limits)))

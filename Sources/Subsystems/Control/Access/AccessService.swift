@@ -18,23 +18,27 @@ struct AccessService: Sendable {
 
     func show() async -> WireAccessReply {
         let state = await replica.state
-        let policy = state.access
+        let (policy, viewer) = (state.access, state.visibility(for: .present))
+        // What is allowed to another user tells of that user's work.
+        func isShown(_ user: UserID?) -> Bool { !viewer.isRestricted || user == nil || user == viewer.user }
         var reply = WireAccessReply()
-        reply.closedGates = policy.closedGates.map(\.name)
+        reply.closedGates = AccessGate.allCases.filter(policy.isClosed).map(\.name)
         reply.openGates = AccessGate.allCases.filter { !policy.isClosed($0) }.map(\.name)
-        reply.paths = policy.paths.map { allowed in
+        reply.paths = policy.paths.filter { isShown($0.user) }.map { allowed in
             .with {
                 ($0.path, $0.isWritable, $0.user) = (allowed.path, allowed.isWritable, allowed.user?.rawValue ?? "")
             }
         }
-        reply.accounts = policy.accounts.sorted { $0.key < $1.key }.map { user, account in
+        reply.accounts = policy.accounts.filter { isShown(UserID(rawValue: $0.key)) }.sorted { $0.key < $1.key }.map {
+            user,
+            account in
             .with { ($0.user, $0.uid, $0.gid, $0.groups) = (user, account.uid, account.gid, account.groups) }
         }
         reply.addresses = policy.openAddresses.map { open in
             .with { ($0.network, $0.port, $0.node) = ("\(open.network)", UInt32(open.port), open.node?.rawValue ?? "") }
         }
         (reply.defaultImage, reply.runsOnNodes) = (policy.scripts?.image ?? "", policy.scripts?.runsOnNodes ?? false)
-        reply.claims = policy.routeClaims.map { claim in
+        reply.claims = policy.routeClaims.filter { isShown($0.user) }.map { claim in
             .with { wire in
                 wire.user = claim.user?.rawValue ?? ""
                 switch claim.target {
@@ -43,9 +47,13 @@ struct AccessService: Sendable {
                 }
             }
         }
+        reply.imageRules = policy.imageRules.map { rule in
+            .with { ($0.scope, $0.key, $0.signatures) = (rule.scope, rule.key ?? "", rule.signatures ?? "") }
+        }
+        if viewer.isPrivate { reply.requestsPerSecond = UInt32(clamping: policy.requestRate) }
         reply.allowedVoters = policy.voters.map(\.rawValue)
         let unconfined = state.jobs(in: .live).filter { $0.account == nil && !$0.specification.pathsOnNode.isEmpty }
-        reply.unconfinedJobs = unconfined.prefix(1000).map(\.specification.name)
+        reply.unconfinedJobs = unconfined.filter(viewer.includes).prefix(1000).map(\.specification.name)
         return reply
     }
 
@@ -54,7 +62,11 @@ struct AccessService: Sendable {
         guard request.gates.allSatisfy(names.contains), !(request.open && request.gates.isEmpty) else {
             throw RPCFailure(.invalid, "name a security setting: \(names.joined(separator: " or "))")
         }
-        let gates = AccessGate.allCases.filter { request.gates.isEmpty || request.gates.contains($0.name) }
+        // "All" keeps working in a cluster with older nodes, and leaves out what they do not know.
+        let isUpgraded = await replica.state.objection(toVersion: AccessGate.privacy.since) == nil
+        let gates = AccessGate.allCases.filter {
+            request.gates.isEmpty ? $0 != .privacy || isUpgraded : request.gates.contains($0.name)
+        }
         return try await change(call) { .setGates(gates, closed: !request.open, by: $0, time: $1) }
     }
 
@@ -100,6 +112,23 @@ struct AccessService: Sendable {
             user: wanted.user.isEmpty ? nil : try Self.user(wanted.user)
         )
         return try await change(call) { .setClaim(claim, isAllowed: !request.remove, by: $0, time: $1) }
+    }
+
+    func setImageRule(_ request: WireAccessImageRequest, _ call: RPCCall) async throws -> WireAccessReply {
+        let wanted = request.rule
+        let rule = ImageRule(
+            wanted.scope,
+            key: wanted.key.isEmpty ? nil : wanted.key,
+            signatures: wanted.signatures.isEmpty ? nil : wanted.signatures
+        )
+        return try await change(call) {
+            request.remove
+                ? .removeImageRule(scope: rule.scope, by: $0, time: $1) : .setImageRule(rule, by: $0, time: $1)
+        }
+    }
+
+    func setRate(_ request: WireAccessRateRequest, _ call: RPCCall) async throws -> WireAccessReply {
+        try await change(call) { .setRequestRate(perSecond: Int(request.requestsPerSecond), by: $0, time: $1) }
     }
 
     func setScripts(_ request: WireAccessScriptsRequest, _ call: RPCCall) async throws -> WireAccessReply {

@@ -41,9 +41,10 @@ struct CheckpointHandler: Sendable {
 
     func checkpointList(_ request: WireCheckpointListRequest, _ call: RPCCall) async throws -> WireCheckpointListReply {
         let age = await replica.age(on: node)
-        let state = await replica.state
+        let (state, viewer) = await (replica.state, replica.visibility)
         let jobs =
-            request.hasJob ? [try await replica.resolve(request.job.nameOrID)] : Array(state.jobs(in: .checkpointed))
+            request.hasJob
+            ? [try await replica.resolve(request.job.nameOrID)] : state.jobs(in: .checkpointed).filter(viewer.includes)
         if !request.node.isEmpty, state.node(NodeID(rawValue: request.node)) == nil {
             throw RPCFailure.noNode(request.node, state)
         }

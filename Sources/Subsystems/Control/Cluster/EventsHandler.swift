@@ -22,7 +22,7 @@ struct EventsHandler: Sendable {
     func clusterEvents(_ request: WireClusterEventsRequest, _ replies: Replies<WireClusterEventsReply>) async throws {
         let state = await replica.state
         let kept = state.audit
-        var events = kept.map(WireClusterEvent.init).filter(request.matches)
+        var events = Self.events(kept, in: state).filter(request.matches)
         // Of a node that was removed long ago there may still be entries.
         if events.isEmpty, !request.node.isEmpty, state.node(NodeID(rawValue: request.node)) == nil {
             throw RPCFailure.noNode(request.node, state)
@@ -38,8 +38,14 @@ struct EventsHandler: Sendable {
             try await Task.sleep(for: .milliseconds(500))
             let news = await replica.state.audit(after: seen)
             seen = news.last?.sequence ?? seen
-            events = news.map(WireClusterEvent.init).filter(request.matches)
+            events = Self.events(news, in: await replica.state).filter(request.matches)
         }
+    }
+
+    /// The entries that the caller may see.
+    private static func events(_ entries: [AuditEntry], in state: ClusterState) -> [WireClusterEvent] {
+        let viewer = state.visibility(for: .present)
+        return entries.filter { state.shows($0, to: viewer) }.map(WireClusterEvent.init)
     }
 }
 

@@ -55,6 +55,7 @@ struct NodeHandler: Sendable {
     }
 
     func nodeShow(_ request: WireNodeShowRequest, _ call: RPCCall) async throws -> WireNodeShowReply {
+        let viewer = await replica.visibility
         guard request.node.isEmpty || request.node == node.node.rawValue else {
             // Its agent could not be asked: what the cluster knows has to do.
             let state = await replica.state
@@ -64,7 +65,7 @@ struct NodeHandler: Sendable {
                 reply.node = record.wire(state, await toldFacts()[record.node], now: now())
                 if record.state == .active { reply.node.fallSilent() }
                 if let platform = record.platform { reply.node.processor = platform.wire }
-                for job in state.activeJobs(on: record.node) where job.node == record.node {
+                for job in state.activeJobs(on: record.node) where job.node == record.node && viewer.includes(job) {
                     reply.jobs.append(await summaries.summary(job))
                 }
                 reply.departures = record.departures(state, now: now())
@@ -75,7 +76,8 @@ struct NodeHandler: Sendable {
         var reply = WireNodeShowReply()
         reply.ageSeconds = await replica.age(on: node)
         reply.node = await wireNode()
-        for record in await replica.state.activeJobs(on: node.node) where record.node == node.node {
+        for record in await replica.state.activeJobs(on: node.node)
+        where record.node == node.node && viewer.includes(record) {
             reply.jobs.append(await summaries.summary(record))
         }
         let state = await replica.state

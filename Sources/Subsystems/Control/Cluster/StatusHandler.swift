@@ -66,7 +66,7 @@ struct StatusHandler: Sendable {
         if call.peer.node == nil {
             problems += [Self.tooFewVoters(state, reply, site: node.site)].compactMap(\.self) + drainProblems(state)
         }
-        reply.report(Self.merge(problems, survey), now: now())
+        reply.report(state.problems(Self.merge(problems, survey), for: state.visibility(for: .present)), now: now())
         reply.warnings = Self.warnings(state, voters: reply.voters)
         reply.uptimeSeconds = node.startedAt.duration(to: .now).inSeconds
         return reply
@@ -75,15 +75,21 @@ struct StatusHandler: Sendable {
     /// Security settings that are not enforced, and voters that administrators have not named.
     static func warnings(_ state: ClusterState, voters: [String]) -> [String] {
         var lines: [String] = []
-        let relaxed = AccessGate.allCases.filter { !state.access.isClosed($0) }.map { gate in
+        let open = AccessGate.allCases.filter { !state.access.isClosed($0) }
+        let relaxed = open.map { gate in
             switch gate {
             case .unsignedActs: "Any agent can act in a user's name."
             case .paths: "Any user who may submit jobs can become root on the nodes."
+            case .privacy: "Every user can see the jobs and output of all others."
             }
         }
         if !relaxed.isEmpty {
-            let when = state.objection(toVersion: 8) == nil ? "" : " once all nodes are upgraded"
-            lines.append(relaxed.joined(separator: " ") + " To prevent this, run `godwit access enforce`\(when).")
+            let when =
+                state.objection(toVersion: open.map(\.since).max() ?? 0) == nil ? "" : " once all nodes are upgraded"
+            let setting = open == [.privacy] ? " privacy" : ""
+            lines.append(
+                relaxed.joined(separator: " ") + " To prevent this, run `godwit access enforce\(setting)`\(when)."
+            )
         }
         for voter in voters where !state.access.mayVote(NodeID(rawValue: voter)) {
             lines.append(

@@ -1,3 +1,4 @@
+import Replication
 import ClusterState
 import ControlMessages
 import Gossip
@@ -48,7 +49,8 @@ extension NodeRecord {
         guard isDraining else { return [] }
         let plan = MigrationPlan()
         let nodes = NodeView.all(of: cluster, suspects: [], now: now)
-        return cluster.jobsLeft(on: node).map { job in
+        let viewer = cluster.visibility(for: .present)
+        return cluster.jobsLeft(on: node).filter(viewer.includes).map { job in
             let departure = plan.departure(of: job, among: nodes, now: now)
             return .with { wire in
                 wire.name = job.specification.name

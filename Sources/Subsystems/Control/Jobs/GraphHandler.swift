@@ -21,14 +21,16 @@ struct GraphHandler: Sendable {
     func graph(_ request: WireJobGraphRequest, _ call: RPCCall) async throws -> WireJobGraphReply {
         if request.hasDocument { return Self.graph(of: try DocumentShell().work(request.document).jobs) }
         let first = try await lookup.arrayOrItself(replica.resolve(request.job.nameOrID)).record
-        let state = await replica.state
+        let (state, viewer) = await (replica.state, replica.visibility)
         var (open, seen, records) = ([first.id], Set([first.id]), [JobRecord]())
         while records.count < Self.graphLimit, !open.isEmpty {
-            guard let record = try await replica.job(open.removeFirst()) else { continue }
+            guard let record = try await replica.job(open.removeFirst()), viewer.includes(record) else { continue }
             records.append(record)
             var near = (record.flow?.steps ?? []).map(\.job) + (record.flow?.awaited ?? []).map(\.job)
             near += record.flow?.templates ?? []
-            near += state.jobs(in: .after(record.specification.name)).prefix(Self.graphLimit).map(\.id)
+            near += state.jobs(in: .after(record.specification.name)).lazy
+                .filter { viewer.includes($0) && (!viewer.isPrivate || $0.waits(for: record)) }
+                .prefix(Self.graphLimit).map(\.id)
             if record.id == first.id, record.flow?.steps == nil, let parent = record.parent { near.append(parent) }
             open += near.filter { seen.insert($0).inserted }
         }
@@ -77,5 +79,12 @@ struct GraphHandler: Sendable {
 extension WireGraphEdge {
     fileprivate init(from: Int, _ job: String, _ on: JobSpecification.Dependency.Condition) {
         self = .with { ($0.from, $0.job, $0.on) = (UInt32(from), job, on.rawValue) }
+    }
+}
+
+extension JobRecord {
+    /// Tells a dependency on this job from one on another user's job of the same name.
+    fileprivate func waits(for other: JobRecord) -> Bool {
+        flow?.awaited?.contains { $0.job == other.id || $0.owner == other.submitter } == true
     }
 }

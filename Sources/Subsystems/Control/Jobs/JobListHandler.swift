@@ -25,8 +25,9 @@ struct JobListHandler: Sendable {
     private static let pageLimits = (jobs: 2000, bytes: 900 << 10)
 
     /// The live jobs, as far as one answer holds them.
-    static func overview(of state: ClusterState) -> [JobRecord] {
-        (state.activeJobs + state.waitingJobs.prefix(JobSummaries.unpagedLimit)).sorted { $0.mark < $1.mark }
+    static func overview(of state: ClusterState, for viewer: Visibility) -> [JobRecord] {
+        let waiting = state.waitingJobs.lazy.filter(viewer.includes).prefix(JobSummaries.unpagedLimit)
+        return (state.activeJobs.filter(viewer.includes) + waiting).sorted { $0.mark < $1.mark }
     }
 
     func list(_ request: WireJobListRequest, _ call: RPCCall) async throws -> WireJobListReply {
@@ -37,7 +38,7 @@ struct JobListHandler: Sendable {
         let array = request.tasksOf.isEmpty ? nil : try await replica.resolve(request.tasksOf).id
         var reply = WireJobListReply()
         reply.ageSeconds = await replica.age(on: node)
-        let state = await replica.state
+        let (state, viewer) = await (replica.state, replica.visibility)
         let (own, moment) = (await controller.allRuntimeStatuses, now())
         // Only of jobs with containers other nodes may know more.
         var (rows, placed) = ([JobRow](), [JobRecord]())
@@ -53,7 +54,7 @@ struct JobListHandler: Sendable {
         }
         func isWanted(_ job: JobRecord) -> Bool {
             // An array speaks for its tasks that have no container.
-            states.contains(job.shownState) && !job.isServiceVersion
+            states.contains(job.shownState) && !job.isServiceVersion && viewer.includes(job)
                 && (array.map { job.parent == $0 } ?? (!job.isTask || job.state.mayHaveContainer || job.isOnHold))
         }
         func add(_ group: JobGroup, limit: Int) {
@@ -88,7 +89,9 @@ struct JobListHandler: Sendable {
             reply.jobs.append(row.summary)
         }
         let rest = state.waitingJobCount - JobSummaries.unpagedLimit
-        if !isPaged, rest > 0, let last = reply.jobs.lastIndex(where: { $0.state == "queued" }) {
+        if !isPaged, rest > 0, !viewer.isRestricted || reply.jobs.count >= JobSummaries.unpagedLimit,
+            let last = reply.jobs.lastIndex(where: { $0.state == "queued" })
+        {
             reply.jobs[last].message = "\(rest) more wait; `godwit job list` shows all from version 0.4 on."
         }
         return reply
@@ -100,14 +103,23 @@ struct JobListHandler: Sendable {
         of array: JobID?,
         limit: Int
     ) async throws -> [JobRow] {
-        var rows: [JobRow] = []
-        for (mark, bytes) in try await replica.archive().summaries(after: mark, in: states, of: array, limit: limit) {
-            // `godwitd recover` writes no summaries.
-            let record = bytes.isEmpty ? try await replica.job(mark.id) : nil
-            let summary = try record?.wireSummary(status: nil, now: now()) ?? .init(serializedBytes: bytes)
-            rows.append(JobRow(mark: mark, summary: summary))
+        let viewer = await replica.visibility
+        var (rows, mark) = ([JobRow](), mark)
+        // A page's token names its last job, so a page cannot end at a hidden one.
+        let batch = viewer.isRestricted ? Self.pageLimits.jobs : limit
+        while rows.count < limit {
+            try Task.checkCancellation()
+            let found = try await replica.archive().summaries(after: mark, in: states, of: array, limit: batch)
+            for (mark, bytes) in found {
+                // `godwitd recover` writes no summaries.
+                let record = bytes.isEmpty ? try await replica.job(mark.id) : nil
+                let summary = try record?.wireSummary(status: nil, now: now()) ?? .init(serializedBytes: bytes)
+                if viewer.includes(summary) { rows.append(JobRow(mark: mark, summary: summary)) }
+            }
+            guard found.count == batch else { break }
+            mark = found.last?.mark
         }
-        return rows
+        return Array(rows.prefix(limit))
     }
 
     func watch(_ request: WireJobWatchRequest, _ replies: Replies<WireJobWatchReply>) async throws {
@@ -118,8 +130,11 @@ struct JobListHandler: Sendable {
         var lastDecision: UInt64?
         while true {
             try Task.checkCancellation()
-            let state = await replica.state
-            let records = if let id { [try await replica.job(id)].compactMap(\.self) } else { Self.overview(of: state) }
+            let (state, viewer) = await (replica.state, replica.visibility)
+            let records =
+                if let id { [try await replica.job(id)].compactMap(\.self).filter(viewer.includes) } else {
+                    Self.overview(of: state, for: viewer)
+                }
             var message = WireJobWatchReply()
             let statuses = await summaries.statuses(of: records, for: replies.call)
             message.jobs = await summaries.summaries(records, statuses)
@@ -130,7 +145,11 @@ struct JobListHandler: Sendable {
                 limit: lastDecision == nil ? 5 : 200
             )
             lastDecision = decisions.last?.sequence ?? lastDecision ?? state.lastDecision
-            message.decisions = decisions.map { decision in
+            let watched = Set(records.map(\.id))
+            let shown = decisions.filter {
+                watched.contains($0.decision.job) || state.shows($0.decision.job, to: viewer)
+            }
+            message.decisions = shown.map { decision in
                 decision.wire(jobName: state.job(decision.decision.job)?.specification.name ?? "")
             }
             message.timeUnixSeconds = now().seconds

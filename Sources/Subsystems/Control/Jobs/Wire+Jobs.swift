@@ -153,3 +153,13 @@ extension DocumentProblem {
         return problem
     }
 }
+
+extension Visibility {
+    /// Whether the viewer sees the job of a summary.
+    func includes(_ job: WireJobSummary) -> Bool {
+        includes(
+            owner: UserID(rawValue: job.user),
+            account: job.account.isEmpty ? nil : AccountID(rawValue: job.account)
+        )
+    }
+}

@@ -50,7 +50,7 @@ struct ServiceHandler: Sendable {
                 "services need the cluster network; an administrator switches it on with `godwit network enable`"
             )
         }
-        let existing = state.service(named: written.name)
+        let existing = state.holder(ofName: written.name, for: call.user).flatMap { state.service($0.id) }
         // The instances use the secrets and uploads of the owner, so not even an administrator can stand in.
         let owner = existing?.record.submitter ?? call.user
         guard owner == call.user else {
@@ -179,8 +179,8 @@ struct ServiceHandler: Sendable {
     // MARK: Reading
 
     func list(_ request: WireServiceListRequest, _ call: RPCCall) async throws -> WireServiceListReply {
-        let (state, load) = await (replica.state, sources.load())
-        let services = state.services.map { service in
+        let (state, viewer, load) = await (replica.state, replica.visibility, sources.load())
+        let services = state.services.filter { viewer.includes($0.record) }.map { service in
             var wire = service.wireSummary
             if let load, !service.settings.routes.isEmpty { wire.load = service.wireLoad(load, now: jobs.now()) }
             return wire
@@ -199,8 +199,11 @@ struct ServiceHandler: Sendable {
     }
 
     private static func service(_ reference: String, in state: ClusterState) throws -> ServiceView {
-        if let found = state.service(named: reference) ?? state.service(JobID(rawValue: reference)) { return found }
-        let closest = closestText(to: reference, among: state.services.map(\.record.specification.name))
+        let viewer = state.visibility(for: .present)
+        if let found = state.service(JobID(rawValue: reference)), viewer.includes(found.record) { return found }
+        if let found = try state.service(named: reference, for: viewer) { return found }
+        let names = state.services.map(\.record).filter(viewer.includes).map(\.specification.name)
+        let closest = closestText(to: reference, among: names)
         let remedy = closest.map { "did you mean '\($0)'?" } ?? "`godwit service list` shows them all"
         throw RPCFailure(.notFound, "there is no service \(quoted(reference)); \(remedy)")
     }

@@ -101,9 +101,12 @@ package struct JobSummaries: Sendable {
         }
         let found = await controller.estimator.estimates(of: waiting.map { rows[$0].mark.id })
         let state = await replica.state
+        let viewer = await replica.visibility
         for case (let index, let estimate?) in zip(waiting, found) {
             var wire = estimate.wire
-            wire.overtakenBy = estimate.overtakers.map { state.job($0)?.specification.name ?? $0.rawValue }
+            wire.overtakenBy = estimate.overtakers.map { id in
+                state.shows(id, to: viewer) ? state.job(id)?.specification.name ?? id.rawValue : "another job"
+            }
             rows[index].summary.estimate = wire
         }
         let arrays = waiting.filter { rows[$0].isUnstartedArray }.prefix(Self.explainedArrayLimit)

@@ -24,6 +24,12 @@ struct ShareHandler: Sendable {
 
     private func showShares(_ request: WireSharesShowRequest, _ call: RPCCall) async throws -> WireSharesReply {
         var reply = await shares()
+        if case let viewer = await replica.visibility, viewer.isRestricted {
+            let user = call.user.rawValue
+            reply.accounts.removeAll {
+                ![user, ShareAccount.standard.rawValue].contains($0.name) && !$0.members.contains(user)
+            }
+        }
         guard !request.account.isEmpty else { return reply }
         let known = reply.accounts.map { AccountID(rawValue: $0.name) }
         reply.accounts.removeAll { $0.name != request.account }

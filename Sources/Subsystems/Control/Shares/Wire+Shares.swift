@@ -32,6 +32,7 @@ extension ShareAccount {
         var new = self
         let (wire, limits) = (request.account, request.account.quota)
         if wire.hasWeight { new.weight = try bounded(wire.weight, atMost: 1e9) ?? 0 }
+        if wire.hasSharesWork { new.sharesWork = wire.sharesWork ? true : nil }
         if wire.hasHighestPriority { new.highestPriority = Int(wire.highestPriority) }
         if wire.hasLongestRunSeconds { new.quota.longestRun = try Duration(limit: wire.longestRunSeconds) }
         if limits.hasVcpus { new.quota.vcpus = try bounded(limits.vcpus, atMost: 1e9).map { VCPUCount($0) } }
@@ -139,6 +140,7 @@ extension ShareAccount {
         var wire = WireShareAccount()
         (wire.name, wire.weight, wire.members) = (name.rawValue, weight, members.map(\.rawValue))
         wire.highestPriority = Int32(highestPriority)
+        if let sharesWork { wire.sharesWork = sharesWork }
         if let vcpus = quota.vcpus { wire.quota.vcpus = vcpus.rawValue }
         if let memory = quota.memory { wire.quota.memoryBytes = Double(memory.rawValue) }
         if let gpus = quota.gpus { wire.quota.gpus = Double(gpus) }

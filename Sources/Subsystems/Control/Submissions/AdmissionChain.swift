@@ -11,7 +11,7 @@ package struct AdmissionChain: Sendable {
     enum Check: CaseIterable {
         /// The account, queue, priority, time limit and reservation; fills in their defaults.
         case shares
-        case attachments, secrets, capabilities, notifications
+        case attachments, secrets, capabilities, notifications, image
         /// The node's paths that the job uses; chooses its Unix user.
         case access
     }
@@ -29,7 +29,7 @@ package struct AdmissionChain: Sendable {
         static let preview = Entry(checks: [.shares])
 
         /// An imported checkpoint, which brings no attachments or `notify`.
-        static let checkpoint = Entry(checks: [.shares, .secrets, .capabilities, .access])
+        static let checkpoint = Entry(checks: [.shares, .secrets, .capabilities, .image, .access])
 
         /// A restart; the scheduling options are checked again only where the owner makes a new job.
         static func restart(of owner: UserID, checksShares: Bool) -> Entry {
@@ -64,6 +64,10 @@ package struct AdmissionChain: Sendable {
     ) async throws -> (job: JobSpecification, account: Account?) {
         let owner = entry.owner ?? call.user
         var (job, account) = (specification, Account?.none)
+        // A new cluster holds its version back for agents of 0.4.0, which must not join once it has private work.
+        if await replica.visibility.isRestricted, let raise = await replica.state.versionRaise {
+            _ = try await replica.commit(raise)
+        }
         for check in entry.checks {
             switch check {
             case .shares:
@@ -93,6 +97,10 @@ package struct AdmissionChain: Sendable {
                     for case let refusal? in notify.ways.map({ notifyRules.refusal(of: notify, by: $0) }) {
                         throw RPCFailure.notifyForbidden(job.name, refusal)
                     }
+                }
+            case .image:
+                do { _ = try await replica.state.access.imageRule(for: job) } catch {
+                    throw RPCFailure(.forbidden, "\(error)", reason: Reason(.imageNotTrusted))
                 }
             case .access:
                 // Root among the node's own files could read the agent's keys.
@@ -149,10 +157,17 @@ package struct AdmissionChain: Sendable {
         try await replica.requireRoom(for: command)
         var state = await replica.state
         if let objection = state.objection(to: command) { throw objection }
-        if let holder = all.lazy.compactMap({ [state] in state.liveJob(named: $0.specification.name) }).first {
+        if let holder = all.lazy.compactMap({ [state] in state.holder(ofName: $0.specification.name, for: $0.submitter)
+            }).first
+        {
             return " The name '\(holder.specification.name)' is in use until job \(holder.id) has ended."
         }
         if mayBeSubmitted, let refusal = state.apply(command).refusal { throw refusal }
         return ""
     }
+}
+
+extension Reason.Code {
+    /// No image rule allows the job's image.
+    static let imageNotTrusted = Self(rawValue: "imageNotTrusted")
 }

@@ -98,7 +98,9 @@ struct FlowSubmitter: Sendable {
             } else if let known = before?[position], known.isMet {
                 awaited.append(known)
             } else {
-                do { awaited.append(try await bound(reference, on: dependency.on)) } catch let refusal as Refusal {
+                do {
+                    awaited.append(try await bound(reference, on: dependency.on, for: submission.submitter))
+                } catch let refusal as Refusal {
                     throw Refusal(
                         refusal.code,
                         "'\(job.name)' cannot run after '\(reference)'. \(refusal)",
@@ -143,15 +145,19 @@ struct FlowSubmitter: Sendable {
     /// The newest run of the schedule that this one succeeds by its name and owner.
     private func lastRun(before submission: Submission) async throws -> Int? {
         do {
-            let earlier = try await replica.resolve(submission.specification.name)
-            let isSame = earlier.specification.name == submission.specification.name
-            return isSame && earlier.submitter == submission.submitter ? earlier.flow?.turns?.last : nil
+            return try await replica.resolve("\(submission.submitter)/\(submission.specification.name)").flow?.turns?
+                .last
         } catch is Refusal { return nil }
     }
 
-    private func bound(_ reference: String, on condition: JobSpecification.Dependency.Condition) async throws -> Awaited
-    {
-        let found = try await replica.resolve(reference)
+    private func bound(
+        _ reference: String,
+        on condition: JobSpecification.Dependency.Condition,
+        for owner: UserID
+    ) async throws -> Awaited {
+        // When an administrator restarts a job, the name means what it means to the job's owner.
+        let viewer = Viewer(user: owner, seesAll: Viewer.present.seesAll)
+        let found = try await Viewer.$present.withValue(viewer) { try await replica.resolve(reference) }
         // A mistyped name such as `a` is the beginning of some identity.
         let whole = String(reference.prefix { $0 != "[" })
         guard found.specification.name.prefix(while: { $0 != "[" }) == whole || whole.count >= 12 else {

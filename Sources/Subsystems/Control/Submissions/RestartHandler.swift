@@ -116,7 +116,7 @@ struct RestartHandler: Sendable {
 
     /// The newest job of a step: it may have been restarted alone since its workflow's end.
     private func job(of step: WorkflowStep, in workflow: JobRecord) async throws -> JobRecord {
-        let job = try await replica.resolve(step.name)
+        let job = try await replica.resolve("\(workflow.submitter)/\(step.name)")
         return job.parent == workflow.id ? job : try await replica.resolve(step.job.rawValue)
     }
 

@@ -62,6 +62,7 @@ extension JobRunner {
         runtimeStatus = current
         metrics.setJob(
             name: record.specification.name,
+            user: record.submitter,
             allocation: current.allocation,
             usage: current.usage,
             consumed: current.consumed ?? .zero,
@@ -115,7 +116,7 @@ extension JobRunner {
     func forgetRuntimeStatus(_ record: JobRecord) {
         guard runtimeStatus.take() != nil else { return }
         isGrantReported = false
-        metrics.removeJob(name: record.specification.name)
+        metrics.removeJob(name: record.specification.name, user: record.submitter)
         switch record.state {
         case .completed: metrics.jobsCompleted.increment()
         case .failed: metrics.jobsFailed.increment()

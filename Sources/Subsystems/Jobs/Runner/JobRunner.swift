@@ -118,7 +118,9 @@ import Telemetry
             } else {
                 claim = nil
             }
-            if runtimeStatus.take() != nil { metrics.removeJob(name: record.specification.name) }
+            if runtimeStatus.take() != nil {
+                metrics.removeJob(name: record.specification.name, user: record.submitter)
+            }
             return
         }
         switch record.task {

@@ -55,7 +55,7 @@ private struct NetworkPolicyEndpoint: Sendable {
             guard case let name = String(text.dropFirst(4)), text.hasPrefix("job:"), isLabel(name) else {
                 return try read(text, "containers, vpn, names, site:NAME, vpn:NAME, job:USER/NAME or a network")
             }
-            guard let job = state.liveJob(named: name) else {
+            guard let job = try state.liveJob(named: name, for: state.visibility(for: .present)) else {
                 throw RPCFailure(.notFound, "there is no job '\(name)' yet; name its owner: job:USER/\(name)")
             }
             return .job(name, of: job.submitter)
@@ -80,7 +80,12 @@ private struct NetworkPolicyEndpoint: Sendable {
     }
 
     func rules() async -> WireSiteRuleListReply {
-        let rules = await replica.state.perimeter.rules
+        let viewer = await replica.visibility
+        let rules = await replica.state.perimeter.rules.filter { rule in
+            [rule.from, rule.to].allSatisfy {
+                if case .job(_, let owner) = $0 { viewer.includes(owner: owner) } else { true }
+            }
+        }
         return .with { $0.rules = rules.map(wire) }
     }
 

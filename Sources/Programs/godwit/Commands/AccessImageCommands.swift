@@ -1,0 +1,78 @@
+import ArgumentParser
+import ControlMessages
+import Methods
+import SwiftProtobuf
+
+/// `godwit access images`.
+struct AccessImagesGroup: ParsableCommand {
+    static let configuration = CommandConfiguration(
+        commandName: "images",
+        abstract: "Restrict the registries that jobs may use, and require signatures.",
+        subcommands: [AccessImageAdd.self, AccessImageRemove.self]
+    )
+}
+
+/// `godwit access images add`.
+struct AccessImageAdd: GodwitCommand {
+    static let configuration = CommandConfiguration.ofCommand(
+        commandName: "add",
+        abstract: "Allow images from a registry, or from a path on the nodes.",
+        discussion: """
+            Once there is a rule, all other images and all uploaded ones are refused, also to administrators. The \
+            most specific rule applies. See operating/trusted-images.md in the manual. Requires the admin role. \
+            JSON: AccessReply.
+
+              godwit access images add docker.io/library
+              godwit access images add registry.example.org/team --key cosign.pub
+            """
+    )
+
+    @Argument(help: "A registry with an optional path, or an absolute path on the nodes.")
+    var scope: String
+
+    @Option(
+        help: ArgumentHelp("Require a signature by this public key: sigstore, or armored OpenPGP.", valueName: "file"),
+        completion: .file()
+    )
+    var key: String?
+
+    @Option(help: ArgumentHelp("Where OpenPGP signatures are published (lookaside storage).", valueName: "url"))
+    var signatures: String?
+
+    @OptionGroup(title: "Global options") var options: ClusterOptions
+
+    func run(in context: CommandContext) async throws -> ExitStatus {
+        var request = WireAccessImageRequest()
+        (request.rule.scope, request.rule.signatures) = (scope, signatures ?? "")
+        if let key {
+            request.rule.key = String(decoding: try File.read(key), as: UTF8.self)
+            // An empty file must not become a rule without a signature, and a private key must not leave this machine.
+            guard request.rule.key.contains("PUBLIC KEY"), !request.rule.key.contains("PRIVATE KEY") else {
+                throw ValidationError("\(key) is not a public key; give cosign.pub, or use 'gpg --export --armor'")
+            }
+        }
+        return try await options.printAccess(.accessImage, request, in: context)
+    }
+}
+
+/// `godwit access images remove`.
+struct AccessImageRemove: GodwitCommand {
+    static let configuration = CommandConfiguration.ofCommand(
+        commandName: "remove",
+        abstract: "Remove an image rule.",
+        discussion: """
+            Running containers are not affected. Without any rule, every image is allowed. Requires the admin role. \
+            JSON: AccessReply.
+            """
+    )
+
+    @Argument(help: "The registry or path, as 'godwit access show' lists it.")
+    var scope: String
+
+    @OptionGroup(title: "Global options") var options: ClusterOptions
+
+    func run(in context: CommandContext) async throws -> ExitStatus {
+        let request = WireAccessImageRequest.with { ($0.rule.scope, $0.remove) = (scope, true) }
+        return try await options.printAccess(.accessImage, request, in: context)
+    }
+}

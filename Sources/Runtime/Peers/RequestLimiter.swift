@@ -1,0 +1,68 @@
+package import ClusterModel
+import Synchronization
+import Transport
+
+/// Keeps one user from taking an agent's time away from the others.
+///
+/// A request over the rate is delayed, so a program that sends one after the other is slowed down and never fails.
+final class RequestLimiter: Sendable {
+    /// A user who was idle may make this much time's worth of requests at once.
+    static let burst = Duration.seconds(10)
+    /// A request that would have to wait longer is refused.
+    static let waitLimit = Duration.seconds(2)
+    /// Requests and streams of one user that are open at once.
+    static let openLimit = 1024
+
+    private struct Use {
+        /// When the user's requests so far would have been made at exactly the rate.
+        var paidUntil: ContinuousClock.Instant
+        var openCount = 0
+    }
+
+    private let uses = Mutex<[UserID: Use]>([:])
+
+    /// Runs a request when its turn has come; throws `RPCFailure` with code `exhausted` when too many wait.
+    func run(for user: UserID, perSecond rate: Int, _ body: () async throws -> Void) async throws {
+        let delay = try begin(for: user, perSecond: rate, now: .now)
+        defer { end(for: user, now: .now) }
+        if delay > .zero { try await Task.sleep(for: delay) }
+        try await body()
+    }
+
+    /// Counts a request, and returns how long it must wait.
+    func begin(for user: UserID, perSecond rate: Int, now: ContinuousClock.Instant) throws -> Duration {
+        func refusal(_ what: String) -> RPCFailure {
+            RPCFailure(.exhausted, "user \(user) \(what)", reason: Reason(.rateLimited))
+        }
+        return try uses.withLock { uses in
+            var use = uses[user] ?? Use(paidUntil: now)
+            guard use.openCount < Self.openLimit else {
+                throw refusal("has \(Self.openLimit) open requests and streams, which is the limit; close some")
+            }
+            use.paidUntil = max(use.paidUntil, now) + .seconds(1) / rate
+            let delay = now.duration(to: use.paidUntil) - Self.burst
+            guard delay <= Self.waitLimit else {
+                throw refusal(
+                    "makes more than \(rate) requests per second, so this one was not carried out; send fewer at "
+                        + "once, or ask an administrator for `godwit access rate`"
+                )
+            }
+            use.openCount += 1
+            uses[user] = use
+            return max(.zero, delay)
+        }
+    }
+
+    /// Notes the end of a request, and forgets idle users once there are many.
+    func end(for user: UserID, now: ContinuousClock.Instant) {
+        uses.withLock { uses in
+            uses[user]?.openCount -= 1
+            if uses.count > 4096 { uses = uses.filter { $1.openCount > 0 || $1.paidUntil > now } }
+        }
+    }
+}
+
+extension Reason.Code {
+    /// A user makes too many requests.
+    package static let rateLimited = Self(rawValue: "rateLimited")
+}

@@ -1,0 +1,118 @@
+package import JobModel
+import StateCore
+
+/// A source of images that administrators trust; once there is a rule, jobs can use no other source.
+package struct ImageRule: Sendable, Codable, Hashable {
+    /// `HOST[:PORT][/PATH]` of a registry, or an absolute path on the nodes; it covers everything below it.
+    package let scope: String
+    /// The public key that must have signed each image: a sigstore key in PEM, or OpenPGP keys in ASCII armor.
+    package let key: String?
+    /// The URL below which OpenPGP signatures are published; nil leaves that to the nodes' `registries.d`.
+    package let signatures: String?
+
+    /// Takes the values as they are; the policy checks them.
+    package init(_ scope: String, key: String? = nil, signatures: String? = nil) {
+        (self.scope, self.key, self.signatures) = (scope, key, signatures)
+    }
+
+    /// Whether signatures are in sigstore's format, and stored in the registry beside the image.
+    package var usesSigstore: Bool { key?.hasPrefix("-----BEGIN PUBLIC KEY-----") == true }
+
+    private var isPath: Bool { scope.hasPrefix("/") }
+
+    fileprivate func covers(_ image: JobSpecification.ImageSource) -> Bool {
+        switch image {
+        case .registry(let reference):
+            guard !isPath, let name = RegistryName(reference) else { return false }
+            return NodePath(scope).contains(NodePath("\(name.domain.lowercased())/\(name.repository)"))
+        case .ociFolder(let path, _), .ociArchive(let path, _), .rootFolder(let path), .rootArchive(let path):
+            return isPath && NodePath(scope).contains(NodePath(path))
+        }
+    }
+
+    fileprivate func check() throws(Refusal) {
+        let name = RegistryName("docker://\(scope)/x/image")
+        let isRegistry =
+            name.map { "\($0.domain)/\($0.repository)" } == "\(scope.lowercased())/x/image"
+            && scope == scope.lowercased() && name?.repository.contains(":") == false
+        let path = NodePath(scope)
+        guard isPath ? path.text == scope : isRegistry,
+            path.isDirect, scope.utf8.count <= AccessPolicy.pathLimit, scope.utf8.allSatisfy({ $0 >= 0x20 })
+        else {
+            throw Refusal(
+                .invalid,
+                "Write a registry with an optional path and without a tag, such as docker.io/library, or an absolute "
+                    + "path on the nodes. Leave out a slash at the end."
+            )
+        }
+        if let key {
+            guard !isPath else {
+                throw Refusal(.invalid, "Only images in a registry have signatures. Leave --key out.")
+            }
+            guard usesSigstore || key.hasPrefix("-----BEGIN PGP PUBLIC KEY BLOCK-----"), !key.contains("PRIVATE KEY"),
+                key.utf8.count <= 32 << 10
+            else {
+                throw Refusal(
+                    .invalid,
+                    "Give a public key of at most 32 KiB: cosign.pub, or the output of `gpg --export --armor`."
+                )
+            }
+        }
+        guard let signatures else { return }
+        guard key != nil, !usesSigstore else {
+            throw Refusal(.invalid, "Only OpenPGP signatures are published at a URL. Leave --signatures out.")
+        }
+        guard ["https://", "http://", "file:///"].contains(where: signatures.hasPrefix),
+            signatures.utf8.count <= AccessPolicy.pathLimit, signatures.utf8.allSatisfy({ (0x21...0x7e).contains($0) })
+        else { throw Refusal(.invalid, "Write a URL that begins with https://, http:// or file:///.") }
+    }
+}
+
+extension AccessPolicy {
+    private static let imageRuleLimit = 64
+
+    /// The trusted sources of images, sorted by scope; none means that every image is allowed.
+    package var imageRules: [ImageRule] { images ?? [] }
+
+    /// The most specific rule that allows a job's image; nil when no rule is needed.
+    package func imageRule(for job: JobSpecification) throws(AccessDenial) -> ImageRule? {
+        // The node's own programs have a setting of their own.
+        guard let images, !job.runsOnNodeFiles else { return nil }
+        let isUpload = job.files.imageDigest != nil
+        if !isUpload, let rule = images.last(where: { $0.covers(job.image) }) { return rule }
+        let image =
+            switch job.image {
+            case _ where isUpload: "An uploaded image"
+            case .registry(let place), .ociFolder(let place, _), .ociArchive(let place, _), .rootFolder(let place),
+                .rootArchive(let place):
+                "The image \(place)"
+            }
+        let scopes = images.prefix(10).map(\.scope).joined(separator: ", ") + (images.count > 10 ? " and others" : "")
+        throw AccessDenial(
+            "\(image) matches no image rule; the rules allow only \(scopes).",
+            remedy: "Use an image from there, or ask an administrator for `godwit access images add`."
+        )
+    }
+
+    mutating func set(_ rule: ImageRule) throws(Refusal) -> String {
+        try rule.check()
+        let others = imageRules.filter { $0.scope != rule.scope }
+        guard others.count < Self.imageRuleLimit else {
+            throw Refusal(.exhausted, "There are \(Self.imageRuleLimit) image rules; replace several by a wider one.")
+        }
+        images = (others + [rule]).sorted { $0.scope < $1.scope }
+        return "Images from \(rule.scope) are allowed\(rule.key == nil ? "" : " if they are signed")."
+    }
+
+    mutating func removeImageRule(_ scope: String) throws(Refusal) -> String {
+        let others = imageRules.filter { $0.scope != scope }
+        guard others.count < imageRules.count else {
+            throw Refusal(
+                .notFound,
+                "There is no image rule for '\(scope.prefix(200))'; `godwit access show` has the list."
+            )
+        }
+        images = others.isEmpty ? nil : others
+        return "The image rule for \(scope) is removed\(others.isEmpty ? ", so every image is allowed" : "")."
+    }
+}

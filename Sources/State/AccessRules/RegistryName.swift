@@ -1,0 +1,31 @@
+/// The parts of a `docker://` reference, with Docker's defaults.
+package struct RegistryName {
+    /// With the port, if one is written.
+    package let domain: String
+    package let repository: String
+    /// A digest, or else a tag.
+    package let version: String
+
+    /// Where its API is served.
+    package var host: String { domain == "docker.io" ? "registry-1.docker.io" : domain }
+
+    /// Nil for another transport, and for what no registry can have.
+    package init?(_ reference: String) {
+        let text = reference.dropFirst("docker://".count)
+        guard reference.hasPrefix("docker://"), !text.contains(".."),
+            text.allSatisfy({ $0.isASCII && ($0.isLetter || $0.isNumber || "._-/:@".contains($0)) })
+        else { return nil }
+        let halves = text.split(separator: "@", maxSplits: 1)
+        var parts = halves.first?.split(separator: "/") ?? []
+        guard let last = parts.popLast()?.split(separator: ":", maxSplits: 1), let image = last.first else {
+            return nil
+        }
+        let hasDomain = parts.first.map { $0 == "localhost" || $0.contains(".") || $0.contains(":") } ?? false
+        let written = hasDomain ? String(parts.removeFirst()) : "docker.io"
+        domain = written == "index.docker.io" ? "docker.io" : written
+        repository = (parts.isEmpty && domain == "docker.io" ? ["library", image] : parts + [image]).joined(
+            separator: "/"
+        )
+        version = String(halves.dropFirst().first ?? last.dropFirst().first ?? "latest")
+    }
+}

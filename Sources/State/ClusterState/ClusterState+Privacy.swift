@@ -1,0 +1,57 @@
+package import JobModel
+
+// What the security setting `privacy` hides, and from whom.
+extension ClusterState {
+    /// Problems whose messages are about nodes and never name a job. Any other is shown only by its code.
+    private static let publicProblems: Set<Reason.Code> = [
+        .replicaStopped, .snapshotTooLarge, .prerequisiteMissing, .tooFewVoters, .ownCertificateExpiring, .peerRefused,
+        .siteProblem, .networkProblem, .autoscalingProblem, .outputKept, .storageFailed, .moreProblems,
+    ]
+
+    /// Audit entries that are about nodes and never name a job.
+    private static let publicEvents: Set<Reason.Code> = [
+        .nodeRegistered, .nodeCordoned, .nodeDraining, .nodeUncordoned, .leaderElected,
+    ]
+
+    /// Whose work a viewer may see.
+    package func visibility(for viewer: Viewer) -> Visibility {
+        Visibility(of: viewer, shares: shares, isPrivate: access.isClosed(.privacy))
+    }
+
+    /// Whether a message that is stored with a job may name another job: all who see the first must see the second.
+    package func mayName(_ other: JobRecord, to job: JobRecord) -> Bool {
+        guard access.isClosed(.privacy) else { return true }
+        let isShared = shares.account(job.shareAccount)?.sharesWork == true
+        return isShared ? other.shareAccount == job.shareAccount : other.submitter == job.submitter
+    }
+
+    /// Whether a viewer sees the job with this ID; one that has left the state counts as hidden.
+    package func shows(_ job: JobID, to viewer: Visibility) -> Bool {
+        !viewer.isRestricted || (self.job(job) ?? unborn(job)).map(viewer.includes) == true
+    }
+
+    /// Whether a viewer sees an audit entry: their own requests, those about work that they see, and events of nodes.
+    package func shows(_ entry: AuditEntry, to viewer: Visibility) -> Bool {
+        guard viewer.isRestricted else { return true }
+        if entry.origin != nil, entry.by == viewer.user?.rawValue { return true }
+        if case .job(let id, _, _) = entry.subject { return shows(id, to: viewer) }
+        return entry.reason.map { Self.publicEvents.contains($0.code) } == true
+    }
+
+    /// Problems as a viewer may see them; those of hidden jobs are only counted.
+    package func problems(_ all: [Problem], for viewer: Visibility) -> [Problem] {
+        guard viewer.isRestricted else { return all }
+        var shown: [Problem] = []
+        for var problem in all where problem.reason.job.map({ shows($0, to: viewer) }) ?? true {
+            if problem.reason.job == nil, !Self.publicProblems.contains(problem.reason.code) {
+                problem.reason = Reason(problem.reason.code, node: problem.reason.node)
+                problem.message = "There is a problem (\(problem.reason.code)); an administrator can see its details."
+            }
+            shown.append(problem)
+        }
+        guard case let count = all.count - shown.count, count > 0 else { return shown }
+        let message =
+            "Jobs of other users have \(count) problem\(count == 1 ? "" : "s"); an administrator can see which."
+        return shown + [Problem(Reason(.jobProblem, numbers: ["problems": Double(count)]), message: message)]
+    }
+}

@@ -1,0 +1,105 @@
+package import JobModel
+package import ShareRules
+package import StateCore
+
+// Finding the job that a user names. A job that is hidden from the user is treated exactly like a missing one.
+extension JobTable {
+    /// The live job that keeps a user from giving a new job this name.
+    package func holder(ofName name: String, for user: UserID, in cluster: JobContext) -> JobRecord? {
+        records.jobs(named: name).prefix(while: \.isLive).first { !cluster.isPrivate || $0.owner == user }
+            .flatMap { records[$0.mark.id] }
+    }
+
+    /// The job that `NAME` or `USER/NAME` means: the viewer's own, else a live one, else the newest.
+    ///
+    /// Refuses a name that several other users have.
+    package func job(named reference: String, for viewer: Visibility) throws(Refusal) -> JobRecord? {
+        let wanted = QualifiedName(reference)
+        var matches: [RecordTable.NameKey] = []
+        for key in records.jobs(named: wanted.name)
+        where wanted.owner ?? key.owner == key.owner && viewer.includes(owner: key.owner, account: key.account) {
+            // Without privacy a name belongs to the cluster, and its ended jobs replace each other.
+            if !viewer.isPrivate, !key.isLive, !matches.isEmpty { break }
+            if key.owner == viewer.user { return records[key.mark.id] }
+            if key.isLive == matches.first?.isLive ?? key.isLive { matches.append(key) }
+        }
+        try wanted.requireOneOwner(among: matches.map(\.owner))
+        return matches.first.flatMap { records[$0.mark.id] }
+    }
+
+    /// Finds a job by the name of one that has not ended, by its identity, by the name of the newest ended one, or by
+    /// an identity's unambiguous beginning, in this order.
+    package func resolve(_ reference: String, for viewer: Visibility) throws(Refusal) -> JobRecord {
+        func visible(_ record: JobRecord?) -> JobRecord? { record.flatMap { viewer.includes($0) ? $0 : nil } }
+        let identified = visible(records[JobID(rawValue: reference)])
+        // Otherwise a user could capture an ID by giving it to a job as its name.
+        if viewer.isPrivate, let identified { return identified }
+        let named = try job(named: reference, for: viewer)
+        if let record = named?.state.isFinal == false ? named : identified { return record }
+        guard !reference.isEmpty else {
+            throw Refusal(.invalid, "Name a job by its name, its ID, or the first characters of its ID.")
+        }
+        guard (try? splitRange(reference)) == nil else {
+            throw Refusal(.invalid, "'\(reference)' is a range, but only one job can be named here. Give one index.")
+        }
+        if let task = visible(try task(named: reference, for: viewer) ?? unborn(JobID(rawValue: reference))) {
+            return task
+        }
+        if let named { return named }
+        // The identities of tasks begin with that of their array.
+        let matches = records.ids(beginningWith: reference).filter {
+            $0.lineage == nil && (!viewer.isRestricted || visible(records[$0]) != nil)
+        }
+        let first = matches.prefix(5).compactMap { records[$0] }.sorted { $0.mark < $1.mark }
+        if matches.count == 1 { return first[0] }
+        if matches.count > 1 {
+            let some = first.map { "\($0.id) (\($0.specification.name))" }.joined(separator: ", ")
+            throw Refusal(.conflict, "'\(reference)' matches \(matches.count) jobs: \(some). Give more characters.")
+        }
+        // Among very many names a guess takes long, and one is always near.
+        let names = jobCount <= 2000 ? jobs(in: .all).filter(viewer.includes).map(\.specification.name) : []
+        let hint = closestText(to: reference, among: names).map { " Did you mean '\($0)'?" } ?? ""
+        throw Refusal(.notFound, "There is no job '\(reference)'.\(hint) `godwit job list --all` shows every job.")
+    }
+}
+
+/// A job's name as a user writes it: `NAME`, or `USER/NAME`.
+package struct QualifiedName: Sendable, CustomStringConvertible {
+    /// Nil when none is written.
+    package let owner: UserID?
+    package let name: String
+
+    package init(_ name: String, of owner: UserID?) { (self.owner, self.name) = (owner, name) }
+
+    /// Reads both forms.
+    package init(_ text: String) {
+        let parts = text.split(separator: "/", maxSplits: 1).map(String.init)
+        (owner, name) = parts.count == 2 ? (UserID(rawValue: parts[0]), parts[1]) : (nil, text)
+    }
+
+    package var description: String { owner.map { "\($0)/\(name)" } ?? name }
+
+    /// Refuses the name if the jobs that it matches belong to several users.
+    package func requireOneOwner(among owners: [UserID]) throws(Refusal) {
+        let distinct = Set(owners).sorted()
+        guard distinct.count > 1 else { return }
+        let choices = distinct.prefix(5).map { "\($0)/\(name)" }.joined(separator: ", ")
+        throw Refusal(
+            .conflict,
+            "\(distinct.count) users have a job named '\(name)'. Give its ID, or name its owner: \(choices).",
+            reason: Reason(.ambiguousName)
+        )
+    }
+}
+
+extension Visibility {
+    /// Whether the viewer sees a job, with its output, history and checkpoints.
+    package func includes(_ job: JobRecord) -> Bool {
+        includes(owner: job.submitter, account: job.specification.terms.account)
+    }
+}
+
+extension Reason.Code {
+    /// Several users have a job of that name.
+    package static let ambiguousName = Self(rawValue: "ambiguousName")
+}

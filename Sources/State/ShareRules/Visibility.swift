@@ -1,0 +1,41 @@
+package import JobModel
+
+/// Who asks for something.
+package struct Viewer: Sendable, Equatable {
+    /// Nil for an agent, and for a caller without a certificate.
+    package var user: UserID?
+    /// Whether privacy leaves everything visible, as for administrators, auditors and agents.
+    package var seesAll: Bool
+
+    package init(user: UserID?, seesAll: Bool) { (self.user, self.seesAll) = (user, seesAll) }
+
+    /// An agent that acts for itself.
+    package static let agent = Viewer(user: nil, seesAll: true)
+    /// Somebody who has not authenticated.
+    package static let anonymous = Viewer(user: nil, seesAll: false)
+}
+
+/// Whose work one viewer may see.
+package struct Visibility: Sendable, Equatable {
+    /// The viewer, if that is a user.
+    package let user: UserID?
+    /// Whether the security setting `privacy` is enforced, so that names are unique only per user.
+    package let isPrivate: Bool
+    /// Whether any work is hidden.
+    package let isRestricted: Bool
+    /// The accounts that share their work with the viewer; empty unless ``isRestricted``.
+    package let sharedAccounts: Set<AccountID>
+
+    /// What a viewer sees in a cluster with these accounts.
+    package init(of viewer: Viewer, shares: ShareTable, isPrivate: Bool) {
+        let isRestricted = isPrivate && !viewer.seesAll
+        (user, self.isPrivate, self.isRestricted) = (viewer.user, isPrivate, isRestricted)
+        let sharing = isRestricted ? shares.accounts.filter { $0.sharesWork == true } : []
+        sharedAccounts = Set(sharing.filter { viewer.user.map($0.hasMember) == true }.map(\.name))
+    }
+
+    /// Whether the viewer sees work of this owner that is charged to this account; nil is the owner's personal one.
+    package func includes(owner: UserID, account: AccountID? = nil) -> Bool {
+        !isRestricted || owner == user || sharedAccounts.contains(account ?? AccountID(rawValue: owner.rawValue))
+    }
+}
