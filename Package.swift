@@ -68,7 +68,7 @@ let layers: [[Target]] = [
             module("SiteRules", ["StateCore"]),
             module("ShareRules", ["JobModel", "StateCore"]),
             module("MachineRules", ["StateCore"]),
-            module("JobRules", ["JobModel", "StateCore", "AccessRules", "NodeRules", "ShareRules"]),
+            module("JobRules", ["JobModel", "StateCore", "AccessRules", "NodeRules", "ShareRules", "MachineRules"]),
             module(
                 "ClusterState",
                 [
@@ -121,7 +121,7 @@ let layers: [[Target]] = [
             module("LinuxSystem", ["ResourceSamples", "CLinux"]),
             module("Digests", ["COpenSSL", "LinuxSystem"]),
             module("YAML", ["CYAML"]),
-            module("Storage", ["CLZ4", "CSQLite"]),
+            module("Storage", ["StateCore", "CLZ4", "CSQLite"]),
             module(
                 "Containers",
                 ["JobModel", "ResourceSamples", "AccessRules", "Checkpointing", "LinuxSystem", "YAML"]
@@ -195,6 +195,7 @@ let layers: [[Target]] = [
             module("Monitoring", ["HTTPServer", http]),
             module("Services", ["ServicePlanning", "Storage"]),
             module("Ingress", ["HAProxy", "Services"]),
+            module("Records", ["Storage"]),
             module("Notifications", ["HTTPClient"]),
             module("Files", ["AccessRules", "Placement", "Digests", "Containers", "HTTPClient", "Secrets", "Jobs"]),
             module("Functions"),
@@ -203,7 +204,7 @@ let layers: [[Target]] = [
                 [
                     "JobFile", "ResourceSamples", "Checkpointing", "Queueing", "Placement", "ServicePlanning", "SWIM",
                     "YAML", "Storage", "ImageStore", "GPU", "Gossip", "Secrets", "Copies", "Jobs", "Cluster",
-                    "Certificates",
+                    "Certificates", "Records",
                 ]
             ),
             module(
@@ -212,7 +213,7 @@ let layers: [[Target]] = [
                     "ResourceSamples", "QoS", "Placement", "YAML", "Storage", "Containers", "ImageStore", "Tunnels",
                     "HAProxy", "Providers", "GPU", "Joining", "HTTPServer", "Gossip", "Secrets", "Sites", "Network",
                     "Copies", "Jobs", "Cluster", "Certificates", "Ports", "Scaling", "Monitoring", "Services",
-                    "Ingress", "Notifications", "Files", "Control", unixSignals,
+                    "Ingress", "Records", "Notifications", "Files", "Control", unixSignals,
                 ]
             ),
         ]

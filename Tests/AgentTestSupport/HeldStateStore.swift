@@ -53,6 +53,7 @@ final class HeldStateStore: StateStoring {
         try await store.samples(of: job, from: from, limit: limit)
     }
     var archive: any JobArchive { store.archive }
+    var records: RecordStore { store.records }
 
     func maintain(now: Timestamp) async throws { try await store.maintain(now: now) }
     func erase(noting number: Int) async throws { try await store.erase(noting: number) }

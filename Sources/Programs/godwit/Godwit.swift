@@ -60,6 +60,8 @@ struct Godwit: ParsableCommand {
             "status": StatusCommand.self,
             "top": TopCommand.self,
             "account": AccountGroup.self,
+            "usage": UsageCommand.self,
+            "audit": AuditGroup.self,
             "queue": QueueGroup.self,
             "scale": ScaleGroup.self,
             "join": JoinCommand.self,

@@ -35,12 +35,15 @@ package nonisolated struct WireClusterBackupRequest: Sendable {
   /// X25519, drawn for this backup; the leader encrypts the cluster's keys for it
   package var publicKey: Data = Data()
 
+  /// also the audit entries and usage records that the leader has on disk
+  package var withRecords: Bool = false
+
   package var unknownFields = SwiftProtobuf.UnknownStorage()
 
   package init() {}
 }
 
-/// The first reply has every field but `state`. Those that follow have only `state`, to be concatenated.
+/// The first reply has every field but `state` and `record_pages`. Those that follow have only one of these, to be concatenated.
 package nonisolated struct WireClusterBackupReply: Sendable {
   // SwiftProtobuf.Message conformance is added in an extension below. See the
   // `Message` and `Message+*Additions` files in the SwiftProtobuf library for
@@ -69,6 +72,9 @@ package nonisolated struct WireClusterBackupReply: Sendable {
 
   /// a snapshot of the replicated state, opaque here
   package var state: Data = Data()
+
+  /// audit entries and usage records, opaque here
+  package var recordPages: [Data] = []
 
   package var unknownFields = SwiftProtobuf.UnknownStorage()
 
@@ -109,7 +115,7 @@ fileprivate nonisolated let _protobuf_package = "godwit.v1"
 
 nonisolated extension WireClusterBackupRequest: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
   package static let protoMessageName: String = _protobuf_package + ".ClusterBackupRequest"
-  package static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{3}public_key\0")
+  package static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{3}public_key\0\u{3}with_records\0")
 
   package mutating func decodeMessage<D: SwiftProtobuf.Decoder>(decoder: inout D) throws {
     while let fieldNumber = try decoder.nextFieldNumber() {
@@ -118,6 +124,7 @@ nonisolated extension WireClusterBackupRequest: SwiftProtobuf.Message, SwiftProt
       // enabled. https://github.com/apple/swift-protobuf/issues/1034
       switch fieldNumber {
       case 1: try { try decoder.decodeSingularBytesField(value: &self.publicKey) }()
+      case 2: try { try decoder.decodeSingularBoolField(value: &self.withRecords) }()
       default: break
       }
     }
@@ -127,11 +134,15 @@ nonisolated extension WireClusterBackupRequest: SwiftProtobuf.Message, SwiftProt
     if !self.publicKey.isEmpty {
       try visitor.visitSingularBytesField(value: self.publicKey, fieldNumber: 1)
     }
+    if self.withRecords != false {
+      try visitor.visitSingularBoolField(value: self.withRecords, fieldNumber: 2)
+    }
     try unknownFields.traverse(visitor: &visitor)
   }
 
   package static func ==(lhs: WireClusterBackupRequest, rhs: WireClusterBackupRequest) -> Bool {
     if lhs.publicKey != rhs.publicKey {return false}
+    if lhs.withRecords != rhs.withRecords {return false}
     if lhs.unknownFields != rhs.unknownFields {return false}
     return true
   }
@@ -139,7 +150,7 @@ nonisolated extension WireClusterBackupRequest: SwiftProtobuf.Message, SwiftProt
 
 nonisolated extension WireClusterBackupReply: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
   package static let protoMessageName: String = _protobuf_package + ".ClusterBackupReply"
-  package static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}cluster\0\u{1}leader\0\u{1}version\0\u{3}time_unix_seconds\0\u{1}index\0\u{1}term\0\u{3}state_bytes\0\u{1}warning\0\u{1}state\0")
+  package static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}cluster\0\u{1}leader\0\u{1}version\0\u{3}time_unix_seconds\0\u{1}index\0\u{1}term\0\u{3}state_bytes\0\u{1}warning\0\u{1}state\0\u{3}record_pages\0")
 
   package mutating func decodeMessage<D: SwiftProtobuf.Decoder>(decoder: inout D) throws {
     while let fieldNumber = try decoder.nextFieldNumber() {
@@ -156,6 +167,7 @@ nonisolated extension WireClusterBackupReply: SwiftProtobuf.Message, SwiftProtob
       case 7: try { try decoder.decodeSingularUInt64Field(value: &self.stateBytes) }()
       case 8: try { try decoder.decodeSingularStringField(value: &self.warning) }()
       case 9: try { try decoder.decodeSingularBytesField(value: &self.state) }()
+      case 10: try { try decoder.decodeRepeatedBytesField(value: &self.recordPages) }()
       default: break
       }
     }
@@ -189,6 +201,9 @@ nonisolated extension WireClusterBackupReply: SwiftProtobuf.Message, SwiftProtob
     if !self.state.isEmpty {
       try visitor.visitSingularBytesField(value: self.state, fieldNumber: 9)
     }
+    if !self.recordPages.isEmpty {
+      try visitor.visitRepeatedBytesField(value: self.recordPages, fieldNumber: 10)
+    }
     try unknownFields.traverse(visitor: &visitor)
   }
 
@@ -202,6 +217,7 @@ nonisolated extension WireClusterBackupReply: SwiftProtobuf.Message, SwiftProtob
     if lhs.stateBytes != rhs.stateBytes {return false}
     if lhs.warning != rhs.warning {return false}
     if lhs.state != rhs.state {return false}
+    if lhs.recordPages != rhs.recordPages {return false}
     if lhs.unknownFields != rhs.unknownFields {return false}
     return true
   }

@@ -4,6 +4,9 @@ import COpenSSL
 ///
 /// `proto/backup.proto` describes the layout.
 package enum BackupEnvelope {
+    /// The largest file that is restored.
+    package static let byteLimit = 1 << 30
+
     private static let header = Array("godwit backup 1\n".utf8)
     private static let (plain, encrypted): (UInt8, UInt8) = (0, 1)
     private static let (saltByteCount, digestByteCount) = (16, 32)

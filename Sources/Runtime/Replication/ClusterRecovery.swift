@@ -28,6 +28,8 @@ package struct ClusterRecovery: Sendable {
     private let decisions: [NumberedDecision]
     private let forgotten: [JobID]
     private var archived: [ArchivedJob] = []
+    /// What the log adds to the audit log and the usage records; to be stored before the log is replaced.
+    package private(set) var records = RecordPage()
     /// Whether the state is that of a backup.
     private var isRestore = false
 
@@ -46,13 +48,17 @@ package struct ClusterRecovery: Sendable {
         var membership = persisted.snapshot.metadata.membership
         var state = try ReplicaDisk.state(of: persisted.snapshot)
         var (decisions, forgotten): ([NumberedDecision], [JobID]) = ([], [])
+        var produced = ReplicaRecords()
         for entry in persisted.entries {
+            var usage: [UsageRecord] = []
+            defer { produced.add(usage, after: state, at: entry.index) }
             switch entry.payload {
             case .empty: break
             case .membership(let next, _): membership = next
             case .proposal(let bytes):
                 let outcome = state.apply(try LoggedCommand(decoding: bytes).command)
                 decisions += outcome.acceptance?.decisions ?? []
+                usage = outcome.acceptance?.usage ?? []
                 forgotten += outcome.acceptance?.pruned ?? []
                 archived += outcome.acceptance?.archived.compactMap { ArchivedJob($0) { _ in [] } } ?? []
             }
@@ -77,7 +83,7 @@ package struct ClusterRecovery: Sendable {
                     "The log does not say which node it belongs to: it ends before this node was a full member. Recover another node."
             )
         }
-        node = record.node
+        (node, records) = (record.node, produced.waiting)
         (self.membership, self.state, self.decisions, self.forgotten) = (membership, state, decisions, forgotten)
         lastIndex = persisted.entries.last?.index ?? persisted.snapshot.metadata.index
         term = persisted.hardState.term

@@ -83,6 +83,7 @@ extension Replica {
             // In this order: what a write that is under way fails to write waits again.
             await history.settled()
             try await history.write()
+            await writeRecords()
             try await store.save(ReplicaDisk.stored(snapshot), keeping: keepsNothing ? 0 : ReplicaDisk.keptEntries)
             _ = node.compact(to: snapshot, keeping: keepsNothing ? 0 : ReplicaDisk.keptBytes)
             pace.noteSaved(snapshot)

@@ -42,6 +42,7 @@ package actor Replica {
     var isWorking = false
     let history: ReplicaHistory
     var historyTimer: Task<Void, Never>?
+    var records = ReplicaRecords()
     var applied: LogIndex
     var pace: SnapshotPace
     var wantsSnapshot = false
@@ -133,6 +134,7 @@ package actor Replica {
     }
 
     private func begin() async {
+        records.skip(to: state, at: applied)
         node.tick(now: clock())
         pump()
         while isWorking { await withCheckedContinuation { workWaiters.append($0) } }
@@ -226,6 +228,8 @@ package actor Replica {
             let before = state
             state = try await ClusterState.reading(snapshot: snapshot.data).get()
             applied = snapshot.metadata.index
+            records.skip(to: state, at: applied)
+            scheduleRecords()
             pace.noteSaved(snapshot)
             node.applied(through: applied)
             idleBackoff.stir(.cluster)
@@ -239,21 +243,24 @@ package actor Replica {
     private func apply(_ entries: [Entry]) {
         guard !entries.isEmpty, standstill == nil else { return }
         for entry in entries {
+            var usage: [UsageRecord] = []
             if case .proposal(let bytes) = entry.payload {
-                do { apply(try LoggedCommand(decoding: bytes)) } catch {
+                do { usage = apply(try LoggedCommand(decoding: bytes)) } catch {
                     return standStill("Entry \(entry.index) of the replicated log cannot be read: \(error)")
                 }
             } else {
                 idleBackoff.stir(.cluster)
             }
             applied = entry.index
+            records.add(usage, after: state, at: applied)
             pace.noteApplied(entry)
         }
+        scheduleRecords()
         node.applied(through: applied)
         proposals.endLost(appliedThrough: applied)
     }
 
-    private func apply(_ logged: LoggedCommand) {
+    private func apply(_ logged: LoggedCommand) -> [UsageRecord] {
         let outcome = state.apply(logged.command)
         if let acceptance = outcome.acceptance {
             history.add(acceptance)
@@ -261,6 +268,7 @@ package actor Replica {
             listener?(acceptance.changed + acceptance.pruned)
         }
         if logged.proposer == member { proposals.applied(logged.number, outcome) }
+        return outcome.acceptance?.usage ?? []
     }
 
     /// Goes back to what is on disk after a write that failed, which left nothing there; as after a crash, nothing was
@@ -390,6 +398,7 @@ package actor Replica {
         ticker?.task.cancel()
         ticker = nil
         historyTimer?.cancel()
+        records.timer?.cancel()
         snapshotting?.cancel()
     }
 }

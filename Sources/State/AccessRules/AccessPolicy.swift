@@ -51,6 +51,8 @@ package struct AccessPolicy: Sendable, Codable, Equatable {
     private var addresses: [OpenAddress]?
     /// Left out of the stored form until one is allowed.
     private var claims: [RouteClaim]?
+    /// Left out of the stored form until it is set.
+    private var retention: Duration?
     /// Nil until an administrator says something.
     package private(set) var scripts: ScriptRules?
 
@@ -86,6 +88,9 @@ package struct AccessPolicy: Sendable, Codable, Equatable {
 
     /// The host names and ports that users may claim, the oldest first.
     package var routeClaims: [RouteClaim] { claims ?? [] }
+
+    /// How long audit entries and usage records are kept.
+    package var recordRetention: Duration { retention ?? .seconds(400 * 86400) }
 
     /// Whether administrators let a node vote.
     package func mayVote(_ node: NodeID) -> Bool { voters.isEmpty || voters.contains(node) }
@@ -132,6 +137,12 @@ package struct AccessPolicy: Sendable, Codable, Equatable {
                 by: by.rawValue,
                 at: time
             )
+        case .setRecordRetention(let length, let by, let time):
+            guard (.seconds(86400) ... .seconds(10950 * 86400)).contains(length) else {
+                throw Refusal(.invalid, "Give a retention time from 1d to 10950d, which is 30 years.")
+            }
+            retention = length
+            audit.add("Audit entries and usage records are kept for \(length.text).", by: by.rawValue, at: time)
         case .allowVoters(let nodes, let by, let time):
             voters = Set(nodes).sorted()
             let who = voters.isEmpty ? "Any node" : "Only " + voters.map(\.rawValue).joined(separator: ", ")

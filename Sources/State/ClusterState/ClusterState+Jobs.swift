@@ -2,7 +2,12 @@ package import JobModel
 
 // What can be read of jobs.
 extension ClusterState {
-    var context: JobContext { JobContext(nodes: nodeTable, version: version, isPrivate: access.isClosed(.privacy)) }
+    var context: JobContext {
+        JobContext(nodes: nodeTable, machines: machines, version: version, isPrivate: access.isClosed(.privacy))
+    }
+
+    /// What running jobs have used since their last usage records.
+    package func openUsage(at time: Timestamp) -> [UsageRecord] { jobTable.openUsage(at: time, in: context) }
 
     /// The same state with these records in the place of its own: a large one is stored in parts.
     package func replacingJobs(by jobs: [JobRecord]) -> ClusterState {

@@ -129,6 +129,7 @@ extension ClusterState {
 extension Acceptance {
     fileprivate mutating func add(_ other: Acceptance) {
         decisions += other.decisions
+        usage += other.usage
         changed += other.changed
         pruned += other.pruned
         archived += other.archived

@@ -20,6 +20,9 @@ extension ClusterState {
     /// Those behind a sequence number.
     package func audit(after sequence: UInt64) -> [AuditEntry] { auditLog.entries(after: sequence) }
 
+    /// The number of the newest audit entry.
+    package var lastAudit: UInt64 { auditLog.last }
+
     /// The revocation of a subject; nil when it is not revoked.
     package func revocation(of subject: Revocation.Subject) -> Revocation? { trustRecords.revocations[subject] }
 

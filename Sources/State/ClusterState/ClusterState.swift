@@ -58,7 +58,10 @@ package struct ClusterState: Sendable, Equatable {
         do throws(Refusal) {
             let lastEntry = auditLog.last
             var acceptance = try accept(command)
-            if version < 10, auditLog.last > lastEntry { auditLog.removeReasons(after: lastEntry) }
+            if auditLog.last > lastEntry {
+                if let code = command.auditCode { auditLog.classify(after: lastEntry, as: code) }
+                if version < 10 { auditLog.removeReasons(after: lastEntry) }
+            }
             if case .attributed = command { return .accepted(acceptance) }
             if version >= 9, let time = command.time { jobTable.settle(&acceptance, at: time, in: context) }
             return .accepted(acceptance)

@@ -1,4 +1,5 @@
 import JobModel
+import MachineRules
 import NodeRules
 import StateCore
 
@@ -8,6 +9,7 @@ struct JobChange {
     let time: Timestamp
     /// As they are when the transition happens.
     let nodes: NodeTable
+    let machines: MachineTable
     /// See `JobContext.keepsWaitingRestores`.
     let keepsWaitingRestores: Bool
     let countsUsage: Bool
@@ -20,7 +22,7 @@ struct JobChange {
     init(_ record: JobRecord, at time: Timestamp, in cluster: JobContext) {
         self.record = record
         self.time = time
-        nodes = cluster.nodes
+        (nodes, machines) = (cluster.nodes, cluster.machines)
         countsUsage = cluster.countsUsage
         usesVersion10Rules = cluster.usesVersion10Rules
         isPrivate = cluster.isPrivate

@@ -84,6 +84,8 @@ package struct JobRecord: Sendable, Codable, Equatable {
     var clock: RunClock?
     /// What the usage of its account grows by.
     var charged: Amounts?
+    /// Where its next usage record begins; nil when that is the start of its container.
+    @Rare var meter: UsageMeter?
     /// What a user asked for and what is not done yet; survives a crash of the agent.
     @Rare package internal(set) var request: PendingRequest?
     /// The checkpoint that is being taken, while the state is `checkpointing`.

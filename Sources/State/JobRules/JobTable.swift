@@ -1,4 +1,5 @@
 package import JobModel
+package import MachineRules
 package import NodeRules
 package import ShareRules
 import StateCore
@@ -6,6 +7,8 @@ import StateCore
 /// What the rules of jobs need to know of the rest of the state.
 package struct JobContext: Sendable {
     let nodes: NodeTable
+    /// For the prices in usage records.
+    let machines: MachineTable
     /// Whether every node counts run times and the usage of accounts.
     let countsUsage: Bool
     /// Whether every node knows jobs that wait for what is in the way of their restore.
@@ -19,8 +22,8 @@ package struct JobContext: Sendable {
     package let isPrivate: Bool
 
     /// Of a cluster with these nodes, all of which know this version of the state.
-    package init(nodes: NodeTable, version: Int, isPrivate: Bool) {
-        self.nodes = nodes
+    package init(nodes: NodeTable, machines: MachineTable, version: Int, isPrivate: Bool) {
+        (self.nodes, self.machines) = (nodes, machines)
         countsUsage = version >= 9
         keepsWaitingRestores = nodes.all.isEmpty || version >= 7
         archivesJobs = version >= 9
@@ -141,7 +144,9 @@ extension JobTable {
         change.alignInstance()
         change.count(in: &usage)
         let id = change.record.id
-        if records[id] != change.record {
+        let old = records[id]
+        if let used = change.takeUsage(after: old) { acceptance.usage.append(used) }
+        if old != change.record {
             acceptance.changed.append(id)
             records[id] = change.record
         }

@@ -15,6 +15,9 @@ package struct AuditEntry: Sendable, Codable, Equatable {
     package var subject: ActSubject?
     /// What happened, for programs; nil in entries from before state version 10.
     @Rare package var reason: Reason?
+
+    /// What searches know it by.
+    package var kind: Reason.Code { reason?.code ?? (subject == nil ? .clusterChanged : .request) }
 }
 
 /// The newest audit entries.
@@ -37,7 +40,9 @@ package struct AuditLog: Sendable, Codable, Equatable {
     /// The entries behind a number, oldest first.
     package func entries(after sequence: UInt64) -> [AuditEntry] {
         guard sequence < last else { return [] }
-        let pages = [entries] + (clusterActs?.pages ?? []) + (jobActs?.pages ?? [])
+        let pages = [[entries], clusterActs?.pages ?? [], jobActs?.pages ?? []].flatMap { pages in
+            pages.reversed().prefix { ($0.last?.sequence ?? 0) > sequence }
+        }
         return pages.flatMap { $0[$0.firstSortedIndex { $0.sequence > sequence }...] }.sorted {
             $0.sequence < $1.sequence
         }
@@ -63,6 +68,14 @@ package struct AuditLog: Sendable, Codable, Equatable {
     package mutating func removeReasons(after sequence: UInt64) {
         for index in entries.firstSortedIndex(where: { $0.sequence > sequence })..<entries.count {
             entries[index].reason = nil
+        }
+    }
+
+    /// Gives a code to the entries behind a number that have only the general one.
+    package mutating func classify(after sequence: UInt64, as code: Reason.Code) {
+        for index in entries.firstSortedIndex(where: { $0.sequence > sequence })..<entries.count
+        where entries[index].reason?.code == .clusterChanged {
+            entries[index].reason?.code = code
         }
     }
 

@@ -22,6 +22,8 @@ package struct Acceptance: Sendable, Equatable {
     package var pruned: [JobID] = []
     /// Jobs that left the state and are to be kept by each agent.
     package var archived: [ArchivedRecord] = []
+    /// What jobs have used, for the agents to keep.
+    package var usage: [UsageRecord] = []
     /// The job that a submission made, or found when it was a repetition.
     package var submitted: JobID?
     /// Nodes whose records changed, sorted.

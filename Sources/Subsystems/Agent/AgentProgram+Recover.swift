@@ -54,6 +54,8 @@ extension AgentProgram {
 
         let copy = "\(folder)/state.before-recovery-\(stamp(now))"
         try await store.copy(to: copy)
+        // A damaged file of records must not prevent the recovery.
+        do { try await store.records.write(recovery.records) } catch { write("\(error)\n") }
         try await store.beginAnew(beginning(of: recovery))
         write(
             "Node \(recovery.node) is now a cluster of one. The old log is kept in \(copy); it holds secrets, so "

@@ -16,8 +16,6 @@ import Transport
 
 // `godwitd restore`: a recovery from a lost quorum that starts from a backup instead of a surviving log.
 extension AgentProgram {
-    private static let backupByteLimit = 1 << 30
-
     /// Makes this node a new cluster of one with the state and keys of a backup.
     package static func restore(
         path: String,
@@ -26,7 +24,7 @@ extension AgentProgram {
         isConfirmed: Bool
     ) async throws {
         let (configuration, bundle) = try readIdentity(configurationPath: configurationPath, settings: [])
-        let file = try FileSystem.read(path, limit: backupByteLimit)
+        let file = try FileSystem.read(path, limit: BackupEnvelope.byteLimit)
         let passphrase = try passphrasePath.map(BackupEnvelope.passphrase(in:))
         let backup = try WireClusterBackup(
             serializedBytes: BackupEnvelope.unwrap(file, name: path, passphrase: passphrase)
@@ -82,6 +80,7 @@ extension AgentProgram {
 
             // The key first: after a crash between the two, the restore can be repeated.
             try OwnKeys.keep(backupKey: [UInt8](backup.privateKey), in: folder)
+            for page in content.recordPages { try await store.records.write(RecordPage(packed: [UInt8](page))) }
             _ = try await store.upgrade(to: ClusterState.newestVersion, keepsCopy: false)
             try await store.commit(beginning(of: recovery))
         } catch {

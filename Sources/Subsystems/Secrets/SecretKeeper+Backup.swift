@@ -6,6 +6,7 @@ import Methods
 import Peers
 import Raft
 import Replication
+import Storage
 import SwiftProtobuf
 import TLS
 import Transport
@@ -30,7 +31,9 @@ extension SecretKeeper {
             throw RPCFailure(.invalid, "public_key is not an X25519 public key")
         }
         try await recordBackup(by: replies.call.peer.commonName, at: time)
-        var state = try await leadersState()
+        _ = try await leadersState()
+        // Usage records are numbered by log index, so the index must be exactly that of the state.
+        var (state, index) = await replica.indexedState
         let status = await replica.status
         for command in try keys.commands(sharingWith: [recipient.base64], in: state) {
             if let refusal = state.apply(command).refusal { throw RPCFailure(refusal) }
@@ -39,11 +42,22 @@ extension SecretKeeper {
         var first = WireClusterBackupReply()
         (first.cluster, first.leader) = (replies.call.peer.cluster.rawValue, node.rawValue)
         (first.version, first.timeUnixSeconds) = (productVersion, time.seconds)
-        (first.index, first.term, first.stateBytes) = (status.applied, status.term.rawValue, UInt64(bytes.count))
+        (first.index, first.term, first.stateBytes) = (index, status.term.rawValue, UInt64(bytes.count))
         first.warning = keys.lack(in: state) ?? ""
         try await replies.send(first)
         for start in stride(from: 0, to: bytes.count, by: Self.backupPieceBytes) {
             try await replies.send(.with { $0.state = Data(bytes[start...].prefix(Self.backupPieceBytes)) })
+        }
+        guard request.withRecords else { return }
+        let records = await replica.recordStore()
+        for series in RecordSeries.allCases {
+            var rest = RecordPage.numbers(of: series, throughIndex: index, audit: state.lastAudit)
+            while let page = try await records.page(of: series, in: rest),
+                let beyond = page.numbers(of: series).ranges.last?.upperBound
+            {
+                try await replies.send(.with { $0.recordPages = [Data(try page.packed())] })
+                rest = beyond..<rest.upperBound
+            }
         }
     }
 

@@ -46,17 +46,21 @@ final class DatabasePool: Sendable {
     private let writer: Lane
     private let readers: (Lane, Lane)
 
-    /// The writer must be used first: it makes the file.
-    init(path: String) {
+    /// The path of a database without a file, which has one connection for everything.
+    static let inMemory = ":memory:"
+
+    /// The writer must be used first: it makes the file, and runs `layout`.
+    init(path: String, layout: String = "") {
         // 2 MiB of cache: the log is written, hardly read.
         let common = "PRAGMA cache_size = -2048; PRAGMA temp_store = MEMORY"
-        writer = Lane {
+        let writer = Lane {
             let database = try Database(path: path)
             // FULL: each commit is flushed, not only each WAL checkpoint.
             try database.run(
                 script: "\(common); PRAGMA synchronous = FULL; PRAGMA journal_size_limit = \(WALReserve.byteLimit)"
             )
-            guard try database.rows("PRAGMA journal_mode = WAL", [], { $0.text(0) }) == ["wal"],
+            guard
+                try path == Self.inMemory || database.rows("PRAGMA journal_mode = WAL", [], { $0.text(0) }) == ["wal"],
                 try database.integer("PRAGMA synchronous") == 2
             else {
                 throw StorageError(
@@ -64,6 +68,7 @@ final class DatabasePool: Sendable {
                     "SQLite cannot keep a WAL for \(path) and flush each commit. Use a local disk and the SQLite of your distribution."
                 )
             }
+            try database.run(script: layout)
             return database
         }
         func reader() -> Lane {
@@ -73,7 +78,8 @@ final class DatabasePool: Sendable {
                 return database
             }
         }
-        readers = (reader(), reader())
+        self.writer = writer
+        readers = path == Self.inMemory ? (writer, writer) : (reader(), reader())
     }
 
     /// Sees what was committed before, and nothing that is committed meanwhile.

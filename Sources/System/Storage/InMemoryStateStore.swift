@@ -15,6 +15,7 @@ package final class InMemoryStateStore: StateStoring {
 
     private let contents: Mutex<Contents>
     private let ended = InMemoryArchive()
+    package let records = RecordStore(folder: nil)
 
     package var archive: any JobArchive { ended }
 

@@ -149,6 +149,7 @@ extension StateStore {
         // the WAL.
         try? await pool.writeWithoutTransaction { try $0.emptyWAL() }
         await pool.close()
+        await records.close()
         lock.release()
     }
 }

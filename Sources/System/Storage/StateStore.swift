@@ -11,8 +11,10 @@ package final class StateStore: StateStoring {
     let lock: FolderLock
     let queue: Mutex<WriteQueue>
     let upkeep = Mutex(Upkeep())
+    package let records: RecordStore
 
-    private init(pool: DatabasePool, file: String, lock: FolderLock, range: LogRange) {
+    private init(pool: DatabasePool, file: String, lock: FolderLock, range: LogRange, records: RecordStore) {
+        self.records = records
         self.pool = pool
         self.file = file
         self.lock = lock
@@ -32,7 +34,10 @@ package final class StateStore: StateStoring {
             try await Schema.bringUp(pool, file: file)
             try await pool.writeWithoutTransaction { _ in WALReserve.fill(database: file) }
             let state = try await pool.read { try LogTable.load($0, file: file) }
-            return (StateStore(pool: pool, file: file, lock: lock, range: LogRange(state)), state)
+            let records = RecordStore(folder: folder)
+            // Without a log they are of another cluster, or of a restore that did not finish.
+            if state == StoredState() { try records.setAside() }
+            return (StateStore(pool: pool, file: file, lock: lock, range: LogRange(state), records: records), state)
         } catch {
             await pool.close()
             throw StorageError.from(error, doing: "open", file: file)

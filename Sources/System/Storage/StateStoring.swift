@@ -36,6 +36,9 @@ package protocol StateStoring: Sendable {
     /// The jobs that have left the replicated state.
     var archive: any JobArchive { get }
 
+    /// The audit log and the usage records.
+    var records: RecordStore { get }
+
     /// Thins old samples by `SampleBand.all` and bounds the decisions kept for each job.
     func maintain(now: Timestamp) async throws
 

@@ -15,8 +15,8 @@ struct ClusterBackup: GodwitCommand {
         abstract: "Save the cluster's state and keys to a file.",
         discussion: """
             'godwitd restore FILE' rebuilds the cluster from it after every voter has lost its disk. It holds jobs, \
-            schedules, accounts, secrets and the keys of checkpoints, but no checkpoints, job output, certificates or \
-            configuration files.
+            schedules, accounts, secrets, the keys of checkpoints, the audit log and usage records, but no \
+            checkpoints, job output, certificates or configuration files.
 
             Anyone who can read an unencrypted backup can read every secret in it. The file has mode 0600, and appears \
             under its name only when complete. Requires the admin role, and is recorded in the audit log. JSON: \
@@ -38,6 +38,9 @@ struct ClusterBackup: GodwitCommand {
     @Flag(help: "Replace the file if it exists.")
     var force = false
 
+    @Flag(help: "Leave out the usage records, and the audit log but for its newest entries.")
+    var withoutRecords = false
+
     @OptionGroup(title: "Global options") var options: ClusterOptions
 
     func validate() throws {
@@ -55,6 +58,7 @@ struct ClusterBackup: GodwitCommand {
             backup.privateKey = Data(secret)
             backup.content = try await fetch(for: SealingKey(secret: secret).publicKey, in: context)
             let bytes = try BackupEnvelope.wrap(backup.serializedBytes(), passphrase: passphrase)
+            guard bytes.count <= BackupEnvelope.byteLimit else { throw Self.tooLarge }
             try FileSystem.writeAtomically(bytes, to: file, mode: 0o600)
         } catch let error as TLSError {
             throw CommandFailure(.failure, error.message)
@@ -62,7 +66,7 @@ struct ClusterBackup: GodwitCommand {
             throw CommandFailure(.failure, "\(error)")
         }
         var summary = backup.content
-        summary.state = Data()
+        (summary.state, summary.recordPages) = (Data(), [])
         if !summary.warning.isEmpty { context.diagnostics.write("godwit: \(oneLine(summary.warning))\n") }
         try options.print(summary, in: context) { style in
             [
@@ -73,10 +77,25 @@ struct ClusterBackup: GodwitCommand {
         return .success
     }
 
+    private static var tooLarge: CommandFailure {
+        CommandFailure(
+            .failure,
+            "the backup is larger than 1 GiB and could not be restored; nothing was written. Give --without-records, "
+                + "and save the audit log with 'godwit audit export'"
+        )
+    }
+
     private func fetch(for publicKey: [UInt8], in context: CommandContext) async throws -> WireClusterBackupReply {
         var (first, state): (WireClusterBackupReply?, Data) = (nil, Data())
+        var (pages, pageBytes) = ([Data](), 0)
+        let request = WireClusterBackupRequest.with {
+            ($0.publicKey, $0.withRecords) = (Data(publicKey), !withoutRecords)
+        }
         try await options.withConnection(in: context) { connection in
-            try await connection.follow(.clusterBackup, .with { $0.publicKey = Data(publicKey) }) { reply in
+            try await connection.follow(.clusterBackup, request) { reply in
+                pages += reply.recordPages
+                pageBytes += reply.recordPages.reduce(0) { $0 + $1.count }
+                guard pageBytes <= BackupEnvelope.byteLimit else { throw Self.tooLarge }
                 first = first ?? reply
                 state += reply.state
                 return state.count <= first?.stateBytes ?? 0
@@ -85,7 +104,7 @@ struct ClusterBackup: GodwitCommand {
         guard var content = first, !state.isEmpty, state.count == content.stateBytes else {
             throw CommandFailure(.failure, "the agent sent an incomplete backup; nothing was written, try again")
         }
-        content.state = state
+        (content.state, content.recordPages) = (state, pages)
         return content
     }
 }

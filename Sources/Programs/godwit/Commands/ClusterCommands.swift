@@ -106,7 +106,7 @@ struct ClusterEvents: GodwitCommand {
     static let configuration = CommandConfiguration.ofCommand(
         commandName: "events",
         abstract: "Show the audit log and cluster events: requests, joins, departures and elections.",
-        discussion: "JSON: one ClusterEvent on each line."
+        discussion: "Shows recent entries; 'godwit audit search' finds older ones. JSON: one ClusterEvent on each line."
     )
 
     @Flag(name: [.customShort("w"), .long], help: "Keep printing new events.")

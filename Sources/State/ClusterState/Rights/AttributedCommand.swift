@@ -98,8 +98,9 @@ extension ClusterState {
     /// The reason of a request's audit entry, which names the destination of a migration.
     private func requestReason(_ command: Command?) -> Reason? {
         guard version >= 10 else { return nil }
-        guard case .migration(.beginMigration(let order))? = command else { return Reason(.request) }
-        return Reason(.request, node: order.to)
+        let code = command?.auditCode ?? .request
+        guard case .migration(.beginMigration(let order))? = command else { return Reason(code) }
+        return Reason(code, node: order.to)
     }
 
     private mutating func carryOut(_ command: Command) throws(Refusal) -> Acceptance {

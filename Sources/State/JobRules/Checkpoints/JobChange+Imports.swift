@@ -166,6 +166,7 @@ extension JobTable {
                 try change.begun(with: imported.entry, by: imported.by)
             }
             acceptance.decisions += begun.decisions
+            acceptance.usage += begun.usage
             return acceptance
         } catch {
             self = before

@@ -77,6 +77,7 @@ extension JobTable {
                 let more = try table.submit(submission, in: cluster)
                 acceptance.changed += more.changed
                 acceptance.decisions += more.decisions
+                acceptance.usage += more.usage
             }
             self = table
             return acceptance

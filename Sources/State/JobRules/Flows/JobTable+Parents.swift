@@ -146,6 +146,7 @@ extension JobTable {
             let one = try? cancel(child.id, grace: grace, by: user, at: time, in: cluster)
             acceptance.changed += one?.changed ?? []
             acceptance.decisions += one?.decisions ?? []
+            acceptance.usage += one?.usage ?? []
         }
         if let parent = records[id] { tellDependents(of: parent, at: time, in: cluster, into: &acceptance) }
         return acceptance

@@ -129,6 +129,7 @@ extension JobTable {
                 }
                 all.changed += one.changed
                 all.decisions += one.decisions
+                all.usage += one.usage
                 steerChildren(of: job, steering, shares: shares, in: cluster, into: &all)
             } catch { refusals.append(error) }
         }

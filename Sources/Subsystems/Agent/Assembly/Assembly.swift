@@ -13,6 +13,7 @@ import Network
 import Notifications
 import Peers
 import Ports
+import Records
 import Secrets
 import ServiceLifecycle
 import Services
@@ -93,6 +94,7 @@ struct Assembly: Sendable {
                 ArchiveService(replica: base.replica, store: base.store, link: dependencies.link, logger: base.logger),
                 limits: settings.limits
             ),
+            .records(replica: base.replica, link: dependencies.link, logger: base.logger, now: base.now),
             .notifications(
                 NotificationService(
                     replica: base.replica,

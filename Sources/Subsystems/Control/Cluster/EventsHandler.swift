@@ -3,6 +3,7 @@ import ClusterState
 import ControlMessages
 import JobModel
 import Methods
+import Records
 import Replication
 import SubsystemCore
 import SwiftProtobuf
@@ -46,22 +47,5 @@ struct EventsHandler: Sendable {
     private static func events(_ entries: [AuditEntry], in state: ClusterState) -> [WireClusterEvent] {
         let viewer = state.visibility(for: .present)
         return entries.filter { state.shows($0, to: viewer) }.map(WireClusterEvent.init)
-    }
-}
-
-extension WireClusterEvent {
-    fileprivate init(_ entry: AuditEntry) {
-        self.init()
-        (timeUnixSeconds, source, index) = (entry.time.seconds, "audit", entry.sequence)
-        (by, sentence) = (entry.by, entry.what)
-        if let origin = entry.origin {
-            (agent, address, onWordOfAgent) = (origin.agent.rawValue, origin.address, !origin.isProved)
-        }
-        switch entry.subject {
-        case .job(let id, let name, let holder): (jobID, job, node) = (id.rawValue, name, holder?.rawValue ?? "")
-        case .node(let name), .address(let name): node = name.rawValue
-        case nil: break
-        }
-        if let reason = entry.reason { self.reason = reason.wire }
     }
 }

@@ -1,0 +1,185 @@
+import ArgumentParser
+import ControlMessages
+import JobClient
+import JobModel
+import Methods
+import Reports
+import SwiftProtobuf
+
+/// `godwit audit`.
+struct AuditGroup: ParsableCommand {
+    static let configuration = CommandConfiguration(
+        commandName: "audit",
+        abstract: "Search and export the audit log.",
+        subcommands: [AuditSearch.self, AuditExport.self, AuditRetention.self]
+    )
+}
+
+/// Which entries of the audit log are wanted.
+struct AuditFilter: ParsableArguments {
+    @Option(help: ArgumentHelp("Only what this user did.", valueName: "name"))
+    var user: String?
+
+    @Option(help: ArgumentHelp("Only entries that name this job, node, account, secret or word.", valueName: "name"))
+    var object: String?
+
+    @Option(help: ArgumentHelp("Only entries of this kind, such as jobSubmitted; may be repeated.", valueName: "kind"))
+    var kind: [String] = []
+
+    @Option(
+        help: ArgumentHelp("Only entries since this time: 2h (ago), 2026-11-21, 2026-11-21T09:00.", valueName: "time"),
+        transform: PastMoment.init
+    )
+    var since: PastMoment?
+
+    @Option(help: ArgumentHelp("Only entries before this time.", valueName: "time"), transform: PastMoment.init)
+    var until: PastMoment?
+
+    /// Hands over pages until there are no more, or `limit` entries.
+    func read(
+        limit: Int,
+        oldestFirst: Bool,
+        from connection: any AgentConnection,
+        in context: CommandContext,
+        _ take: (WireAuditSearchReply) throws -> Void
+    ) async throws {
+        var request = WireAuditSearchRequest()
+        (request.user, request.object, request.kinds) = (user ?? "", object ?? "", kind)
+        request.sinceUnixSeconds = since?.seconds(in: context) ?? 0
+        request.untilUnixSeconds = until.map { max(1, $0.seconds(in: context)) } ?? 0
+        request.oldestFirst = oldestFirst
+        var (left, warning) = (limit, "")
+        repeat {
+            request.pageSize = UInt32(min(left, 1000))
+            let reply = try await connection.call(.auditSearch, request)
+            if request.pageToken.isEmpty, let unknown = kind.first(where: { !reply.knownKinds.contains($0) }) {
+                let known = oneLine(reply.knownKinds.joined(separator: ", "))
+                context.diagnostics.write(
+                    "godwit: no entry has the kind '\(printable(unknown))'; the log has: \(known)\n"
+                )
+            }
+            if !reply.warning.isEmpty, reply.warning != warning {
+                warning = reply.warning
+                context.diagnostics.write("godwit: \(oneLine(warning))\n")
+            }
+            try take(reply)
+            left -= reply.events.count
+            request.pageToken = reply.nextPageToken
+        } while left > 0 && !request.pageToken.isEmpty
+    }
+}
+
+/// `godwit audit search`.
+struct AuditSearch: GodwitCommand {
+    static let configuration = CommandConfiguration.ofCommand(
+        commandName: "search",
+        abstract: "Show the newest entries that match, newest first.",
+        discussion: """
+            With privacy on, a user with the submit role finds only their own requests. See operating/audit.md in the \
+            manual. JSON: AuditSearchReply.
+
+              godwit audit search --user ada --kind secretChanged --since 90d
+            """
+    )
+
+    @OptionGroup var filter: AuditFilter
+
+    @Option(
+        name: [.customShort("n"), .long],
+        help: ArgumentHelp("Show at most this many entries.", valueName: "count")
+    )
+    var limit = 100
+
+    @OptionGroup(title: "Global options") var options: ClusterOptions
+
+    func validate() throws {
+        guard (1...100_000).contains(limit) else {
+            throw ValidationError("Give a --limit of 1 to 100000; 'godwit audit export' has no limit")
+        }
+    }
+
+    func run(in context: CommandContext) async throws -> ExitStatus {
+        var all = WireAuditSearchReply()
+        try await options.withConnection(in: context) { connection in
+            try await filter.read(limit: limit, oldestFirst: false, from: connection, in: context) { page in
+                let events = all.events + page.events
+                all = page
+                all.events = events
+            }
+        }
+        try options.print(all, in: context) { style in
+            guard !all.events.isEmpty else { return ["no entries match"] }
+            var table = Table(columns: ["TIME", "USER", "KIND", "MESSAGE"].map { .init(title: $0) })
+            table.rows = all.events.map { event in
+                [style.clock(event.timeUnixSeconds), event.by, event.kind, style.message(event.sentence)].map {
+                    .init($0)
+                }
+            }
+            let note = style.paint("older entries match too; raise --limit or give --until", .faint)
+            return table.lines(style) + (all.nextPageToken.isEmpty ? [] : [note])
+        }
+        return .success
+    }
+}
+
+/// `godwit audit export`.
+struct AuditExport: GodwitCommand {
+    enum Format: String, OutputChoice { case table, csv, json }
+
+    static let configuration = CommandConfiguration.ofCommand(
+        commandName: "export",
+        abstract: "Print every entry that matches, oldest first, as CSV or JSON.",
+        discussion: """
+            The table is printed as CSV. JSON: one ClusterEvent on each line.
+
+              godwit audit export --since 2026-01-01 --until 2027-01-01 > audit-2026.csv
+            """
+    )
+
+    @OptionGroup var filter: AuditFilter
+    @OptionGroup(title: "Global options") var options: GlobalOptions<Format>
+
+    func run(in context: CommandContext) async throws -> ExitStatus {
+        let isJSON = options.outputOptions.output == .json
+        var header = isJSON ? "" : WireClusterEvent.csvHeader
+        try await options.withConnection(in: context) { connection in
+            try await filter.read(limit: .max, oldestFirst: true, from: connection, in: context) { page in
+                let lines = try page.events.map { isJSON ? try jsonText($0, isIndented: false) : $0.csvLine }
+                try context.output.send(header + lines.joined())
+                header = ""
+            }
+        }
+        return .success
+    }
+}
+
+/// `godwit audit retention`.
+struct AuditRetention: GodwitCommand {
+    static let configuration = CommandConfiguration.ofCommand(
+        commandName: "retention",
+        abstract: "Show or set how long audit entries and usage records are kept.",
+        discussion: """
+            Initially 400d. A shorter time deletes older records on every node at once. Setting it requires the admin \
+            role. JSON: RecordRetentionReply.
+            """
+    )
+
+    @Argument(help: "The new retention time, from 1d to 10950d.", transform: parseDuration)
+    var duration: Duration?
+
+    @OptionGroup(title: "Global options") var options: ClusterOptions
+
+    func run(in context: CommandContext) async throws -> ExitStatus {
+        let reply: WireRecordRetentionReply = try await options.withConnection(in: context) { connection in
+            guard let duration else {
+                let page = try await connection.call(.auditSearch, .with { $0.pageSize = 1 })
+                return .with { $0.retentionSeconds = page.retentionSeconds }
+            }
+            return try await connection.call(.recordRetention, .with { $0.retentionSeconds = duration.inSeconds })
+        }
+        try options.print(reply, in: context) {
+            ["audit entries and usage records are kept for \($0.length(reply.retentionSeconds))"]
+        }
+        return .success
+    }
+}

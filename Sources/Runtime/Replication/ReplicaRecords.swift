@@ -1,0 +1,98 @@
+import ClusterState
+import JobModel
+import Logging
+import Raft
+package import Storage
+
+/// The audit entries and usage records of applied entries on their way to the disk.
+///
+/// After a crash they are produced again from the log. What a snapshot replaced before it was written is a gap, which
+/// is fetched from the voters.
+struct ReplicaRecords {
+    /// Records that may wait while the disk takes nothing.
+    static let waitingLimit = 100_000
+
+    var waiting = RecordPage()
+    /// The last audit entry that was taken from the state.
+    var lastAudit: UInt64 = 0
+    /// Up to this log index and audit entry there may be gaps.
+    var skipped: (index: LogIndex, audit: UInt64) = (0, 0)
+    var writing: Task<Void, Never>?
+    var timer: Task<Void, Never>?
+    /// Why the last write failed.
+    var failure: String?
+
+    /// Takes the audit entries of a state that was not reached by applying the log.
+    mutating func skip(to state: ClusterState, at index: LogIndex) {
+        skipped = (index, state.lastAudit)
+        add([], after: state, at: nil)
+    }
+
+    mutating func add(_ usage: [UsageRecord], after state: ClusterState, at index: LogIndex?) {
+        if let index { waiting.add(usage, at: index) }
+        guard state.lastAudit > lastAudit else { return }
+        waiting.add(state.audit(after: lastAudit))
+        lastAudit = state.lastAudit
+    }
+}
+
+extension Replica {
+    /// The store of records, with everything that was applied so far unless the disk takes nothing.
+    package func recordStore() async -> RecordStore {
+        await writeRecords()
+        return store.records
+    }
+
+    /// The log index up to which records may be missing; it changes whenever there may be new gaps.
+    package var recordsSkippedThrough: UInt64 { records.skipped.index }
+
+    /// Why records cannot be written; nil when they can.
+    package var recordProblem: String? { records.failure }
+
+    /// The numbers of the records that this agent lacks.
+    package func recordGaps(in series: RecordSeries) async throws -> RangeSet<UInt64> {
+        let skipped = records.skipped
+        let all = RecordPage.numbers(of: series, throughIndex: skipped.index, audit: skipped.audit)
+        return RangeSet(all).subtracting(try await recordStore().numbers(of: series))
+    }
+
+    /// Writes once a second at most, since each write competes with the log for the disk.
+    func scheduleRecords() {
+        guard records.timer == nil, records.waiting.count > 0, !isClosed else { return }
+        records.timer = Task(name: "replica.records") {
+            try? await Task.sleep(for: .seconds(1))
+            records.timer = nil
+            if !Task.isCancelled { await writeRecords() }
+        }
+    }
+
+    /// A failure does not stop the log: it is reported, and the records wait for the next write.
+    func writeRecords() async {
+        let previous = records.writing
+        let task = Task(name: "replica.records") {
+            await previous?.value
+            await writeWaitingRecords()
+        }
+        records.writing = task
+        await task.value
+    }
+
+    private func writeWaitingRecords() async {
+        var page = records.waiting
+        guard page != RecordPage() else { return }
+        records.waiting = RecordPage()
+        do {
+            try await store.records.write(page)
+            records.failure = nil
+        } catch {
+            if records.failure == nil, !isClosed {
+                logger.error("records.write.failed", metadata: ["error": "\(error)"])
+            }
+            records.failure = "\(error)"
+            page.add(records.waiting)
+            let isTooLong = page.count > ReplicaRecords.waitingLimit
+            records.waiting = isTooLong ? RecordPage() : page
+            if isTooLong { records.skipped = (applied, state.lastAudit) }
+        }
+    }
+}

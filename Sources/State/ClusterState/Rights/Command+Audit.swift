@@ -1,0 +1,44 @@
+import JobModel
+
+extension Command {
+    /// The kind of this command's audit entries, unless its rules give a more specific one.
+    var auditCode: Reason.Code? {
+        switch self {
+        case .job(.submit), .flow(.submitTogether), .flow(.restartTasks), .flow(.trigger): .jobSubmitted
+        case .job(.requestCancel), .flow(.cancelRange): .jobCancelled
+        case .steer, .migration: .jobChanged
+        case .checkpoint: .checkpointRequested
+        case .service: .serviceChanged
+        case .share(.setQueue), .share(.removeQueue), .share(.reserve), .share(.unreserve): .queueChanged
+        case .share(.labelNode): .nodeLabelled
+        case .share: .accountChanged
+        case .machine: .machineChanged
+        case .site: .siteChanged
+        case .network, .perimeter: .networkChanged
+        case .access: .accessChanged
+        case .secret: .secretChanged
+        case .invitation: .invitationChanged
+        case .trust(.auditEntry): nil
+        case .trust, .sealing: .trustChanged
+        default: nil
+        }
+    }
+}
+
+// The kinds by which the audit log is searched.
+extension Reason.Code {
+    static let jobSubmitted = Self(rawValue: "jobSubmitted")
+    static let jobCancelled = Self(rawValue: "jobCancelled")
+    static let jobChanged = Self(rawValue: "jobChanged")
+    static let checkpointRequested = Self(rawValue: "checkpointRequested")
+    static let serviceChanged = Self(rawValue: "serviceChanged")
+    static let queueChanged = Self(rawValue: "queueChanged")
+    static let nodeLabelled = Self(rawValue: "nodeLabelled")
+    static let accountChanged = Self(rawValue: "accountChanged")
+    static let siteChanged = Self(rawValue: "siteChanged")
+    static let networkChanged = Self(rawValue: "networkChanged")
+    static let accessChanged = Self(rawValue: "accessChanged")
+    static let secretChanged = Self(rawValue: "secretChanged")
+    static let invitationChanged = Self(rawValue: "invitationChanged")
+    static let trustChanged = Self(rawValue: "trustChanged")
+}

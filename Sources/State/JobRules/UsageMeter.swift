@@ -1,0 +1,86 @@
+package import JobModel
+import MachineRules
+import NodeRules
+import ShareRules
+package import StateCore
+
+/// Where a running job's next usage record begins.
+struct UsageMeter: Sendable, Codable, Equatable {
+    var since: Timestamp
+    /// ``JobRecord/consumedCPUTime`` at that time.
+    var cpuTime: Duration
+}
+
+extension JobRecord {
+    /// Includes work that was lost.
+    fileprivate var consumedCPUTime: Duration { ledger.total + lost }
+
+    /// Nil unless a container runs. It is stored only after a cut, so usage is also known below state version 10.
+    fileprivate var openMeter: UsageMeter? {
+        guard state.mayHaveContainer, state != .migrating, let started = incarnationStarted else { return nil }
+        return meter ?? UsageMeter(since: max(started, assignment?.time ?? started), cpuTime: ledger.settled + lost)
+    }
+
+    fileprivate func usage(
+        from meter: UsageMeter,
+        to end: UsageMeter,
+        nodes: NodeTable,
+        machines: MachineTable
+    ) -> UsageRecord {
+        var usage = UsageRecord(user: submitter, account: shareAccount.rawValue, start: meter.since, end: end.since)
+        let (hours, held) = ((usage.end - usage.start).inSeconds / 3600, demand)
+        usage.site = node.flatMap { nodes[$0] }?.site.rawValue ?? ""
+        usage.amounts.cpuHours = held.vcpus * hours
+        usage.amounts.cpuUsedHours = max(.zero, end.cpuTime - meter.cpuTime).inSeconds / 3600
+        usage.amounts.memoryHours = held.memory / 0x1p30 * hours
+        usage.amounts.gpuHours = held.gpus * hours
+        if let machine = node.flatMap(machines.settings(of:)), machine.price > 0 {
+            let whole = Amounts(
+                vcpus: machine.vcpus.rawValue,
+                memory: Double(machine.memory.rawValue),
+                gpus: Double(machine.gpus)
+            )
+            usage.amounts.cost = machine.price * min(1, held.dominantShare(of: whole)) * hours
+            usage.currency = machine.currency
+        }
+        return usage
+    }
+}
+
+extension JobChange {
+    /// The usage that this transition completes, if any.
+    ///
+    /// A record ends with its container. From version 10 it is also cut by a resize, and by the first change of each
+    /// day, so that consumed CPU time is counted on the right day.
+    mutating func takeUsage(after old: JobRecord?) -> UsageRecord? {
+        guard time != .epoch, !record.isParent else { return nil }
+        let now = UsageMeter(since: time, cpuTime: record.consumedCPUTime)
+        let goesOn = record.openMeter != nil && record.incarnationStarted == old?.incarnationStarted
+        var usage: UsageRecord?
+        if let old, let meter = old.openMeter {
+            let isCut = usesVersion10Rules && (record.demand != old.demand || time.day > meter.since.day)
+            guard !goesOn || isCut else { return nil }
+            usage = old.usage(from: meter, to: now, nodes: nodes, machines: machines)
+        }
+        record.meter = goesOn && usesVersion10Rules ? now : nil
+        guard record.state.isFinal, old?.state.isFinal != true else { return usage }
+        var last =
+            usage ?? UsageRecord(user: record.submitter, account: record.shareAccount.rawValue, start: time, end: time)
+        last.amounts.jobs = 1
+        last.amounts.failedJobs = record.state == .failed ? 1 : 0
+        last.amounts.deadlinesMet = record.keptDeadline == true ? 1 : 0
+        last.amounts.deadlinesMissed = record.keptDeadline == false ? 1 : 0
+        return last
+    }
+}
+
+extension JobTable {
+    /// What running jobs have used since their last usage records.
+    package func openUsage(at time: Timestamp, in cluster: JobContext) -> [UsageRecord] {
+        jobs(in: .active).compactMap { job in
+            guard !job.isParent, let meter = job.openMeter else { return nil }
+            let now = UsageMeter(since: time, cpuTime: job.consumedCPUTime)
+            return job.usage(from: meter, to: now, nodes: cluster.nodes, machines: cluster.machines)
+        }
+    }
+}

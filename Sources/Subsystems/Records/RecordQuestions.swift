@@ -1,0 +1,31 @@
+import ClusterModel
+import Replication
+import Storage
+import Transport
+
+extension Timestamp {
+    /// A bound of a request; nil for 0.
+    init?(bound seconds: Double, _ name: String) throws {
+        guard seconds != 0 else { return nil }
+        // Nanoseconds overflow in 2262.
+        guard seconds < 9e9 else { throw RPCFailure(.invalid, "\(name) must be a time before the year 2255") }
+        self.init(seconds: max(0, seconds))
+    }
+
+    /// The period from this time to a later one.
+    func period(until end: Timestamp) throws -> Range<Timestamp> {
+        guard self < end else { throw RPCFailure(.invalid, "the period is empty: since must be earlier than until") }
+        return self..<end
+    }
+}
+
+extension Replica {
+    /// Why an answer from this agent's records may be incomplete; empty if it is not.
+    nonisolated func warning(about series: RecordSeries) async throws -> String {
+        let hasGaps = try await !recordGaps(in: series).isEmpty
+        if let problem = await recordProblem { return "Recent records are missing. \(problem)" }
+        return hasGaps
+            ? "The node that answered lacks some older records. A voter fetches them from the other voters; ask again "
+                + "in a few minutes." : ""
+    }
+}

@@ -1,0 +1,140 @@
+import ClusterModel
+import ClusterState
+import ControlMessages
+import FoundationEssentials
+import Logging
+import Methods
+import Peers
+import Raft
+import Replication
+import ServiceLifecycle
+import Storage
+import SubsystemCore
+import SwiftProtobuf
+import Transport
+
+/// Fetches the records that this agent lacks, gives others what they lack, and deletes expired ones.
+///
+/// Only voters are asked: a worker could forge entries.
+actor RecordService: Service {
+    private let replica: Replica
+    private let link: any PeerLink
+    private let logger: Logger
+    private let now: @Sendable () -> Timestamp
+    /// Up to this log index nothing is missing.
+    private var complete: UInt64 = 0
+    /// Passes in a row in which every voter lacked the same records; one of them may be fetching them.
+    private var vainPasses = 0
+    /// The day before which everything is deleted.
+    private var expiredDay: Int64?
+
+    private static let vainPassLimit = 30
+    /// With fewer voters, the loss of one node could lose the only complete copy.
+    private static let sufficientVoters = 3
+
+    init(replica: Replica, link: any PeerLink, logger: Logger, now: @escaping @Sendable () -> Timestamp) {
+        (self.replica, self.link, self.logger, self.now) = (replica, link, logger, now)
+    }
+
+    func run() async throws {
+        await repeatUntilShutdown(every: .seconds(2), unless: replica.idleBackoff) {
+            await self.pass()
+            return .cluster
+        }
+    }
+
+    func answer(_ request: WireRecordFetchRequest) async throws -> WireRecordFetchReply {
+        guard let series = RecordSeries(rawValue: request.series), request.first < request.beyond else {
+            throw RPCFailure(.invalid, "name the series audit or usage, and a range of numbers")
+        }
+        let page = try await replica.recordStore().page(of: series, in: request.first..<request.beyond)
+        return try .with { $0.page = Data(try page?.packed() ?? []) }
+    }
+
+    private func pass() async {
+        do {
+            try await expire()
+            try await fillGaps()
+        } catch {
+            logger.debug("records.upkeep.failed", metadata: ["error": "\(error)"])
+        }
+    }
+
+    private func expire() async throws {
+        let oldest = now() - (await replica.state.access.recordRetention)
+        guard oldest.day != expiredDay else { return }
+        try await replica.recordStore().expire(before: oldest)
+        expiredDay = oldest.day
+    }
+
+    private func fillGaps() async throws {
+        let skipped = await replica.recordsSkippedThrough
+        guard skipped != complete else { return }
+        let (state, group) = (await replica.state, await replica.status)
+        let voters = group.membership.voters
+        guard voters.contains(group.member) || voters.count < Self.sufficientVoters else { return }
+        let others = voters.filter { $0 != group.member }.compactMap { state.node(withMember: $0.rawValue)?.node }
+        var lacking = RecordPage()
+        var failure: (any Error)?
+        for series in RecordSeries.allCases {
+            for gap in try await replica.recordGaps(in: series).ranges {
+                do {
+                    for range in try await fill(gap, of: series, from: others).ranges {
+                        lacking.cover(range, of: series)
+                    }
+                } catch { failure = error }
+            }
+        }
+        if let failure { throw failure }
+        if lacking != RecordPage() {
+            vainPasses += 1
+            guard voters == [group.member] || vainPasses >= Self.vainPassLimit else { return }
+            // Expected once after an upgrade from a release that kept no records.
+            logger.notice("records.unavailable", metadata: ["reason": "no voter has some older records"])
+            try await replica.recordStore().write(lacking)
+        }
+        (complete, vainPasses, expiredDay) = (skipped, 0, nil)
+    }
+
+    /// Returns the numbers that no voter has; throws if one that might have them did not answer.
+    private func fill(
+        _ gap: Range<UInt64>,
+        of series: RecordSeries,
+        from voters: [NodeID]
+    ) async throws -> RangeSet<UInt64> {
+        var rest = RangeSet(gap)
+        var failure: (any Error)?
+        for voter in voters.shuffled() {
+            do {
+                for range in rest.ranges {
+                    var next = range.lowerBound
+                    while next < range.upperBound,
+                        let page = try await fetch(next..<range.upperBound, of: series, from: voter)
+                    {
+                        let numbers = page.numbers(of: series)
+                        guard let beyond = numbers.ranges.last?.upperBound, beyond > next else { break }
+                        try await replica.recordStore().write(page)
+                        rest.subtract(numbers)
+                        (next, vainPasses) = (beyond, 0)
+                    }
+                }
+            } catch { failure = error }
+        }
+        if let failure, !rest.isEmpty { throw failure }
+        return rest
+    }
+
+    private func fetch(_ range: Range<UInt64>, of series: RecordSeries, from voter: NodeID) async throws -> RecordPage?
+    {
+        try Task.checkCancellation()
+        var request = WireRecordFetchRequest()
+        (request.series, request.first, request.beyond) = (series.rawValue, range.lowerBound, range.upperBound)
+        do {
+            let reply = try await link.call(.recordFetch, request, on: voter)
+            return reply.page.isEmpty ? nil : try RecordPage(packed: Array(reply.page))
+        } catch let failure as RPCFailure where failure.code == .unimplemented {
+            // A voter of 0.4.0 keeps no records.
+            return nil
+        }
+    }
+}

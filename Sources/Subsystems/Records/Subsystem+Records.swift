@@ -1,0 +1,44 @@
+package import ClusterModel
+import ControlMessages
+package import Logging
+import Methods
+package import Peers
+package import Replication
+package import SubsystemCore
+
+extension Subsystem {
+    /// Searches the audit log, reports usage, and keeps the records of both on this agent's disk.
+    package static func records(
+        replica: Replica,
+        link: any PeerLink,
+        logger: Logger,
+        now: @escaping @Sendable () -> Timestamp
+    ) -> Subsystem {
+        let service = RecordService(replica: replica, link: link, logger: logger, now: now)
+        let (audit, usage) = (AuditHandler(replica: replica, now: now), UsageHandler(replica: replica, now: now))
+        return Subsystem(
+            "records",
+            routes: [
+                Route(.auditSearch) { request, _ in try await audit.search(request) },
+                Route(.recordRetention, audit.setRetention),
+                Route(.usage) { request, _ in try await usage.report(request) },
+                Route(.recordFetch) { request, _ in try await service.answer(request) },
+            ],
+            services: [service],
+            problems: {
+                guard let problem = await replica.recordProblem else { return [] }
+                let message = "The audit log and usage records are not being saved. \(problem)"
+                return [Problem(Reason(.recordsProblem), message: message)]
+            }
+        )
+    }
+}
+
+extension Method<WireRecordFetchRequest, WireRecordFetchReply> {
+    /// Audit entries or usage records by their numbers; the log has told every node as much.
+    static let recordFetch = Self(.recordFetch, place: .here, right: .node, lane: .copies, lineage: .field(\.lineage))
+}
+
+extension Reason.Code {
+    static let recordsProblem = Self(rawValue: "recordsProblem")
+}

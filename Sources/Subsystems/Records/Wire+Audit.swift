@@ -1,0 +1,22 @@
+import ClusterModel
+package import ClusterState
+package import ControlMessages
+import Transport
+
+extension WireClusterEvent {
+    /// An entry of the audit log.
+    package init(_ entry: AuditEntry) {
+        self.init()
+        (timeUnixSeconds, source, index) = (entry.time.seconds, "audit", entry.sequence)
+        (by, sentence) = (entry.by, entry.what)
+        if let origin = entry.origin {
+            (agent, address, onWordOfAgent) = (origin.agent.rawValue, origin.address, !origin.isProved)
+        }
+        switch entry.subject {
+        case .job(let id, let name, let holder): (jobID, job, node) = (id.rawValue, name, holder?.rawValue ?? "")
+        case .node(let name), .address(let name): node = name.rawValue
+        case nil: break
+        }
+        if let reason = entry.reason { self.reason = reason.wire }
+    }
+}

@@ -1,0 +1,142 @@
+package import ClusterModel
+import StateCore
+
+/// Which audit entries are wanted; every filter that is given must match.
+package struct AuditQuery: Sendable {
+    /// Who did it.
+    package var by: String?
+    /// Words of the entry, or the names of its job and nodes.
+    package var object = ""
+    /// Any of these reason codes; empty for all.
+    package var kinds: [String] = []
+    package var period = Timestamp(rawValue: .min)..<Timestamp(rawValue: .max)
+    package var isOldestFirst = false
+    /// Only entries that come after this number in the chosen order.
+    package var cursor: UInt64?
+    /// A page has fewer if the entries are very long.
+    package var limit = 100
+
+    /// Matches everything.
+    package init() {}
+
+    /// Whether `object` has something to search for.
+    package var hasWords: Bool { !AuditTable.words(in: object).isEmpty }
+}
+
+/// Audit entries on disk.
+///
+/// What a search reads is in a narrow table of its own, so a scan of a million entries needs no index.
+enum AuditTable {
+    static let layout = """
+        CREATE TABLE IF NOT EXISTS audit (number INTEGER PRIMARY KEY, entry BLOB NOT NULL);
+        CREATE TABLE IF NOT EXISTS auditSearch (
+            number INTEGER PRIMARY KEY,
+            time INTEGER NOT NULL,
+            actor TEXT NOT NULL,
+            kind TEXT NOT NULL,
+            words TEXT NOT NULL
+        );
+        CREATE TABLE IF NOT EXISTS auditKind (kind TEXT PRIMARY KEY) WITHOUT ROWID;
+        """
+
+    /// The most words of a query that count.
+    private static let wordLimit = 8
+    /// Fits a frame.
+    private static let pageByteLimit = 700 << 10
+
+    static func write(_ entries: [AuditEntry], to database: Database) throws {
+        for entry in entries {
+            try database.execute(
+                "INSERT OR REPLACE INTO audit VALUES (?, ?)",
+                .number(entry.sequence),
+                .bytes(StateCoding.encode(entry))
+            )
+            try database.execute(
+                "INSERT OR REPLACE INTO auditSearch VALUES (?, ?, ?, ?, ?)",
+                .number(entry.sequence),
+                .integer(entry.time.rawValue),
+                .text(entry.by),
+                .text(entry.kind.rawValue),
+                .text(" " + words(of: entry).joined(separator: " ") + " ")
+            )
+        }
+        for kind in Set(entries.map(\.kind)) {
+            try database.execute("INSERT OR IGNORE INTO auditKind VALUES (?)", .text(kind.rawValue))
+        }
+    }
+
+    static func kinds(in database: Database) throws -> [String] {
+        try database.rows("SELECT kind FROM auditKind ORDER BY kind") { $0.text(0) }
+    }
+
+    static func read(_ range: Range<UInt64>, from database: Database) throws -> [AuditEntry] {
+        let sql = "SELECT entry FROM audit WHERE number >= ? AND number < ? ORDER BY number LIMIT 1000"
+        return try decoded(database.rows(sql, [.number(range.lowerBound), .number(range.upperBound)]) { $0.bytes(0) })
+    }
+
+    static func search(_ query: AuditQuery, in database: Database) throws -> (entries: [AuditEntry], next: UInt64?) {
+        var conditions = [query.isOldestFirst ? "number > ?" : "number < ?", "time >= ?", "time < ?"]
+        var values: [Database.Value] = [
+            .number(query.cursor ?? (query.isOldestFirst ? 0 : .max)), .integer(query.period.lowerBound.rawValue),
+            .integer(query.period.upperBound.rawValue),
+        ]
+        if let by = query.by {
+            conditions.append("actor = ?")
+            values.append(.text(by))
+        }
+        if !query.kinds.isEmpty {
+            conditions.append("instr(?, ' ' || kind || ' ')")
+            values.append(.text(" " + query.kinds.joined(separator: " ") + " "))
+        }
+        for word in words(in: query.object).prefix(wordLimit) {
+            conditions.append("instr(words, ?)")
+            values.append(.text(" \(word) "))
+        }
+        let sql = """
+            SELECT (SELECT entry FROM audit WHERE audit.number = auditSearch.number) FROM auditSearch
+            WHERE \(conditions.joined(separator: " AND ")) ORDER BY number \(query.isOldestFirst ? "" : "DESC") LIMIT ?
+            """
+        let found = try database.rows(sql, values + [.number(query.limit + 1)]) { $0.bytes(0) }
+        let entries = try decoded(found.prefix(query.limit))
+        return (entries, entries.count < found.count ? entries.last?.sequence : nil)
+    }
+
+    /// Deletes some of the oldest entries, and says how many.
+    static func expire(before time: Timestamp, in database: Database) throws -> Int {
+        let over = "SELECT number FROM (SELECT number, time FROM auditSearch ORDER BY number LIMIT 2000) WHERE time < ?"
+        for table in ["audit", "auditSearch"] {
+            try database.execute("DELETE FROM \(table) WHERE number IN (\(over))", .integer(time.rawValue))
+        }
+        return database.changedRowCount
+    }
+
+    /// At least one, and as many as fit a page.
+    private static func decoded(_ rows: some Sequence<[UInt8]>) throws -> [AuditEntry] {
+        var (entries, byteCount) = ([AuditEntry](), 0)
+        for bytes in rows {
+            byteCount += bytes.count
+            guard entries.isEmpty || byteCount <= pageByteLimit else { break }
+            entries.append(try StateCoding.decode(AuditEntry.self, from: bytes))
+        }
+        return entries
+    }
+
+    private static func words(of entry: AuditEntry) -> [String] {
+        var names = [entry.what, entry.reason?.node?.rawValue, entry.reason?.job?.rawValue]
+        switch entry.subject {
+        case .job(let id, let name, let node): names += [id.rawValue, name, node?.rawValue]
+        case .node(let node), .address(let node): names.append(node.rawValue)
+        case nil: break
+        }
+        var seen = Set<String>()
+        return words(in: names.compactMap(\.self).joined(separator: " ")).filter { seen.insert($0).inserted }
+    }
+
+    /// Names, paths and addresses stay whole, so that `web` does not find `web-2`.
+    static func words(in text: String) -> [String] {
+        text.lowercased().utf8.split { $0 <= 0x20 || "'\"`()[]{},;:=".utf8.contains($0) }.compactMap { bytes in
+            let word = bytes.last == UInt8(ascii: ".") ? bytes.dropLast() : bytes
+            return word.isEmpty ? nil : String(decoding: word, as: UTF8.self)
+        }
+    }
+}

@@ -1,0 +1,143 @@
+package import ClusterModel
+import Glibc
+package import StateCore
+
+/// The audit log and the usage records of the cluster, in a SQLite file of their own.
+///
+/// It grows far larger than the log's file, which is checked at every start and rewritten to erase secrets. It is
+/// opened at its first use, so an agent starts even if it is damaged.
+package final class RecordStore: Sendable {
+    private let pool: DatabasePool
+    private let file: String
+
+    private static let layout = """
+        CREATE TABLE IF NOT EXISTS held (series TEXT NOT NULL, first INTEGER NOT NULL, beyond INTEGER NOT NULL);
+        \(AuditTable.layout)
+        \(UsageTable.layout)
+        """
+
+    /// Nil keeps everything in memory.
+    init(folder: String?) {
+        file = folder.map { "\($0)/records.sqlite" } ?? DatabasePool.inMemory
+        pool = DatabasePool(path: file, layout: Self.layout)
+    }
+
+    /// Stores the records whose numbers are new, and returns when they are durable.
+    package func write(_ page: RecordPage) async throws {
+        try await using("write") { pool in
+            try await pool.write { database in
+                for series in RecordSeries.allCases where !page.numbers(of: series).isEmpty {
+                    let held = try Self.held(series, in: database)
+                    let new = page.numbers(of: series).subtracting(held)
+                    guard !new.isEmpty else { continue }
+                    switch series {
+                    case .audit: try AuditTable.write(page.audit.filter { new.contains($0.sequence) }, to: database)
+                    case .usage: try UsageTable.write(page.usage.filter { new.contains($0.number) }, to: database)
+                    }
+                    try database.execute("DELETE FROM held WHERE series = ?", .text(series.rawValue))
+                    for range in held.union(new).ranges {
+                        try database.execute(
+                            "INSERT INTO held VALUES (?, ?, ?)",
+                            .text(series.rawValue),
+                            .number(range.lowerBound),
+                            .number(range.upperBound)
+                        )
+                    }
+                }
+            }
+        }
+    }
+
+    /// The numbers that no other agent need be asked for: their records are here, unused or expired.
+    package func numbers(of series: RecordSeries) async throws -> RangeSet<UInt64> {
+        try await reading { try Self.held(series, in: $0) }
+    }
+
+    /// The first records that it has among some numbers, few enough for one message; nil if it has none of the numbers.
+    package func page(of series: RecordSeries, in wanted: Range<UInt64>) async throws -> RecordPage? {
+        try await reading { database in
+            guard let range = try Self.held(series, in: database).intersection(RangeSet(wanted)).ranges.first else {
+                return nil
+            }
+            var page = RecordPage()
+            let last: UInt64?
+            switch series {
+            case .audit:
+                page.add(try AuditTable.read(range, from: database))
+                last = page.audit.last?.sequence
+            case .usage:
+                page.usage = try UsageTable.read(range, from: database)
+                last = page.usage.last?.number
+            }
+            page.cover(range.lowerBound..<(last.map { $0 + 1 } ?? range.upperBound), of: series)
+            return page
+        }
+    }
+
+    /// The audit entries that match, and the cursor of the next page if there is one.
+    package func search(_ query: AuditQuery) async throws -> (entries: [AuditEntry], next: UInt64?) {
+        try await reading { try AuditTable.search(query, in: $0) }
+    }
+
+    /// The kinds of audit entries that were ever stored, sorted.
+    package func auditKinds() async throws -> [String] { try await reading(AuditTable.kinds) }
+
+    /// Adds the usage up to a log entry to a report; the state at that entry has the rest.
+    package func adding(to report: UsageReport, throughIndex index: UInt64) async throws -> UsageReport {
+        try await reading { try UsageTable.adding(to: report, below: RecordPage.usageNumber(at: index + 1), from: $0) }
+    }
+
+    /// Deletes the records of the days before that of `time`, in short transactions.
+    package func expire(before time: Timestamp) async throws {
+        let start = Timestamp(day: time.day)
+        try await using("tidy up") { pool in
+            while !Task.isCancelled,
+                try await pool.write({
+                    try AuditTable.expire(before: start, in: $0) + UsageTable.expire(before: start, in: $0) > 0
+                })
+            {}
+        }
+    }
+
+    /// Renames the file, if there is one; only before the first use.
+    func setAside() throws {
+        for suffix in ["-wal", "-shm", ""] where unsafe rename(file + suffix, file + ".old" + suffix) != 0 {
+            guard errno == ENOENT else { throw StorageError(.folder, "Cannot rename \(file). Move it aside.") }
+        }
+    }
+
+    func close() async { await pool.close() }
+
+    private static func held(_ series: RecordSeries, in database: Database) throws -> RangeSet<UInt64> {
+        let sql = "SELECT first, beyond FROM held WHERE series = ? AND 0 <= first AND first < beyond"
+        return RangeSet(
+            try database.rows(sql, [.text(series.rawValue)]) { UInt64($0.integer(0))..<UInt64($0.integer(1)) }
+        )
+    }
+
+    private func reading<Value: Sendable>(
+        _ body: @escaping @Sendable (Database) throws -> Value
+    ) async throws -> Value {
+        try await using("read") { pool in
+            // The writer creates the file.
+            try await pool.writeWithoutTransaction { _ in }
+            return try await pool.read(body)
+        }
+    }
+
+    private func using<Value>(_ verb: String, _ body: (DatabasePool) async throws -> Value) async throws -> Value {
+        do { return try await body(pool) } catch {
+            let failure = StorageError.from(error, doing: verb, file: file)
+            guard failure.code == .damaged else { throw failure }
+            throw StorageError(
+                .damaged,
+                "\(file) is damaged. Stop the agent, move the file aside and start the agent: it fetches the audit log "
+                    + "and the usage records from the other voters. Check the disk (`dmesg`, `smartctl`)."
+            )
+        }
+    }
+}
+
+extension Database.Value {
+    static func number(_ number: some BinaryInteger) -> Self { .integer(Int64(clamping: number)) }
+}

@@ -1,0 +1,69 @@
+package import ClusterModel
+package import StateCore
+
+/// Sums of usage over a period, in groups.
+package struct UsageReport: Sendable {
+    /// What rows are grouped by; days, weeks and months are those of UTC.
+    package enum Dimension: String, Sendable, CaseIterable {
+        case user, account, site, day, week, month
+    }
+
+    /// What the usage in a row has in common; a part that the report is not grouped by is zero or empty.
+    package struct Key: Sendable, Hashable {
+        /// The first day of the day, week or month.
+        package var day: Int64
+        package var user: String
+        package var account: String
+        package var site: String
+        /// Costs in different currencies are never added.
+        package var currency: String
+    }
+
+    let period: Range<Timestamp>
+    private let dimensions: Set<Dimension>
+    private let includes: @Sendable (Key) -> Bool
+    package private(set) var rows: [Key: UsageAmounts] = [:]
+
+    /// An empty report; `includes` is asked with all parts of a key.
+    package init(period: Range<Timestamp>, by dimensions: Set<Dimension>, includes: @escaping @Sendable (Key) -> Bool) {
+        (self.period, self.dimensions, self.includes) = (period, dimensions, includes)
+    }
+
+    /// Adds the part of a record that lies in the period.
+    package mutating func add(_ record: UsageRecord) { add(record, in: period) }
+
+    mutating func add(_ record: UsageRecord, in part: Range<Timestamp>) {
+        for (key, amounts) in record.days(in: part) { add(amounts, to: key) }
+    }
+
+    mutating func add(_ amounts: UsageAmounts, to key: Key) {
+        guard includes(key) else { return }
+        var group = key
+        if !dimensions.contains(.user) { group.user = "" }
+        if !dimensions.contains(.account) { group.account = "" }
+        if !dimensions.contains(.site) { group.site = "" }
+        group.day =
+            if dimensions.contains(.day) {
+                key.day
+            } else if dimensions.contains(.week) {
+                key.day - (CivilDate.weekday(ofDay: key.day) + 6) % 7
+            } else if dimensions.contains(.month) {
+                Timestamp(day: key.day).calendarMonth.lowerBound.day
+            } else {
+                0
+            }
+        rows[group, default: UsageAmounts()] += amounts
+    }
+}
+
+extension UsageRecord {
+    /// What it has on each day of a period.
+    func days(in period: Range<Timestamp>) -> [(UsageReport.Key, UsageAmounts)] {
+        guard !period.isEmpty, start < period.upperBound, end >= period.lowerBound else { return [] }
+        return (max(start, period.lowerBound).day...min(end, period.upperBound).day).compactMap { day in
+            let part = amounts(in: (Timestamp(day: day)..<Timestamp(day: day + 1)).clamped(to: period))
+            let key = UsageReport.Key(day: day, user: user.rawValue, account: account, site: site, currency: currency)
+            return part == UsageAmounts() ? nil : (key, part)
+        }
+    }
+}

@@ -1,0 +1,130 @@
+import ClusterModel
+import StateCore
+
+/// Usage records on disk, with their sums for each day.
+///
+/// A report reads the sums of its whole days, and single records only for the parts of days at its two ends.
+enum UsageTable {
+    /// In the order of ``UsageAmounts/fields``.
+    private static let figures = [
+        "cpuHours", "cpuUsedHours", "memoryHours", "gpuHours", "cost", "jobs", "failedJobs", "deadlinesMet",
+        "deadlinesMissed",
+    ]
+    private static let columns =
+        (["user", "account", "site", "currency"].map { "\($0) TEXT NOT NULL" } + figures.map { "\($0) REAL NOT NULL" })
+        .joined(separator: ", ")
+    private static let placeholders = String(repeating: ", ?", count: 4 + figures.count)
+
+    static let layout = """
+        CREATE TABLE IF NOT EXISTS usage (
+            number INTEGER PRIMARY KEY, began INTEGER NOT NULL, ended INTEGER NOT NULL, \(columns)
+        );
+        CREATE INDEX IF NOT EXISTS usage_by_end ON usage (ended, began);
+        CREATE TABLE IF NOT EXISTS usageDay (
+            day INTEGER NOT NULL, \(columns), PRIMARY KEY (day, user, account, site, currency)
+        ) WITHOUT ROWID;
+        """
+
+    private static let insertion = "INSERT INTO usage VALUES (?, ?, ?\(placeholders))"
+    private static let addition = """
+        INSERT INTO usageDay VALUES (?\(placeholders)) ON CONFLICT (day, user, account, site, currency)
+        DO UPDATE SET \(figures.map { "\($0) = \($0) + excluded.\($0)" }.joined(separator: ", "))
+        """
+
+    static func write(_ usage: [RecordPage.Usage], to database: Database) throws {
+        var sums: [UsageReport.Key: UsageAmounts] = [:]
+        for numbered in usage {
+            let record = numbered.record
+            let head: [Database.Value] = [
+                .number(numbered.number), .integer(record.start.rawValue), .integer(record.end.rawValue),
+            ]
+            let names = [record.user.rawValue, record.account, record.site, record.currency]
+            try database.forEachRow(insertion, head + values(names, record.amounts)) { _ in }
+            for (key, amounts) in record.days(in: .epoch..<Timestamp(day: record.end.day + 1)) {
+                sums[key, default: UsageAmounts()] += amounts
+            }
+        }
+        for (key, amounts) in sums {
+            let names = [key.user, key.account, key.site, key.currency]
+            try database.forEachRow(addition, [.integer(key.day)] + values(names, amounts)) { _ in }
+        }
+    }
+
+    static func read(_ range: Range<UInt64>, from database: Database) throws -> [RecordPage.Usage] {
+        let sql = "SELECT * FROM usage WHERE number >= ? AND number < ? ORDER BY number LIMIT 1000"
+        return try database.rows(sql, [.number(range.lowerBound), .number(range.upperBound)]) {
+            RecordPage.Usage(number: UInt64($0.integer(0)), record: record($0))
+        }
+    }
+
+    static func adding(to report: UsageReport, below number: UInt64, from database: Database) throws -> UsageReport {
+        var report = report
+        let period = report.period
+        let firstDay = (period.lowerBound - .nanoseconds(1)).day + 1
+        let days = firstDay..<max(firstDay, period.upperBound.day)
+        try database.forEachRow(
+            "SELECT * FROM usageDay WHERE day >= ? AND day < ?",
+            [.integer(days.lowerBound), .integer(days.upperBound)]
+        ) { row in
+            let key = UsageReport.Key(
+                day: row.integer(0),
+                user: row.text(1),
+                account: row.text(2),
+                site: row.text(3),
+                currency: row.text(4)
+            )
+            report.add(amounts(row, from: 5), to: key)
+        }
+        // The sums include records that were written after the caller took its state.
+        try database.forEachRow("SELECT * FROM usage WHERE number >= ?", [.number(number)]) { row in
+            var late = record(row)
+            for field in UsageAmounts.fields { late.amounts[keyPath: field].negate() }
+            report.add(late, in: Timestamp(day: days.lowerBound)..<Timestamp(day: days.upperBound))
+        }
+        let ends =
+            days.isEmpty
+            ? [period]
+            : [
+                period.lowerBound..<Timestamp(day: days.lowerBound),
+                Timestamp(day: days.upperBound)..<period.upperBound,
+            ]
+        for part in ends where !part.isEmpty {
+            try database.forEachRow(
+                "SELECT * FROM usage INDEXED BY usage_by_end WHERE ended >= ? AND began < ? AND number < ?",
+                [.integer(part.lowerBound.rawValue), .integer(part.upperBound.rawValue), .number(number)]
+            ) { report.add(record($0), in: part) }
+        }
+        return report
+    }
+
+    /// Deletes some of the oldest records, and says how many.
+    static func expire(before time: Timestamp, in database: Database) throws -> Int {
+        try database.execute("DELETE FROM usageDay WHERE day < ?", .integer(time.day))
+        try database.execute(
+            "DELETE FROM usage WHERE number IN (SELECT number FROM usage WHERE ended < ? LIMIT 2000)",
+            .integer(time.rawValue)
+        )
+        return database.changedRowCount
+    }
+
+    private static func values(_ names: [String], _ amounts: UsageAmounts) -> [Database.Value] {
+        names.map { .text($0) } + UsageAmounts.fields.map { .real(amounts[keyPath: $0]) }
+    }
+
+    private static func record(_ row: borrowing Database.Row) -> UsageRecord {
+        var record = UsageRecord(
+            user: UserID(rawValue: row.text(3)),
+            account: row.text(4),
+            start: Timestamp(rawValue: row.integer(1)),
+            end: Timestamp(rawValue: row.integer(2))
+        )
+        (record.site, record.currency, record.amounts) = (row.text(5), row.text(6), amounts(row, from: 7))
+        return record
+    }
+
+    private static func amounts(_ row: borrowing Database.Row, from first: Int32) -> UsageAmounts {
+        var amounts = UsageAmounts()
+        for (column, field) in zip(first..., UsageAmounts.fields) { amounts[keyPath: field] = row.real(column) }
+        return amounts
+    }
+}
