@@ -127,7 +127,7 @@ let layers: [[Target]] = [
                 ["JobModel", "ResourceSamples", "AccessRules", "Checkpointing", "LinuxSystem", "YAML"]
             ),
             module("ImageStore", ["Checkpointing", "COpenSSL", "CLZ4", "LinuxSystem", "Digests"]),
-            module("Tunnels", ["Overlay", "LinuxSystem"]),
+            module("Tunnels", ["Overlay", "LinuxSystem", "Digests"]),
             module("HAProxy", ["LinuxSystem"]),
             module("HTTPClient", ["CCurl", "LinuxSystem"]),
             module("Providers", ["CExpat", "LinuxSystem", "HTTPClient"]),
@@ -185,7 +185,7 @@ let layers: [[Target]] = [
                 "Jobs",
                 [
                     "ResourceSamples", "QoS", "Checkpointing", "Queueing", "Placement", "Storage", "Containers",
-                    "ImageStore", "GPU", "Copies",
+                    "ImageStore", "Tunnels", "GPU", "Copies",
                 ]
             ),
             module("Cluster", ["Placement", "Gossip", "Secrets", "Jobs"]),
@@ -203,8 +203,8 @@ let layers: [[Target]] = [
                 "Control",
                 [
                     "JobFile", "ResourceSamples", "Checkpointing", "Queueing", "Placement", "ServicePlanning", "SWIM",
-                    "YAML", "Storage", "ImageStore", "GPU", "Gossip", "Secrets", "Copies", "Jobs", "Cluster",
-                    "Certificates", "Records",
+                    "YAML", "Storage", "Containers", "ImageStore", "GPU", "Gossip", "Secrets", "Copies", "Jobs",
+                    "Cluster", "Certificates", "Records",
                 ]
             ),
             module(

@@ -18,7 +18,7 @@ import Testing
             ] {
                 #expect(status.contains(line))
             }
-            #expect(!FileSystem.exists(node.runtime.stage(of: running.id).path))
+            #expect(!FileSystem.exists(node.runtime.stage(of: running.id, isShifted: false).path))
         }
     }
 
@@ -91,13 +91,16 @@ import Testing
                 by: node.runtime.pathGuard(request.securityContext)
             )
             try await node.shell("mv in moved && ln -s ../other in")
-            let (folder, stage) = (try node.runtime.folder(of: request.id), node.runtime.stage(of: request.id))
+            let (folder, stage) = (
+                try node.runtime.folder(of: request.id), node.runtime.stage(of: request.id, isShifted: false)
+            )
             try folder.create(image: image, hostname: "a")
             try paths.mountRoot(of: image, in: folder)
-            try paths.stage(
+            try node.runtime.stage(
                 BundleBuilder(folder: folder, cgroupPath: "/").specification(for: request),
-                of: folder,
-                on: stage
+                paths,
+                of: request.id,
+                hasNetworkHook: false
             )
             let staged = try ContainerFolder.readSpecification(at: folder.stagedBundle + "/config.json")
             let source = try #require(staged.mounts.last?.source)

@@ -10,6 +10,7 @@
 #include <net/if.h>
 #include <sched.h>
 #include <signal.h>
+#include <stdio.h>
 #include <string.h>
 #include <sys/epoll.h>
 #include <sys/eventfd.h>
@@ -290,7 +291,70 @@ const unsigned long GODWIT_MS_NOATIME = MS_NOATIME;
 const int GODWIT_MNT_DETACH = MNT_DETACH;
 const int GODWIT_UMOUNT_NOFOLLOW = UMOUNT_NOFOLLOW;
 
+static int end_at_once(void *unused) { return unused != NULL; }
+
+static int open_of_process(pid_t pid, const char *name, int flags) {
+    char path[64];
+    snprintf(path, sizeof path, "/proc/%d/%s", (int)pid, name);
+    return open(path, flags | O_CLOEXEC);
+}
+
+static int write_map(pid_t pid, const char *name, const char *map) {
+    int file = open_of_process(pid, name, O_WRONLY);
+    if (file < 0) return -1;
+    ssize_t written = write(file, map, strlen(map));
+    int code = errno;
+    close(file);
+    errno = code;
+    return written < 0 ? -1 : 0;
+}
+
+int godwit_user_namespace(const char *map) {
+    // A process with threads cannot make one for itself. The child keeps its namespace until it is reaped.
+    _Alignas(16) char stack[16384];
+    sigset_t all, before;
+    sigfillset(&all);
+    pthread_sigmask(SIG_SETMASK, &all, &before);
+    pid_t child = clone(end_at_once, stack + sizeof stack, CLONE_NEWUSER | CLONE_VM | CLONE_VFORK | CLONE_FILES, NULL);
+    int namespace = -1;
+    if (child > 0 && write_map(child, "uid_map", map) == 0 && write_map(child, "gid_map", map) == 0) {
+        namespace = open_of_process(child, "ns/user", O_RDONLY);
+    }
+    int code = errno;
+    if (child > 0) waitpid(child, NULL, __WALL);
+    pthread_sigmask(SIG_SETMASK, &before, NULL);
+    errno = code;
+    return namespace;
+}
+
+int godwit_bind_mapped(const char *source, const char *target, int user_namespace) {
+    // The C library has these calls only since 2.36. Their numbers are the same on all architectures.
+    enum { call_open_tree = 428, call_move_mount = 429, call_mount_setattr = 442, tree_clone = 1, from_empty_path = 4 };
+    struct { uint64_t set, clear, propagation, user_namespace; } attributes = {
+        .set = 0x100000, .propagation = MS_PRIVATE, .user_namespace = (uint64_t)user_namespace  // MOUNT_ATTR_IDMAP
+    };
+    int tree = (int)syscall(call_open_tree, AT_FDCWD, source, tree_clone | O_CLOEXEC);
+    if (tree < 0) return -1;
+    long result = syscall(call_mount_setattr, tree, "", AT_EMPTY_PATH, &attributes, sizeof attributes);
+    if (result == 0) result = syscall(call_move_mount, tree, "", AT_FDCWD, target, from_empty_path);
+    int code = errno;
+    close(tree);
+    errno = code;
+    return (int)result;
+}
+
 int godwit_enter_network(int descriptor) { return setns(descriptor, CLONE_NEWNET); }
+
+int godwit_start_loopback(void) {
+    struct ifreq request = {.ifr_name = "lo", .ifr_flags = IFF_UP | IFF_LOOPBACK};
+    int any = socket(AF_INET, SOCK_DGRAM | SOCK_CLOEXEC, 0);
+    if (any < 0) return -1;
+    int result = ioctl(any, SIOCSIFFLAGS, &request);
+    int code = errno;
+    close(any);
+    errno = code;
+    return result;
+}
 
 int godwit_tap(const char *name) {
     struct ifreq request = {.ifr_flags = IFF_TAP | IFF_NO_PI};

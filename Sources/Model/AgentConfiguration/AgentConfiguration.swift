@@ -221,6 +221,8 @@ package struct ContainerLogConfiguration: Sendable, Equatable {
     package var fileSize: ByteCount = .mebibytes(16)
     /// Files kept for each container, the present one included.
     package var fileCount = 4
+    /// What the logs of one user's ended isolated containers may take on this node.
+    package var userLimit: ByteCount = .gibibytes(1)
 }
 
 /// The agent's own log.

@@ -160,6 +160,13 @@ extension ConfigurationField {
             "files",
             "Log files kept for each container, the current one included."
         ),
+        .bytes(
+            .containerLogs,
+            "userLimit",
+            \.containerLogs.userLimit,
+            .kibibytes(64) ... .gibibytes(1 << 20),
+            "Logs of ended isolated containers that are kept for each user; the oldest are removed first."
+        ),
     ]
 
     static let ending: [ConfigurationField] = [

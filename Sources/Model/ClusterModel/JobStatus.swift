@@ -45,6 +45,8 @@ package enum ContainerExit: Sendable, Codable, Equatable {
     case lost
     /// It was stopped because its machine shut down; version 10.
     case shutdown
+    /// Its node killed it for its use of the disk; `limit` is nil when the node's disk was nearly full; version 10.
+    case outOfDisk(used: ByteCount, limit: ByteCount?)
 
     /// Whether its node took it away, so that its end says nothing about the program.
     package var isInterruption: Bool { self == .fenced || self == .lost || self == .shutdown }

@@ -58,6 +58,8 @@ extension Reason.Code {
     package static let nodeShutdown = Self(rawValue: "nodeShutdown")
     /// The container is gone, and nobody saw it end.
     package static let containerLost = Self(rawValue: "containerLost")
+    /// It wrote more than `resources.disk`, or the most on a node whose disk was nearly full.
+    package static let outOfDisk = Self(rawValue: "outOfDisk")
 }
 
 extension ContainerExit {
@@ -71,6 +73,7 @@ extension ContainerExit {
         case .fenced: Reason(.fenced, node: node)
         case .shutdown: Reason(.nodeShutdown, node: node)
         case .lost: Reason(.containerLost, node: node)
+        case .outOfDisk(let used, _): Reason(.outOfDisk, node: node, numbers: ["usedBytes": Double(used.rawValue)])
         }
     }
 }

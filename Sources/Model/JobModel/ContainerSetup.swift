@@ -11,7 +11,7 @@ package struct ContainerSetup: Sendable, Codable, Equatable {
     package var hostname: String?
     /// The size of `/dev/shm`.
     package var sharedMemory: ByteCount?
-    /// What it writes on the node's disk; set aside, not enforced.
+    /// What it writes on the node's disk; set aside, and enforced if it is isolated.
     package var disk: ByteCount?
     /// Whether its program waits for a user's input and terminal; nil rather than false.
     package var isAttended: Bool?
@@ -33,6 +33,8 @@ package struct ContainerSetup: Sendable, Codable, Equatable {
     package var addedCapabilities: [String]?
     /// Likewise, or `ALL`.
     package var droppedCapabilities: [String]?
+    /// Whether it is kept apart from its node and from other accounts; set by admission, not by a key; version 10.
+    package var isIsolated: Bool?
 
     /// That of a job that says nothing.
     package init() {}
@@ -104,6 +106,12 @@ extension JobSpecification {
         get { givenContainer ?? ContainerSetup() }
         set { givenContainer = newValue == ContainerSetup() ? nil : newValue }
     }
+
+    /// Whether it has its own network and user namespace, and limits on its disk and logs.
+    package var isIsolated: Bool { givenContainer?.isIsolated == true }
+
+    /// Whether it is isolated without an address, and so can connect only to itself.
+    package var hasOnlyLoopback: Bool { isIsolated && network == nil }
 
     /// The vCPUs that its node must have; nil when any node will do.
     package var requiredCPUs: VCPUCount? { givenContainer?.requiresCPUs == true ? resources.cpus : nil }

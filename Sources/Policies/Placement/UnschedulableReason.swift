@@ -215,7 +215,10 @@ package enum UnschedulableReason: Sendable, Equatable {
     /// What keeps a job that has an address of its own from a node.
     private static func network(to job: PlacementCandidate, on node: NodeView) -> UnschedulableReason? {
         guard let wanted = job.specification.network else { return nil }
-        guard let network = node.record.network else { return .bridge }
+        // The firewall does not see what passes a bridge that was made by hand.
+        guard let network = node.record.network, network.isRouted == true || !job.specification.isIsolated else {
+            return .bridge
+        }
         if let address = job.address {
             return network.keeps(address) ? nil : .subnet(network.subnet, wanted: "\(address)")
         }

@@ -82,6 +82,8 @@ struct Shim {
                 fail("cannot make a pipe: error \(errno)")
             }
             _ = godwit_set_blocking(ends.0, 0)
+            // A program that is not the node's root opens them again as /dev/stdout.
+            _ = fchmod(ends.1, 0o666)
             streams.append(OutputStream(name: name, descriptor: ends.0))
             writing.append(ends.1)
         }

@@ -135,7 +135,7 @@ extension AccessPolicy {
 
     /// Judges the import of a checkpoint by a user who is no administrator.
     package func admitImport(by user: UserID) throws(AccessDenial) {
-        guard isClosed(.paths) else { return }
+        guard isClosed(.paths) || isClosed(.privacy) else { return }
         throw AccessDenial(
             "A checkpoint can name any Unix user and any path, so its import needs the admin role, which \(user) lacks.",
             remedy: "Ask an administrator who trusts the file to import it."

@@ -86,7 +86,7 @@ extension JobRecord {
         guard let routedAddress, let node else { return nil }
         var placed = PlacedAddress(address: routedAddress, node: node, job: id, name: networkName)
         placed.isArriving = migration?.phase == .handedOver
-        placed.owner = submitter
+        (placed.owner, placed.account, placed.isIsolated) = (submitter, shareAccount, specification.isIsolated)
         return placed
     }
 

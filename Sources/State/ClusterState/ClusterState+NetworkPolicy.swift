@@ -1,30 +1,61 @@
-import JobModel
+package import JobModel
 
 // Rules, guests and names of the cluster's network.
 extension ClusterState {
-    /// The names below `godwit` as a file of hosts(5); a job without an address of its own has that of its node.
+    /// The names below `godwit` as files of hosts(5): one for isolated containers, and one for everybody else.
     ///
-    /// The name of a service has the addresses of its ready instances.
-    package func hosts(in plan: NetworkPlan) -> String {
-        var text = ""
-        func add(_ labels: [String], _ address: IPv4Address?, isRouted: Bool = true) {
-            guard let address, labels.allSatisfy(isLabel) else { return }
-            let name = labels.joined(separator: ".")
-            text += "\(address) \(name).godwit\n" + (isRouted ? "\(plan.settings.ipv6(address)) \(name).godwit\n" : "")
+    /// A job without an address of its own has that of its node, and a service those of its ready instances. Each job
+    /// also has names in its owner's domain, which only the owner's containers know; an isolated job has no others.
+    package func hosts(
+        in plan: NetworkPlan,
+        domain: (UserID) throws -> String
+    ) rethrows -> (shared: String, isolated: String) {
+        func lines(_ names: [String], _ address: IPv4Address, isRouted: Bool = true) -> String {
+            let text = names.joined(separator: " ")
+            return "\(address) \(text)\n" + (isRouted ? "\(plan.settings.ipv6(address)) \(text)\n" : "")
         }
-        var nodes: [NodeID?: IPv4Address] = [:]
+        var (nodes, shared) = ([NodeID?: IPv4Address](), "")
         for member in plan.members {
             nodes[member.node] = member.address
-            add([member.node.rawValue, member.site.rawValue], member.address)
+            guard isLabel(member.node.rawValue), isLabel(member.site.rawValue) else { continue }
+            shared += lines(["\(member.node).\(member.site).godwit"], member.address)
         }
+        var isolated = shared
         for job in activeJobs where job.instance == nil || job.isServing {
-            add(
-                [job.networkName],
-                job.address?.address ?? nodes[job.node],
-                isRouted: job.address?.isRouted ?? true
-            )
+            guard isLabel(job.networkName), !job.specification.hasOnlyLoopback,
+                let address = job.address?.address ?? nodes[job.node]
+            else { continue }
+            let (name, own, isRouted) = (job.networkName, try domain(job.submitter), job.address?.isRouted ?? true)
+            // Resolvers append their search domain to `NAME.godwit` too, when that is not found.
+            var hidden = ["\(name).\(own)", "\(name).godwit.\(own)"]
+            if !job.specification.isIsolated {
+                shared += lines(["\(name).godwit", hidden[0]], address, isRouted: isRouted)
+                hidden = []
+            }
+            hidden += try namesByRules(of: job, in: plan, domain: domain)
+            // A reverse lookup gives the first name of an address, which must tell nothing.
+            let neutral = "\(address)".replacing(".", with: "-") + ".godwit"
+            if !hidden.isEmpty { isolated += lines([neutral] + hidden, address, isRouted: isRouted) }
         }
-        return text
+        return (shared, isolated)
+    }
+
+    /// `NAME.OWNER` in the domains of the users whose isolated containers a rule lets talk to this very job.
+    private func namesByRules(
+        of job: JobRecord,
+        in plan: NetworkPlan,
+        domain: (UserID) throws -> String
+    ) rethrows -> [String] {
+        var users: Set<UserID> = []
+        for rule in perimeter.rules where !rule.denies && rule.to == .job(job.networkName, of: job.submitter) {
+            switch rule.from {
+            case .job(_, let user): users.insert(user)
+            case .account(let name): users.formUnion(plan.containers.filter { $0.account == name }.compactMap(\.owner))
+            case .containers: users.formUnion(plan.containers.compactMap(\.owner))
+            default: break
+            }
+        }
+        return try users.sorted().map { "\(job.networkName).\(job.submitter).\(try domain($0))" }
     }
 
     mutating func accept(_ command: NetworkPolicyCommand) throws(Refusal) -> Acceptance {

@@ -54,6 +54,14 @@ package struct ExitDiagnosis: Sendable, Equatable {
                 + "cannot run twice."
         case .shutdown:
             sentence = "It was stopped because its node shut down."
+        case .outOfDisk(let used, let limit?):
+            sentence =
+                "It was killed because its files and log took \(used), more than its limit of \(limit). Raise "
+                + "`resources.disk`, or make the program write less."
+        case .outOfDisk(let used, nil):
+            sentence =
+                "It was killed because its node's disk was nearly full, and its files and log took \(used). Reserve "
+                + "space with `resources.disk`, or make the program write less."
         case .lost:
             sentence =
                 "Its container was lost: the machine, its disk or the container's supervisor failed, or the rest of its memory "
@@ -68,7 +76,7 @@ package struct ExitDiagnosis: Sendable, Equatable {
     package static func isLoss(_ exit: ContainerExit) -> Bool {
         switch exit {
         case .fenced, .lost, .shutdown, .signalled(number: 9, isOutOfMemory: false): true
-        case .exited, .signalled, .notStarted: false
+        case .exited, .signalled, .notStarted, .outOfDisk: false
         }
     }
 

@@ -15,6 +15,9 @@ extension JobTable {
         guard let network else {
             return "the node has no bridge for containers with an address of their own (network.bridge)"
         }
+        if record.specification.isIsolated, network.isRouted != true {
+            return "the node has a bridge of its own (network.bridge), which does not keep accounts apart"
+        }
         if let address = record.address {
             return network.keeps(address)
                 ? nil : "it has the address \(address), and the node's bridge is in \(network.subnet)"

@@ -27,6 +27,8 @@ package struct Firewall: Sendable, Equatable {
         "10.0.0.0/8", "172.16.0.0/12", "192.168.0.0/16", "100.64.0.0/10", "169.254.0.0/16", "fc00::/7", "fe80::/10",
     ].compactMap { IPPrefix($0) }
 
+    private static let namePorts = [53, NetworkSettings.privateNamePort].map { $0...$0 }
+
     /// The bridges of Docker, Podman, libvirt, LXC, LXD and Incus.
     private static let bridgesOfOtherEngines = [
         "docker*", "br-*", "podman*", "cni-podman*", "virbr*", "lxcbr*", "lxdbr*", "incusbr*",
@@ -55,6 +57,7 @@ package struct Firewall: Sendable, Equatable {
             "set senders {\ntype ether_addr . ipv6_addr\n\(elements)}\n",
             set("containers", plan.sites.flatMap { settings.both($0.subnet) }),
             set("here", here.flatMap { settings.both($0) }),
+            set("isolated", addresses(of: plan.containers.filter(\.isIsolated))),
             set("cluster", plan.containerNetworks),
             set("routed", plan.containerNetworks + lans),
             set("guarded", plan.containerNetworks + lans + nodes + Self.privateNetworks),
@@ -110,6 +113,14 @@ package struct Firewall: Sendable, Equatable {
             ),
             chain("output", ["type filter hook output priority filter", link, probes], ours("oifname", "goto judge")),
             chain(
+                "names",
+                [
+                    "type nat hook prerouting priority dstnat",
+                    "ip saddr @isolated_ip ip daddr \(plan.settings.gateway) meta l4proto { tcp, udp } th dport 53 "
+                        + "dnat ip to \(plan.settings.gateway):\(NetworkSettings.privateNamePort)",
+                ]
+            ),
+            chain(
                 "leaving",
                 ["type nat hook postrouting priority srcnat"],
                 both { "\($0) saddr @cluster_\($0) \($0) daddr != @routed_\($0) masquerade" }
@@ -133,12 +144,12 @@ package struct Firewall: Sendable, Equatable {
     }
 
     private var judgement: [String] {
-        let defaults = [
-            SiteRule(from: .containers, to: .containers), SiteRule(from: .containers, to: .names),
-            SiteRule(from: .guests, to: .names),
-        ]
-        // Where nothing is denied the order does not matter, and most packets are done with the first line.
-        let all = rules.contains(where: \.denies) ? rules + defaults : defaults + rules
+        func all(isAnswer: Bool) -> [String] {
+            let given = rules.flatMap { lines(of: $0, isAnswer: isAnswer) }
+            // Where nothing is denied the order does not matter, and most packets are done with the first line.
+            return rules.contains(where: \.denies)
+                ? given + defaults(isAnswer: isAnswer) : defaults(isAnswer: isAnswer) + given
+        }
         // For plain hosts that ignore ICMP; the kernel only ever lowers it.
         let clamp = "tcp flags & syn == syn tcp option maxseg size set"
         let errors = "destination-unreachable, time-exceeded, parameter-problem"
@@ -154,15 +165,48 @@ package struct Firewall: Sendable, Equatable {
             ),
             chain(
                 "asks",
-                all.flatMap { lines(of: $0, isAnswer: false) },
-                both { "\($0) saddr @containers_\($0) \($0) daddr != @guarded_\($0) accept" }
+                all(isAnswer: false),
+                both {
+                    "\($0) saddr @containers_\($0) \($0) saddr != @isolated_\($0) \($0) daddr != @guarded_\($0) accept"
+                },
+                // Only what is forwarded: the node itself may have public addresses.
+                both { "\($0) saddr @isolated_\($0) \($0) daddr != @guarded_\($0) meta oif != 0 accept" }
             ),
-            chain("answers", all.flatMap { lines(of: $0, isAnswer: true) }),
+            chain("answers", all(isAnswer: true)),
         ]
     }
 
+    /// What is allowed without a rule: an isolated container may begin only with those of its own account.
+    private func defaults(isAnswer: Bool) -> [String] {
+        let accounts = Dictionary(grouping: plan.containers.filter(\.isIsolated), by: \.account).values
+            .filter { $0.count > 1 }.sorted { $0[0].address < $1[0].address }
+        let (from, to) = isAnswer ? ("daddr", "saddr") : ("saddr", "daddr")
+        let amongContainers = ["ip", "ip6"].flatMap { family -> [String] in
+            let ends =
+                "\(family) \(from) @containers_\(family) \(family) \(from) != @isolated_\(family) "
+                + "\(family) \(to) @containers_\(family)"
+            // Any datagram to a high port looks like an answer, so an isolated container sends none without a rule.
+            let kinds =
+                !isAnswer
+                ? [""]
+                : [
+                    Self.match(.tcp(1 ... .max), family, isAnswer: true), Self.match(.ping, family, isAnswer: true),
+                    "\(family) saddr != @isolated_\(family) " + Self.match(.udp(1 ... .max), family, isAnswer: true),
+                ]
+            let within = isAnswer ? [] : accounts.compactMap { Self.list(addresses(of: $0), family) }
+            return kinds.map { "\(ends) \($0)\($0.isEmpty ? "" : " ")accept" }
+                + within.map { "\(family) saddr \($0) \(family) daddr \($0) accept" }
+        }
+        let names = [SiteRule(from: .containers, to: .names), SiteRule(from: .guests, to: .names)]
+        return amongContainers + names.flatMap { lines(of: $0, isAnswer: isAnswer) }
+    }
+
+    private func addresses(of containers: [PlacedAddress]) -> [IPPrefix] {
+        containers.flatMap { plan.settings.both($0.address) }
+    }
+
     private func lines(of rule: SiteRule, isAnswer: Bool) -> [String] {
-        let ports = rule.to == .names ? [.udp(53...53), .tcp(53...53), .ping] : rule.ports
+        let ports = rule.to == .names ? Self.namePorts.flatMap { [.udp($0), .tcp($0)] } + [.ping] : rule.ports
         // Who may not begin may still answer, but not at a port that is denied by its number.
         let verdict = !rule.denies ? "accept" : ports.isEmpty ? "return" : "drop"
         return ["ip", "ip6"].flatMap { family -> [String] in
@@ -183,7 +227,7 @@ package struct Firewall: Sendable, Equatable {
         case (.udp(let range), false): "udp dport \(range.text)"
         case (.tcp(let range), true): "tcp sport \(range.text) tcp flags & (syn | ack) != syn"
         // To the ports that systems give to clients; resolvers draw theirs from more (RFC 5452).
-        case (.udp(let range), true): "udp sport \(range.text) udp dport >= \(range == 53...53 ? 1024 : 32768)"
+        case (.udp(let range), true): "udp sport \(range.text) udp dport >= \(namePorts.contains(range) ? 1024 : 32768)"
         case (.ping, _): "\(family == "ip" ? "icmp" : "icmpv6") type echo-\(isAnswer ? "reply" : "request")"
         }
     }
@@ -199,9 +243,8 @@ package struct Firewall: Sendable, Equatable {
         case .site(let name): prefixes = plan.site(name).map { settings.both($0.subnet) + $0.lans } ?? []
         case .guest(let name): prefixes = plan.guests.filter { $0.name == name }.flatMap { settings.both($0.address) }
         case .job(let name, let owner):
-            prefixes = plan.containers.filter { $0.name == name && $0.owner == owner }.flatMap {
-                settings.both($0.address)
-            }
+            prefixes = addresses(of: plan.containers.filter { $0.name == name && $0.owner == owner })
+        case .account(let account): prefixes = addresses(of: plan.containers.filter { $0.account == account })
         // Else IPv6 would be a way around what is denied.
         case .network(let prefix):
             prefixes = prefix.address.ipv4.map { settings.both(IPv4Prefix($0, length: prefix.length)) } ?? [prefix]

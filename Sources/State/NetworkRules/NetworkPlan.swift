@@ -35,6 +35,10 @@ package struct PlacedAddress: Sendable, Hashable {
     package var name: String
     /// The job's.
     package var owner: UserID?
+    /// The job's.
+    package var account: AccountID?
+    /// Whether it reaches only its account's containers and the internet, unless a rule allows more.
+    package var isIsolated = false
     /// Whether the container is still on its way there.
     package var isArriving = false
 

@@ -17,7 +17,9 @@ package enum NetworkPolicyCommand: SubsystemCommand {
         case addSiteRule, removeSiteRule, addGuest, removeGuest, expireGuests, reportEntrance
     }
 
-    package var requiredVersion: Int { 9 }
+    package var requiredVersion: Int {
+        if case .addSiteRule(let rule, _, _) = self, rule.namesAccount { 10 } else { 9 }
+    }
 
     package var time: Timestamp? {
         switch self {

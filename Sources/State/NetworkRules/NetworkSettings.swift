@@ -2,6 +2,9 @@ package import ClusterModel
 
 /// What holds for the whole of the cluster's network.
 package struct NetworkSettings: Sendable, Codable, Equatable {
+    /// The port at ``gateway`` to which the DNS queries of isolated containers are redirected.
+    package static let privateNamePort: UInt16 = 7453
+
     /// Cut into blocks: the first is the cluster's own, and each site gets one of the others.
     package var range = IPv4Prefix(IPv4Address(rawValue: 0x0AD0_0000), length: 12)
     /// An address of IPv6 is these 96 bits and that of IPv4.

@@ -14,12 +14,15 @@ package struct SiteRule: Sendable, Codable, Equatable {
         case guest(String)
         /// While it has an address of its own; with its owner, since anybody may take a name that is free.
         case job(String, of: UserID)
+        /// The containers of an account's jobs; version 10.
+        case account(AccountID)
         case network(IPPrefix)
 
         /// Reads what `description` writes, and a bare address.
         package init?(_ text: String) {
             let name = String(text.drop { $0 != ":" }.dropFirst())
-            var named: [Party] = isLabel(name) ? [.site(SiteID(rawValue: name)), .guest(name)] : []
+            var named: [Party] =
+                isLabel(name) ? [.site(SiteID(rawValue: name)), .guest(name), .account(AccountID(rawValue: name))] : []
             let words = name.split(separator: "/").map(String.init)
             if words.count == 2, words.allSatisfy(isLabel) { named = [.job(words[1], of: UserID(rawValue: words[0]))] }
             let known = ([.containers, .guests, .names] + named).first { $0.description == text }
@@ -34,6 +37,7 @@ package struct SiteRule: Sendable, Codable, Equatable {
             case .names: "names"
             case .site(let name): "site:\(name)"
             case .guest(let name): "guest:\(name)"
+            case .account(let name): "account:\(name)"
             case .job(let name, let owner): "job:\(owner)/\(name)"
             case .network(let prefix): prefix == IPPrefix(prefix.address) ? "\(prefix.address)" : "\(prefix)"
             }
@@ -83,6 +87,8 @@ package struct SiteRule: Sendable, Codable, Equatable {
     package init(from: Party, to: Party, ports: [Port] = [], denies: Bool = false) {
         (self.from, self.to, self.ports, self.denies) = (from, to, ports, denies)
     }
+
+    var namesAccount: Bool { [from, to].contains { if case .account = $0 { true } else { false } } }
 
     /// All but its number, for people.
     package var sentence: String {

@@ -75,6 +75,7 @@ package enum AgentProgram {
         probe.stateFolder = configuration.folders.state
         var result = await NodeProbe(probe).run()
         result.capabilities.append(await ContainerBridge.capability(configuration.network.bridge))
+        result.capabilities.append(UserNamespace.capability(in: configuration.folders.state))
         result.capabilities.append(await GPUInventory().capability())
         return result
     }

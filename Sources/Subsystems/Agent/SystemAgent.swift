@@ -7,6 +7,7 @@ import SubsystemCore
 import Certificates
 import Cluster
 import JobModel
+import ClusterState
 import Containers
 import Control
 import Copies
@@ -93,6 +94,11 @@ struct SystemAgent: Sendable {
             network: (SystemNetwork(), configuration),
             filter: Nftables(),
             nameServer: Dnsmasq(addressFile: SystemContainerHost.containersConfiguration(configuration).nameServerFile),
+            isolatedNameServer: Dnsmasq(
+                addressFile: configuration.folders.runtime + "/isolated-name-server",
+                port: NetworkSettings.privateNamePort
+            ),
+            userDomain: { try host.userDomains.domain(of: $0) },
             hasCheckpointDisk: { images.disk.absence() == nil },
             migrationFacts: { host.migrationFacts(of: $0) },
             containers: JobContainers(

@@ -4,8 +4,15 @@ import Placement
 
 // Whether this node is what a job asks for.
 extension NodeController {
-    /// Says so when every node that may run a job, and every machine class, has fewer vCPUs than it asks for.
+    /// Says so when a job gets less than its owner may expect: fewer vCPUs, or no network.
     package nonisolated func sizeWarning(_ job: JobSpecification, _ state: ClusterState) -> String? {
+        let network = job.hasOnlyLoopback ? "\(job.name) gets \(JobEvent.onlyLoopbackText)" : nil
+        let warnings = [cpuWarning(job, state), network].compactMap(\.self)
+        return warnings.isEmpty ? nil : warnings.joined(separator: "; ")
+    }
+
+    /// Says so when every node that may run a job, and every machine class, has fewer vCPUs than it asks for.
+    private nonisolated func cpuWarning(_ job: JobSpecification, _ state: ClusterState) -> String? {
         var anySize = job
         anySize.container.requiresCPUs = nil
         let usable = state.nodes.filter {

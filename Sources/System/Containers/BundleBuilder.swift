@@ -17,6 +17,8 @@ struct BundleBuilder {
     var account: Account?
     /// Godwit's own, hidden where the node's folders show them.
     var privatePaths: [String] = []
+    /// Whether it gets a user namespace.
+    var hasUserNamespace = false
 
     /// Everything but what a restore changes; checks what can be checked before runc would fail on it.
     func specification(for request: StartRequest) throws -> RuntimeSpecification {
@@ -77,7 +79,7 @@ struct BundleBuilder {
             let index = request.environment.last { $0.name == "GODWIT_TASK_INDEX" }?.value ?? ""
             words = InitProcess.redirecting(words, from: input.replacing("$GODWIT_TASK_INDEX", with: index))
         }
-        return RuntimeSpecification(
+        var specification = RuntimeSpecification(
             process: .init(
                 user: user,
                 args: words,
@@ -110,6 +112,12 @@ struct BundleBuilder {
                 readonlyPaths: Self.readonlyPaths
             )
         )
+        if hasUserNamespace {
+            try specification.addUserNamespace(deviceGroups: devices.groups)
+        } else if request.isolation != nil, networkPath == nil {
+            specification.addNetworkNamespace()
+        }
+        return specification
     }
 
     private func requireInit() throws {
@@ -141,8 +149,10 @@ struct BundleBuilder {
         networkPath: String? = nil
     ) -> RuntimeSpecification {
         var specification = dumped
-        specification.linux.namespaces.removeAll { $0.type == "network" }
-        if let networkPath { specification.linux.namespaces.append(.init(type: "network", path: networkPath)) }
+        if !dumped.makesNetwork {
+            specification.linux.namespaces.removeAll { $0.type == "network" }
+            if let networkPath { specification.linux.namespaces.append(.init(type: "network", path: networkPath)) }
+        }
         // The dumped container's folder, perhaps of another node.
         let old = FileSystem.parent(of: FileSystem.parent(of: dumped.root.path))
         specification.root.path = folder.rootMount

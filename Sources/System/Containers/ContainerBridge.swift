@@ -98,11 +98,13 @@ struct ContainerLink: Sendable {
 
     /// Makes namespace and interfaces, which are not connected to the bridge yet; what of it was there before is
     /// removed first.
-    func make(_ network: ContainerNetwork) async throws {
+    ///
+    /// With a `process`, its namespace gets the name instead of a new one.
+    func make(_ network: ContainerNetwork, inNamespaceOf process: Int32? = nil) async throws {
         try await remove()
         let own = Self.text(network.hardwareAddress)
         if network.routed == nil { try await keepAddressOfBridge() }
-        try await run("ip", ["netns", "add", namespace])
+        try await run("ip", process.map { ["netns", "attach", namespace, "\($0)"] } ?? ["netns", "add", namespace])
         try await run(
             "ip",
             in: bridge.namespace,
@@ -111,10 +113,7 @@ struct ContainerLink: Sendable {
                 "link set \(host) up" + (network.routed.map { " mtu \($0.mtu)" } ?? ""),
             ]
         )
-        // So that ping(8) works without CAP_NET_RAW, for every user.
-        try? await NetworkNamespace.run(in: namespace) { () throws(SystemError) in
-            try FileSystem.writeValue("0 2147483647", to: "/proc/sys/net/ipv4/ping_group_range")
-        }
+        try? await NetworkNamespace.run(in: namespace) { Self.allowPing() }
         if let routed = network.routed, let gateway = network.gateway {
             return try await configure(network.address.address, gateway: gateway, routed)
         }
@@ -124,6 +123,9 @@ struct ContainerLink: Sendable {
         if let gateway = network.gateway { lines.append("route add default via \(gateway)") }
         try await run("ip", in: namespace, lines)
     }
+
+    /// Lets ping(8) work without CAP_NET_RAW for every user, in the namespace of the calling thread.
+    static func allowPing() { try? FileSystem.writeValue("0 2147483647", to: "/proc/sys/net/ipv4/ping_group_range") }
 
     /// Gives the container single addresses and one neighbour, all of which are as good on any other node.
     private func configure(_ address: IPv4Address, gateway: IPv4Address, _ routed: RoutedNetwork) async throws {

@@ -41,6 +41,8 @@ struct ContainerFolder: Sendable, Equatable {
     var pagesMark: String { "\(path)/pages" }
     /// CPU time of its cgroup, in nanoseconds, that went into the restore.
     var restoreTime: String { "\(path)/restore-time" }
+    /// Exists when the container was killed for its use of the disk.
+    var diskMark: String { "\(path)/disk-excess" }
     func network(_ file: String) -> String { "\(path)/etc/\(file)" }
 
     /// What the agent notes about a container beside its bundle.
@@ -53,6 +55,7 @@ struct ContainerFolder: Sendable, Equatable {
         var devices: [String]?
         /// The network of its own; nil means the node's.
         var network: ContainerNetwork?
+        var isolation: ContainerIsolation?
         /// The boot in which it was made; nil when an older agent did.
         ///
         /// What is missing on the disk after a crash of the machine says nothing.
@@ -66,7 +69,8 @@ struct ContainerFolder: Sendable, Equatable {
         image: PreparedImage,
         hostname: String,
         network: ContainerNetwork? = nil,
-        nameServerFile: String? = nil
+        nameServerFile: String? = nil,
+        isIsolated: Bool = false
     ) throws {
         guard !FileSystem.exists(path) else {
             throw ContainerError(
@@ -87,7 +91,10 @@ struct ContainerFolder: Sendable, Equatable {
             }
             let server = nameServerFile.flatMap { try? FileSystem.readLine($0) }
             for file in ["hosts", "resolv.conf", "hostname"] {
-                let content = NameFiles.content(of: file, hostname: hostname, network: network, server: server)
+                let content =
+                    isIsolated && network == nil
+                    ? NameFiles.content(of: file, withLoopbackOnly: hostname)
+                    : NameFiles.content(of: file, hostname: hostname, network: network, server: server)
                 try FileSystem.writeReadable(Array(content.utf8), to: self.network(file))
                 try FileSystem.writeReadable([], to: "\(skeleton)/etc/\(file)")
             }
@@ -97,18 +104,43 @@ struct ContainerFolder: Sendable, Equatable {
     /// Mounts the image with the writable layer over it.
     ///
     /// `volatile`: the layer lives no longer than the container, so its writes need not be forced to disk.
-    func mountRoot(image: PreparedImage) throws {
+    func mountRoot(image: PreparedImage, mappedBy map: IDMap? = nil) throws {
         try explaining("mounting the container's root file system") { () throws(SystemError) in
-            // A layer that was copied must not refer to inodes of another file system, and a rename must not leave a
-            // redirection.
-            try Mounts.overlay(
-                on: rootMount,
-                lower: (FileSystem.exists(sharedFiles) ? [sharedFiles] : []) + [image.rootFolder, skeleton],
-                upper: upper,
-                work: work,
-                extraOptions: ["volatile", "index=off", "metacopy=off", "redirect_dir=off", "xino=off"]
-            )
+            try mountLayers(over: image.rootFolder, mappedBy: map, mayLackMap: image.key.isOfFolder)
         }
+    }
+
+    /// With a map the layers keep the container's own IDs on disk, so images, checkpoints and output need no chown.
+    func mountLayers(over image: String, mappedBy map: IDMap?, mayLackMap: Bool = false) throws(SystemError) {
+        var (image, layers) = (image, self)
+        let shifted = (layers: ContainerFolder(path: "\(path)/shifted"), image: "\(path)/shifted/image")
+        // The overlay keeps its own references.
+        defer {
+            for place in map == nil ? [] : [shifted.layers.path + "/layer", shifted.image] {
+                try? Mounts.unmount(place, isLazy: true)
+            }
+        }
+        if let map {
+            for place in [shifted.layers.path + "/layer", shifted.image] { try FileSystem.createFolder(place) }
+            try Mounts.bind(path + "/layer", to: shifted.layers.path + "/layer", mappedBy: map)
+            layers = shifted.layers
+            do throws(SystemError) {
+                try Mounts.bind(image, to: shifted.image, mappedBy: map)
+                image = shifted.image
+            } catch {
+                // A folder on NFS, for example; its files then belong to nobody in the container.
+                guard mayLackMap, error.code == EINVAL else { throw error }
+            }
+        }
+        // A layer that was copied must not refer to inodes of another file system, and a rename must not leave a
+        // redirection.
+        try Mounts.overlay(
+            on: rootMount,
+            lower: (FileSystem.exists(sharedFiles) ? [layers.sharedFiles] : []) + [image, layers.skeleton],
+            upper: layers.upper,
+            work: layers.work,
+            extraOptions: ["volatile", "index=off", "metacopy=off", "redirect_dir=off", "xino=off"]
+        )
     }
 
     func write(_ record: Record, _ specification: RuntimeSpecification, criuOptions options: String) throws {
@@ -197,6 +229,7 @@ struct ContainerFolder: Sendable, Equatable {
         )
         // A shim before 0.5.0 does not say so, and its container was ended by the signal.
         let wasRebooted = cause == .signal(SIGTERM) && readShim().map { $0.boot != Machine.bootID } == true
+        if cause == .signal(SIGKILL) || cause == .code(128 + SIGKILL) { exit.diskExcess = readDiskExcess() }
         exit.isShutdown = lines["shutdown"]?.first == "yes" || wasRebooted
         return exit
     }

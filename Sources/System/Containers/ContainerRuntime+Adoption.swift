@@ -26,6 +26,7 @@ extension ContainerRuntime {
             adopted.append(try await adopt(ContainerID(rawValue: name), holding: held, dumpsEnd: dumpsEnd))
         }
         await removeStrayNetworks(besides: Set(names))
+        removeStrayStages(besides: Set(names))
         return adopted
     }
 
@@ -56,7 +57,7 @@ extension ContainerRuntime {
                 try await Task.sleep(for: .milliseconds(10))
             }
         }
-        stage(of: id).clear()
+        clearSources(of: id)
         if let exit = folder.readExit() {
             found.state = .exited(exit)
         } else if awaitsInspection(id) {
@@ -75,6 +76,7 @@ extension ContainerRuntime {
                     // up.
                     try? await adoptNetwork(of: id)
                 }
+                watchDisk(of: id, record.isolation)
                 watch(id, folder)
                 found.state = .running(
                     RunningContainer(

@@ -10,9 +10,9 @@ extension ContainerRuntime {
     /// Looks for what would make a checkpoint fail; empty when nothing is known to.
     package func checkpointObstacles(of id: ContainerID, tcpEstablished: Bool) async throws -> [CheckpointObstacle] {
         _ = try existingFolder(of: id)
-        let namespace = try networkNamespace(of: id)
+        let first = try folder(of: id).readProcess()?.identity.pid ?? 0
         // Of a socket only its own network namespace knows.
-        let peers = try? await NetworkNamespace.run(in: namespace) { UnixSocketPeers.all() }
+        let peers = try? await NetworkNamespace.run(at: "/proc/\(first)/ns/net") { UnixSocketPeers.all() }
         let cgroup = try cgroup(of: id)
         let search = ObstacleSearch(
             processes: try ownProcesses(of: id),
@@ -141,7 +141,8 @@ extension ContainerRuntime {
             // A container that CRIU ends could not run on if what it then lacks were found out afterwards.
             let remapOption = endsInCRIU ? "" : "link-remap\n"
             let dumpOptions =
-                criuOptions + options.lazyOptions + watchedOptions + yardOption + maskOptions + remapOption
+                try criuOptions(for: folder.readSpecification()) + options.lazyOptions + watchedOptions + yardOption
+                + maskOptions + remapOption
             try explaining("writing CRIU's options") { () throws(SystemError) in
                 try FileSystem.writePlain(Array(dumpOptions.utf8), to: folder.criuOptions)
             }
@@ -327,7 +328,11 @@ extension ContainerRuntime {
     /// Options that runc's command line lacks; runc hands this file to CRIU (annotation `org.criu.config`).
     ///
     /// A connection that the program has not accepted yet is no part of it: its peer connects again.
-    var criuOptions: String { "ghost-limit \(configuration.deletedFileLimit.rawValue)\nskip-in-flight\n" }
+    func criuOptions(for specification: RuntimeSpecification) -> String {
+        // CRIU would lock a network that runc made with iptables; the bridge holds its frames instead.
+        "ghost-limit \(configuration.deletedFileLimit.rawValue)\nskip-in-flight\n"
+            + (specification.makesNetwork ? "network-lock skip\n" : "")
+    }
 }
 
 /// Whether anybody still wants a checkpoint, for one that cannot be stopped half-way.

@@ -22,8 +22,10 @@ extension ContainerRuntime {
         fetching fetch: PageFetch? = nil
     ) async throws -> RunningContainer {
         let bundle = FileSystem.exists(folder.stagedBundle) ? folder.stagedBundle : folder.bundle
+        let stagedRoot = stage(of: id, isShifted: true).path + "/runc"
         let command =
-            [runc.path] + runcArguments(log: folder.runtimeLog) + verb
+            [runc.path] + runcArguments(log: folder.runtimeLog, root: FileSystem.exists(stagedRoot) ? stagedRoot : nil)
+            + verb
             + ["--pid-file", "init.pid", "--bundle", bundle, id.rawValue]
         var lines = command.map { "command \($0)" }
         lines.append("search-path \(searchPath)")

@@ -129,9 +129,6 @@ extension ContainerRuntime {
         return (try newLink(id, network), network)
     }
 
-    /// The name of the network namespace that a container has for itself; nil means the node's.
-    func networkNamespace(of id: ContainerID) throws -> String? { try link(of: id)?.0.namespace }
-
     func newLink(_ id: ContainerID, _ network: ContainerNetwork) throws -> ContainerLink {
         guard let bridge = network.routed == nil ? configuration.bridge : configuration.routedBridge else {
             throw ContainerError(
@@ -144,10 +141,15 @@ extension ContainerRuntime {
     }
 
     /// Makes the network that a new container asks for; `isHeld`: what arrives is held from the beginning.
-    func makeNetwork(_ network: ContainerNetwork?, of id: ContainerID, isHeld: Bool) async throws {
+    func makeNetwork(
+        _ network: ContainerNetwork?,
+        of id: ContainerID,
+        inNamespaceOf process: Int32? = nil,
+        isHeld: Bool
+    ) async throws {
         guard let network else { return }
         let link = try newLink(id, network)
-        try await link.make(network)
+        try await link.make(network, inNamespaceOf: process)
         // Before it joins: one that answers before its sockets are there ends their connections.
         if isHeld { try await divert(id, link, network) }
         try await link.join()

@@ -34,38 +34,63 @@ extension ContainerRuntime {
                 || request.image.key.isOfNode && !NodeFiles.mounts.map(\.source).contains($0.source)
         }
         let paths = try HeldPaths(image: request.image, mounts: mounts, by: pathGuard(request.securityContext))
+        let map = try layerMap(restoring: specification)
         return try await undoing(request.id) {
             try folder.create(
                 image: request.image,
                 hostname: specification.hostname,
                 network: request.network,
-                nameServerFile: configuration.nameServerFile
+                nameServerFile: configuration.nameServerFile,
+                isIsolated: request.isolation != nil
             )
             // What arrives before its sockets are there would be answered with a reset.
-            try await makeNetwork(request.network, of: request.id, isHeld: request.holdsFrames)
+            if !specification.makesNetwork {
+                try await makeNetwork(request.network, of: request.id, isHeld: request.holdsFrames)
+            }
             if FileSystem.exists("\(request.folder)/layer.tar") {
                 try await unpackLayer("\(request.folder)/layer.tar", into: folder.upper)
             }
             try await LayerWriter(folder: folder, image: request.image.rootFolder, specification: specification).put(
                 request.files
             )
-            try paths.mountRoot(of: request.image, in: folder)
+            try paths.mountRoot(of: request.image, in: folder, mappedBy: map)
             let record = ContainerFolder.Record(
                 image: request.image,
                 cgroupPath: cgroup.path,
                 stopSignal: InitProcess.stopSignal(of: specification.process.args) ?? request.stopSignal
                     ?? request.image.stopSignal,
-                network: request.network
+                network: request.network,
+                isolation: request.isolation
             )
             let maskOptions = try explaining("preparing the restore") { () throws(SystemError) in
-                try MaskedFolders.restoreOptions(in: folder)
+                guard map != nil else { return try MaskedFolders.restoreOptions(in: folder.path) }
+                try rootStage(of: request.id).create()
+                return try MaskedFolders.restoreOptions(in: rootStage(of: request.id).path)
             }
-            try folder.write(record, specification, criuOptions: criuOptions + maskOptions + placeOptions(cgroup))
-            defer { stage(of: request.id).clear() }
-            try paths.stage(specification, of: folder, on: stage(of: request.id), isRestore: true)
+            try folder.write(
+                record,
+                specification,
+                criuOptions: criuOptions(for: specification) + maskOptions + placeOptions(cgroup)
+            )
+            defer { clearSources(of: request.id) }
+            try stage(specification, paths, of: request.id, hasNetworkHook: specification.makesNetwork, isRestore: true)
             try prepareOpenFiles("\(request.folder)/images/files.img", specification)
+            if map != nil { try openImages(in: request.folder) }
+            func run() async throws -> RunningContainer {
+                try await restoreInspected(request, as: paths.account, folder, cgroup)
+            }
             let running: RunningContainer
-            do { running = try await restoreInspected(request, as: paths.account, folder, cgroup) } catch {
+            do {
+                running =
+                    specification.makesNetwork
+                    ? try await settingUpNetwork(
+                        request.network,
+                        of: request.id,
+                        isHeld: request.holdsFrames,
+                        during: run
+                    )
+                    : try await run()
+            } catch {
                 if CRIULog.mayHaveResumed("\(folder.criuWork)/restore.log") { noteRun(of: request.id) }
                 throw error
             }
@@ -93,6 +118,7 @@ extension ContainerRuntime {
                 }
             }
             setKillOrder(request.killOrder, of: request.id)
+            watchDisk(of: request.id, request.isolation)
             forgetRun(of: request.id)
             return running
         }

@@ -1,4 +1,4 @@
-package import JobModel
+internal import JobModel
 internal import Glibc
 package import LinuxSystem
 internal import Synchronization
@@ -26,6 +26,9 @@ package final class ContainerRuntime: Sendable {
     private let watches = Mutex<[ContainerID: Task<ContainerExit, Never>]>([:])
     /// What is held for containers that stand still.
     let holds = Mutex<[ContainerID: NetworkHold]>([:])
+    /// Nil until the first isolated container.
+    let knownLayerMap = Mutex<Result<IDMap, SystemError>?>(nil)
+    let disk = Mutex((watch: DiskWatch(), isRunning: false))
 
     /// Makes the folders that are missing and finds the programs; starts and changes no container.
     ///
@@ -47,6 +50,8 @@ package final class ContainerRuntime: Sendable {
         watcher = try explaining("preparing to watch processes") { () throws(SystemError) in
             try FileSystem.createFolder(configuration.containersFolder, mode: 0o700)
             try FileSystem.createFolder(configuration.runcRoot, mode: 0o700)
+            // CRIU passes through it from within a user namespace; runc's files are closed themselves.
+            try FileSystem.setMode(configuration.runcRoot, 0o711)
             try FileSystem.createFolder(configuration.leaseMarksFolder, mode: 0o700)
             return try ProcessWatcher()
         }
@@ -82,14 +87,19 @@ package final class ContainerRuntime: Sendable {
         let paths = try HeldPaths(image: request.image, mounts: request.mounts, by: pathGuard(request.securityContext))
         bundle.account = paths.account
         bundle.privatePaths = [configuration.stateFolder, configuration.runtimeFolder] + configuration.privatePaths
+        // One that runs as a Unix user of the node has no root, and needs its own ID for the node's files.
+        let map = request.isolation == nil || paths.account != nil ? nil : try layerMapIfSupported()
+        bundle.hasUserNamespace = map != nil
         let specification = try bundle.specification(for: request)
+        let hasNetworkHook = specification.makesNetwork && request.network != nil
         try specification.process.requireRights(allowing: configuration.allowedCapabilities)
         return try await undoing(request.id) {
             try folder.create(
                 image: request.image,
                 hostname: request.hostname,
                 network: request.network,
-                nameServerFile: configuration.nameServerFile
+                nameServerFile: configuration.nameServerFile,
+                isIsolated: request.isolation != nil
             )
             if let initProgram, specification.process.args.first == InitProcess.path {
                 try InitProcess.install(initProgram, in: folder.upper)
@@ -97,34 +107,42 @@ package final class ContainerRuntime: Sendable {
             try await LayerWriter(folder: folder, image: request.image.rootFolder, specification: specification).put(
                 request.files
             )
-            try await makeNetwork(request.network, of: request.id, isHeld: false)
-            try paths.mountRoot(of: request.image, in: folder)
+            if !hasNetworkHook { try await makeNetwork(request.network, of: request.id, isHeld: false) }
+            try paths.mountRoot(of: request.image, in: folder, mappedBy: map)
             let record = ContainerFolder.Record(
                 image: request.image,
                 cgroupPath: cgroup.path,
                 stopSignal: InitProcess.stopSignal(of: specification.process.args) ?? request.setup.stopSignal
                     ?? request.image.stopSignal,
                 devices: request.devices.isEmpty ? nil : request.devices.map { String($0.number) },
-                network: request.network
+                network: request.network,
+                isolation: request.isolation
             )
-            try folder.write(record, specification, criuOptions: criuOptions)
-            defer { stage(of: request.id).clear() }
-            try paths.stage(specification, of: folder, on: stage(of: request.id))
-            let running = try await launch(
-                request.id,
-                folder,
-                cgroup,
-                paths.account == nil ? ["run", "--detach"] : ["create"],
-                operation: .start(request),
-                isFenced: request.isFenced,
-                keepsMoreLogs: request.keepsMoreLogs
-            )
+            try folder.write(record, specification, criuOptions: criuOptions(for: specification))
+            defer { clearSources(of: request.id) }
+            try stage(specification, paths, of: request.id, hasNetworkHook: hasNetworkHook)
+            func run() async throws -> RunningContainer {
+                try await launch(
+                    request.id,
+                    folder,
+                    cgroup,
+                    paths.account == nil ? ["run", "--detach"] : ["create"],
+                    operation: .start(request),
+                    isFenced: request.isFenced,
+                    keepsMoreLogs: request.keepsMoreLogs
+                )
+            }
+            let running =
+                hasNetworkHook
+                ? try await settingUpNetwork(request.network, of: request.id, isHeld: false, during: run)
+                : try await run()
             try requirePlace(of: running, in: cgroup)
             if let account = paths.account {
                 try await startInspected(running, as: account, specification.process.user)
             }
             // runc converts v1's shares to v2's weight by another rule than ours.
             if cgroup.hierarchy.mode == .v2 { try? cgroup.setCPUWeight(request.cpuAllocation) }
+            watchDisk(of: request.id, request.isolation)
             return running
         }
     }
@@ -148,6 +166,7 @@ package final class ContainerRuntime: Sendable {
             // A runc that was killed before it wrote its state knows nothing of the cgroup that it made.
             _ = try? await cgroup(of: id).remove()
             _ = try? await removeNetwork(of: id)
+            rootStage(of: id).clear()
             _ = try? folder.remove()
             watches.withLock { $0[id] = nil }
             if let error = error as? SystemError { throw ContainerError(error, while: "starting the container") }
@@ -213,7 +232,7 @@ package final class ContainerRuntime: Sendable {
             try await cgroup.kill()
             if let shim = folder.readShim(), shim.isAlive { _ = await watch(id, folder).value }
         }
-        stage(of: id).clear()
+        clearSources(of: id)
         // Of one that has ended by itself runc would only remove folders, and run the hooks that devices may have.
         if case .code = folder.readExit()?.cause, let record = folder.readRecord(), record.devices == nil {
             forgetRuntimeState(id)
@@ -223,12 +242,14 @@ package final class ContainerRuntime: Sendable {
         if case .code = folder.readExit()?.cause { await lingerNetwork(of: id) }
         try await removeNetwork(of: id)
         // Unmounting waits for the kernel, deleting for the disk.
-        try await onThread {
-            Result {
+        try await onThread { [stage = rootStage(of: id)] in
+            stage.clear()
+            return Result {
                 try explaining("removing the container's folder") { () throws(SystemError) in try folder.remove() }
             }
         }.get()
         arrivals.withLock { $0[id] = nil }
+        disk.withLock { $0.watch.remove(id) }
         try? FileSystem.removeAll(leaseMark(of: id))
         forgetRun(of: id)
         watches.withLock { $0[id] = nil }
@@ -300,16 +321,6 @@ package final class ContainerRuntime: Sendable {
         }
     }
 
-    /// What the container takes on disk, in its writable layer and its logs.
-    ///
-    /// Reads the whole layer, so not for every second.
-    package func diskUse(of id: ContainerID) async throws -> ByteCount {
-        let folder = try existingFolder(of: id)
-        return await onThread {
-            FileSystem.allocatedBytes(of: folder.upper) + FileSystem.allocatedBytes(of: folder.logs)
-        }
-    }
-
     /// The container's cgroup, for samples and limits.
     package func cgroup(of id: ContainerID) throws -> Cgroup {
         guard id.isSafe else { throw unsafeName(id) }
@@ -358,8 +369,8 @@ package final class ContainerRuntime: Sendable {
         return "\(folder)/\(isUnified ? "memory.events" : "memory.oom_control")"
     }
 
-    func runcArguments(log: String) -> [String] {
-        ["--root", configuration.runcRoot, "--log", log, "--log-format", "json"]
+    func runcArguments(log: String, root: String? = nil) -> [String] {
+        ["--root", root ?? configuration.runcRoot, "--log", log, "--log-format", "json"]
     }
 
     /// `PATH` for runc: the CRIU that was chosen comes first.

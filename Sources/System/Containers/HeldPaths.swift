@@ -1,6 +1,5 @@
 package import AccessRules
 package import JobModel
-internal import FoundationEssentials
 internal import Glibc
 internal import LinuxSystem
 
@@ -27,13 +26,13 @@ struct HeldPaths {
     }
 
     /// Mounts the container's root file system.
-    func mountRoot(of image: PreparedImage, in folder: ContainerFolder) throws {
+    func mountRoot(of image: PreparedImage, in folder: ContainerFolder, mappedBy map: IDMap? = nil) throws {
         var image = image
         if let root { image.rootFolder = root.path }
-        try withExtendedLifetime(root) { try folder.mountRoot(image: image) }
+        try withExtendedLifetime(root) { try folder.mountRoot(image: image, mappedBy: map) }
     }
 
-    /// Mounts the sources where only root can change a name, and writes the bundle that has runc take them from there.
+    /// Mounts the sources where only root can change a name, and gives the configuration that names them there.
     ///
     /// runc takes no descriptors. The container's own configuration keeps the job's names, for its checkpoints.
     ///
@@ -41,21 +40,18 @@ struct HeldPaths {
     /// both have the same ones, CRIU does not set them again, and the container gets those of the source.
     func stage(
         _ specification: RuntimeSpecification,
-        of folder: ContainerFolder,
         on stage: MountStage,
         isRestore: Bool = false
-    ) throws {
-        guard isRestore || !sources.isEmpty else { return }
+    ) throws -> RuntimeSpecification {
         var staged = specification
         for (index, mount) in staged.mounts.enumerated() where mount.type == "bind" {
             let held = sources[Array(mount.source.utf8)]
             guard let file = try held ?? (isRestore ? HeldFile(mount.source) : nil) else { continue }
-            let source = try stage.add(file, as: index, isRecursive: isRecursive || held == nil)
+            let source = try stage.add(file, as: "\(index)", isRecursive: isRecursive || held == nil)
             if isRestore { try Mounts.restrict(source, by: mount.options) }
             staged.mounts[index].source = source
         }
-        try FileSystem.createFolder(folder.stagedBundle)
-        try FileSystem.writePlain(Array(try JSONEncoder().encode(staged)), to: folder.stagedBundle + "/config.json")
+        return staged
     }
 }
 
@@ -64,10 +60,21 @@ struct HeldPaths {
 /// Not in the container's folder: that is deleted with all that is in it, and these are users' files.
 struct MountStage {
     let path: String
+    /// Who may pass through it besides root.
+    var group: UInt32?
 
-    fileprivate func add(_ file: HeldFile, as index: Int, isRecursive: Bool) throws -> String {
-        let target = "\(path)/\(index)"
+    func create() throws(SystemError) {
+        guard let group else { return try FileSystem.createFolder(path, mode: 0o700) }
+        try FileSystem.createFolder(FileSystem.parent(of: path))
+        try FileSystem.setMode(FileSystem.parent(of: path), 0o711)
         try FileSystem.createFolder(path, mode: 0o700)
+        guard unsafe chown(path, 0, group) == 0 else { throw .last("change the owner of", path) }
+        try FileSystem.setMode(path, 0o710)
+    }
+
+    func add(_ file: HeldFile, as name: String, isRecursive: Bool) throws -> String {
+        let target = "\(path)/\(name)"
+        try create()
         if file.status?.kind == .folder {
             try FileSystem.createFolder(target)
         } else {
@@ -101,8 +108,6 @@ extension ContainerRuntime {
     func pathGuard(_ securityContext: SecurityContext?) -> PathGuard {
         PathGuard(configuration: configuration, securityContext: securityContext)
     }
-
-    func stage(of id: ContainerID) -> MountStage { MountStage(path: "\(configuration.runtimeFolder)/mounts/\(id)") }
 }
 
 extension RuntimeSpecification {

@@ -61,6 +61,15 @@ enum NameFiles {
         return (lines.filter { !isList($0) } + [list]).map { $0.joined(separator: " ") + "\n" }.joined()
     }
 
+    /// For a container that reaches nothing but itself: lookups fail at once, and the node's names stay unseen.
+    static func content(of file: String, withLoopbackOnly hostname: String) -> String {
+        switch file {
+        case "hostname": "\(hostname)\n"
+        case "hosts": hosts(hostname, node: "")
+        default: "# This container has only a loopback interface; `godwit job explain` says why.\n"
+        }
+    }
+
     /// What the node has, as a container is to see it.
     static func content(of file: String, hostname: String, network: ContainerNetwork?, server: String? = nil) -> String
     {

@@ -63,6 +63,8 @@ package struct StartRequest: Sendable {
     package var isFenced = false
     /// What of the node it may use, and as whom; nil means all but Godwit's own, as anybody.
     package var securityContext: SecurityContext?
+    /// Nil shares the node's users and, without `network`, its network.
+    package var isolation: ContainerIsolation?
 
     package init(id: ContainerID, image: PreparedImage) {
         (self.id, self.image) = (id, image)
@@ -142,6 +144,8 @@ package struct RestoreRequest: Sendable {
     package var isFenced = false
     /// What of the node it may use, and as whom; nil means all but Godwit's own, as anybody.
     package var securityContext: SecurityContext?
+    /// Nil shares the node's users and, without `network`, its network.
+    package var isolation: ContainerIsolation?
     /// Where the memory comes from that is not in the folder; nil when all of it is there.
     ///
     /// The container then runs before it has arrived: see ``ContainerRuntime/arrival(of:)``.
@@ -192,6 +196,8 @@ package struct ContainerExit: Sendable, Equatable, Codable {
     package var isMemoryLost: Bool
     /// Whether it ended while the machine was shutting down, which tells every process to end.
     package var isShutdown = false
+    /// Set when it was killed for its use of the disk.
+    package var diskExcess: DiskExcess?
 
     package init(
         cause: Cause,

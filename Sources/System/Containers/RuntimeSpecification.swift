@@ -99,6 +99,12 @@ struct RuntimeSpecification: Codable, Equatable {
         var path: String?
     }
 
+    struct IDMapping: Codable, Equatable {
+        var containerID: UInt32
+        var hostID: UInt32
+        var size: UInt32
+    }
+
     struct Linux: Codable, Equatable {
         var namespaces: [Namespace]
         var cgroupsPath: String
@@ -107,6 +113,9 @@ struct RuntimeSpecification: Codable, Equatable {
         var seccomp: SeccompProfile?
         var maskedPaths: [String]
         var readonlyPaths: [String]
+        var uidMappings: [IDMapping]?
+        var gidMappings: [IDMapping]?
+        var sysctl: [String: String]?
     }
 
     var ociVersion = "1.0.2"

@@ -55,6 +55,13 @@ package enum Mounts {
         _ = try retrying("bind \(source) to", target) { unsafe godwit_mount(source, target, nil, flags, nil) }
     }
 
+    /// Shows a folder at a second place, with the owners of its files shifted (an ID-mapped mount).
+    package static func bind(_ source: String, to target: String, mappedBy map: IDMap) throws(SystemError) {
+        _ = try retrying("shift the owners of", source) {
+            unsafe godwit_bind_mapped(source, target, map.namespace.rawValue)
+        }
+    }
+
     /// Gives a bind mount those of `ro`, `nosuid`, `nodev` and `noexec` that `options` names, and takes none away.
     package static func restrict(_ target: String, by options: [String]) throws(SystemError) {
         var present = statvfs()
@@ -114,5 +121,17 @@ package enum Mounts {
             result.append(character)
         }
         return result
+    }
+}
+
+/// A map of user and group IDs for mounts, which the kernel takes as a user namespace.
+package final class IDMap: Sendable {
+    fileprivate let namespace: OwnedDescriptor
+
+    /// Takes lines `ID-ON-DISK ID-AS-SHOWN COUNT`.
+    package init(_ lines: String) throws(SystemError) {
+        namespace = OwnedDescriptor(
+            owning: try retrying("make", "a user namespace") { unsafe godwit_user_namespace(lines) }
+        )
     }
 }

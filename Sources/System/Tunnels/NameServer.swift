@@ -17,28 +17,41 @@ package actor Dnsmasq: NameServer {
     }
 
     private let addressFile: String
-    /// The agent's own folders are closed to it; a network namespace has one such server at most.
-    private let hostsFile = "/run/godwit-names-" + (FileSystem.linkTarget("/proc/self/ns/net") ?? "").filter(\.isNumber)
+    /// The agent's own folders are closed to it; a network namespace has one such server for each port at most.
+    private let hostsFile: String
+    private let port: UInt16
     private var served: (hosts: String, address: IPv4Address, process: ProcessIdentity)?
     private var failure: (error: Failure, until: ContinuousClock.Instant)?
 
     /// `addressFile` tells new containers where it listens, while it does.
-    package init(addressFile: String) { self.addressFile = addressFile }
+    package init(addressFile: String, port: UInt16 = 53) {
+        (self.addressFile, self.port) = (addressFile, port)
+        let namespace = (FileSystem.linkTarget("/proc/self/ns/net") ?? "").filter(\.isNumber)
+        hostsFile = "/run/godwit-names-" + namespace + (port == 53 ? "" : "-\(port)")
+    }
 
     package func serve(_ hosts: String, at address: IPv4Address) async throws {
         if let served, (served.hosts, served.address) == (hosts, address), served.process.isAlive { return }
         if let failure, .now < failure.until { throw failure.error }
         served = nil
         if (try? FileSystem.readLine(addressFile)) != "\(address)" { stop() }
-        try FileSystem.replace(hostsFile, with: hosts, mode: 0o644)
+        try write(hosts)
         if let process { try Pidfd(of: process).signal(SIGHUP) } else { try await start(at: address) }
         served = process.map { (hosts, address, $0) }
     }
 
     package func stop() {
         if let process { try? Pidfd(of: process).signal(SIGTERM) }
-        for file in [addressFile, processFile, hostsFile, hostsFile + ".new"] { try? FileSystem.removeAll(file) }
+        for file in [addressFile, processFile, hostsFile, hostsFile + ".next"] { try? FileSystem.removeAll(file) }
         served = nil
+    }
+
+    /// Only for the server's user, since the names of jobs are private.
+    private func write(_ hosts: String) throws {
+        try FileSystem.removeAll(hostsFile + ".next")
+        try FileSystem.create(hostsFile + ".next", mode: 0o600).write(Array(hosts.utf8), path: hostsFile)
+        _ = unsafe chown(hostsFile + ".next", getpwnam("nobody")?.pointee.pw_uid ?? 65_534, .max)
+        try FileSystem.move(hostsFile + ".next", to: hostsFile)
     }
 
     private var processFile: String { addressFile + ".pid" }
@@ -63,7 +76,7 @@ package actor Dnsmasq: NameServer {
         }
         let arguments = [
             "--conf-file=/dev/null", "--pid-file=\(processFile)", "--user=nobody", "--bind-interfaces",
-            "--listen-address=\(address)",
+            "--listen-address=\(address)", "--port=\(port)",
             "--no-hosts", "--addn-hosts=\(hostsFile)", "--local=/godwit/",
         ]
         // It goes into the background when it listens.

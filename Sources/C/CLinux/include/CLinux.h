@@ -153,6 +153,12 @@ int godwit_mount(
 
 int godwit_unmount(const char *_Nonnull target, int flags);
 
+/// Makes a user namespace with this map of user and group IDs (user_namespaces(7)), and gives a descriptor of it.
+int godwit_user_namespace(const char *_Nonnull map);
+
+/// Binds a folder to another, with its owners shifted as in a user namespace (mount_setattr(2)); Linux 5.12.
+int godwit_bind_mapped(const char *_Nonnull source, const char *_Nonnull target, int user_namespace);
+
 // ---- mount flags (macros and enumerators of sys/mount.h under one type)
 
 extern const unsigned long GODWIT_MS_RDONLY;
@@ -206,6 +212,9 @@ int godwit_clock_is_synchronized(void);
 
 /// setns(2) for the calling thread alone, with a descriptor of a network namespace.
 int godwit_enter_network(int descriptor);
+
+/// Sets `lo` up in the network namespace of the calling thread.
+int godwit_start_loopback(void);
 
 /// Makes a TAP device without a packet information header; its descriptor does not wait.
 int godwit_tap(const char *_Nonnull name);

@@ -125,7 +125,10 @@ struct Roster: Sendable {
             disk: record.specification.container.disk,
             requiredCPUs: record.specification.requiredCPUs,
             pinned: waits ? record.heldAllocation : nil,
-            network: waits ? record.specification.network.map { [$0.text, record.address?.description] } : nil,
+            network: waits
+                ? record.specification.network.map {
+                    [$0.text, record.address?.description, record.specification.isIsolated ? "isolated" : nil]
+                } : nil,
             checkpoint: entry.map { ["\(record.id) \($0.generation)"] + $0.holders.map(\.rawValue) },
             avoided: nodes
         )

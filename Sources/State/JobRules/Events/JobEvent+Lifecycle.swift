@@ -27,10 +27,16 @@ extension JobEvent {
         let when = queued.map { job.totalIterations > 1 ? "after \($0.text)" : "\($0.text) after its submission" }
         return Self(
             .started,
-            "Started \(when ?? "again").",
+            "Started \(when ?? "again")."
+                + (queued != nil && job.specification.hasOnlyLoopback ? " It has \(onlyLoopbackText)." : ""),
             ["startSeconds": duration.inSeconds, "incarnation": Double(job.incarnation.rawValue)]
         )
     }
+
+    /// What an isolated job has in place of a network, with the remedy.
+    package static let onlyLoopbackText =
+        "only a loopback interface, since `privacy` is enforced and the cluster network was disabled at submission; "
+        + "an administrator gives new jobs a network with `godwit network enable`"
 
     static let adopted = Self(.adopted, "The agent restarted and took over its running container.")
 

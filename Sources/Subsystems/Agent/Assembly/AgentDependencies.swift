@@ -35,6 +35,8 @@ struct AgentDependencies: Sendable {
     var hostFirewall: any HostFirewall = InMemoryHostFirewall()
     /// Answers for the cluster's names.
     var nameServer: any NameServer = InMemoryNameServer()
+    var isolatedNameServer: any NameServer = InMemoryNameServer()
+    var userDomain: @Sendable (UserID) throws -> String = { "\($0).user.godwit" }
     /// Whether the disk of the checkpoints is mounted.
     var hasCheckpointDisk: @Sendable () -> Bool = { true }
     /// What is known of a job's container before it is dumped.

@@ -40,7 +40,11 @@ extension Parts {
             guards: [FirewallPart(context, filter: dependencies.filter, tunnelPort: port)],
             parts: [
                 HostFirewallPart(dependencies.hostFirewall, tunnelPort: port), paths, guests,
-                NamePart(dependencies.nameServer),
+                NamePart(
+                    dependencies.nameServer,
+                    isolated: dependencies.isolatedNameServer,
+                    domain: dependencies.userDomain
+                ),
             ]
         ) {
             guard let host = cluster.advertised?.host else { return nil }

@@ -1,4 +1,5 @@
 import ClusterState
+import Containers
 import ControlMessages
 package import JobModel
 package import Jobs
@@ -42,6 +43,16 @@ package struct AgentProblems: Sendable {
         }
         let statuses = await controller.allRuntimeStatuses
         let state = await replica.state
+        if state.access.isClosed(.privacy),
+            let lack = node.capabilities.first(where: { $0.name == UserNamespace.capabilityName && !$0.isPresent })
+        {
+            add(.prerequisiteMissing, "\(lack.cost) \(lack.remedy)")
+        }
+        if state.network.settings == nil, state.activeJobs.contains(where: \.specification.hasOnlyLoopback) {
+            problems.append(
+                Problem(Reason(.networkProblem), message: "Users' jobs have " + JobEvent.onlyLoopbackText + ".")
+            )
+        }
         for record in state.activeJobs + state.jobs(in: .waitingDeadline).prefix(JobSummaries.unpagedLimit) {
             let name = record.specification.name
             // The first retries often succeed.

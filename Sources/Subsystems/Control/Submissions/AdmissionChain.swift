@@ -14,6 +14,8 @@ package struct AdmissionChain: Sendable {
         case attachments, secrets, capabilities, notifications, image
         /// The node's paths that the job uses; chooses its Unix user.
         case access
+        /// Whether it is kept apart from its node and from other accounts; gives it an address.
+        case isolation
     }
 
     /// How a job enters, which decides the checks and their order.
@@ -108,6 +110,11 @@ package struct AdmissionChain: Sendable {
                 do { account = try await replica.state.access.admit(job, of: owner) } catch {
                     throw RPCFailure(.forbidden, "\(error)")
                 }
+            case .isolation:
+                let state = await replica.state
+                // An administrator's restart of a user's job keeps what that had.
+                if call.peer.right != .admin { job.container.isIsolated = state.access.isClosed(.privacy) ? true : nil }
+                if job.hasOnlyLoopback, state.network.settings != nil { job.network = JobSpecification.Network() }
             }
         }
         return (job, account)
@@ -158,8 +165,7 @@ package struct AdmissionChain: Sendable {
         var state = await replica.state
         if let objection = state.objection(to: command) { throw objection }
         if let holder = all.lazy.compactMap({ [state] in state.holder(ofName: $0.specification.name, for: $0.submitter)
-            }).first
-        {
+        }).first {
             return " The name '\(holder.specification.name)' is in use until job \(holder.id) has ended."
         }
         if mayBeSubmitted, let refusal = state.apply(command).refusal { throw refusal }

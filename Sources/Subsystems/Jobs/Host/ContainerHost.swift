@@ -4,6 +4,7 @@ package import ResourceSamples
 
 package import struct Containers.ContainerAlarm
 package import struct Containers.ContainerFile
+package import struct Containers.ContainerIsolation
 package import struct Containers.PreparedImage
 
 /// One incarnation of one job: what a container on a node is known by.
@@ -40,6 +41,10 @@ package struct ContainerPlan: Sendable {
     var isFenced: Bool
     /// What of the node it may use, and as whom; nil for a job that is bound to no account.
     var securityContext: SecurityContext?
+    /// Nil for a job that shares its node's users.
+    var isolation: ContainerIsolation?
+    /// Whose jobs and services it finds by their short names; nil for none.
+    var nameOwner: UserID?
     /// The array that the job is a task of.
     var array: JobID?
     /// The unpacked image; nil leaves it to the host.

@@ -38,7 +38,7 @@ struct LogArchive: Sendable {
             }
     }
 
-    private func incarnations(of job: JobID) -> [Incarnation] {
+    func incarnations(of job: JobID) -> [Incarnation] {
         ((try? FileSystem.list("\(folder)/\(job)")) ?? []).compactMap { UInt32($0) }.sorted()
             .map(Incarnation.init(rawValue:))
     }

@@ -7,6 +7,8 @@ import ResourceSamples
 import Telemetry
 import Transport
 
+import struct Containers.ContainerIsolation
+
 // Starting, stopping and losing containers.
 extension JobRunner {
     func plan(_ record: JobRecord, _ key: ContainerKey) async -> ContainerPlan {
@@ -14,7 +16,7 @@ extension JobRunner {
         let routed = record.routedAddress == nil ? nil : await newestState.network.settings
         // An agent that was restarted between the decision and the start knows of no promise yet.
         let claim = claim ?? controller.claim(key.job, record.specification, memoryLimit: record.memoryLimit)
-        return ContainerPlan(
+        var plan = ContainerPlan(
             key: key,
             specification: record.specification,
             allocation: startAllocation,
@@ -22,16 +24,17 @@ extension JobRunner {
             memoryLimit: record.memoryLimit,
             devices: claim.devices,
             network: record.address.map {
-                var network =
-                    routed?.network(ofContainer: $0)
-                    ?? ContainerNetwork(address: $0, gateway: settings.network?.gateway)
-                // Services call each other `db`, as they do under Compose and Kubernetes.
-                if record.specification.service != nil { network.searchDomain = "godwit" }
-                return network
+                routed?.network(ofContainer: $0) ?? ContainerNetwork(address: $0, gateway: settings.network?.gateway)
             },
             isFenced: record.specification.onPartition == .stop,
             securityContext: securityContext
         )
+        if record.specification.isIsolated {
+            plan.isolation = ContainerIsolation(owner: record.submitter, diskLimit: record.specification.container.disk)
+        }
+        // A user's services call each other `db`, as they do under Compose and Kubernetes.
+        if record.specification.service != nil || plan.isolation != nil { plan.nameOwner = record.submitter }
+        return plan
     }
 
     /// The weight that a container is made with: never less than one vCPU's.

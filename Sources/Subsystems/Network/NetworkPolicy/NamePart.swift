@@ -1,22 +1,42 @@
+package import ClusterModel
 package import ClusterState
 package import Tunnels
 
-/// Keeps this node's name server told of all jobs and nodes.
+/// Keeps this node's name servers told of all jobs and nodes.
 package actor NamePart: NetworkPart {
     private let server: any NameServer
-    private var last = (hosts: "", until: ContinuousClock.now)
+    private let isolatedServer: any NameServer
+    private let domain: @Sendable (UserID) throws -> String
+    private var last = (hosts: (shared: "", isolated: ""), until: ContinuousClock.now)
 
-    /// Starts nothing yet.
-    package init(_ server: any NameServer) { self.server = server }
+    /// Starts nothing yet; `isolated` answers isolated containers, and `domain` gives a user's domain.
+    package init(
+        _ server: any NameServer,
+        isolated: any NameServer,
+        domain: @escaping @Sendable (UserID) throws -> String
+    ) {
+        (self.server, isolatedServer) = (server, isolated)
+        self.domain = domain
+    }
 
     package func follow(_ plan: NetworkPlan, _ state: ClusterState) async throws {
         if .now >= last.until {
             // All names are gone through, so the more there are, the less often.
             let count = plan.members.count + state.count(of: .active)
-            last = (state.hosts(in: plan), .now + min(.seconds(1), .milliseconds(max(0, count - 50))))
+            let hosts = try state.hosts(in: plan, domain: domain)
+            last = (hosts, .now + min(.seconds(1), .milliseconds(max(0, count - 50))))
         }
-        try await server.serve(last.hosts, at: plan.settings.gateway)
+        try await server.serve(last.hosts.shared, at: plan.settings.gateway)
+        // Before the first isolated container, whose first query would be refused.
+        if state.access.isClosed(.privacy) || plan.containers.contains(where: \.isIsolated) {
+            try await isolatedServer.serve(last.hosts.isolated, at: plan.settings.gateway)
+        } else {
+            await isolatedServer.stop()
+        }
     }
 
-    package func remove() async { await server.stop() }
+    package func remove() async {
+        await server.stop()
+        await isolatedServer.stop()
+    }
 }

@@ -53,7 +53,10 @@ private struct NetworkPolicyEndpoint: Sendable {
         let state = await replica.state
         func party(_ text: String) throws -> SiteRule.Party {
             guard case let name = String(text.dropFirst(4)), text.hasPrefix("job:"), isLabel(name) else {
-                return try read(text, "containers, vpn, names, site:NAME, vpn:NAME, job:USER/NAME or a network")
+                return try read(
+                    text,
+                    "containers, vpn, names, site:NAME, vpn:NAME, account:NAME, job:USER/NAME or a network"
+                )
             }
             guard let job = try state.liveJob(named: name, for: state.visibility(for: .present)) else {
                 throw RPCFailure(.notFound, "there is no job '\(name)' yet; name its owner: job:USER/\(name)")

@@ -1,5 +1,7 @@
 package import Containers
+import JobModel
 import Logging
+import Tunnels
 
 extension SystemContainerHost: NetworkHost {
     package func handOverNetwork(_ key: ContainerKey) async throws -> HeldFrames {
@@ -24,5 +26,13 @@ extension SystemContainerHost: NetworkHost {
                 "remedy": "raise network.holdBuffer",
             ]
         )
+    }
+}
+
+extension SystemContainerHost {
+    func network(of plan: ContainerPlan) throws -> ContainerNetwork? {
+        var network = plan.network
+        if network?.routed != nil { network?.searchDomain = try plan.nameOwner.map(userDomains.domain) }
+        return network
     }
 }

@@ -11,6 +11,7 @@ package import LinuxSystem
 package import Logging
 package import ResourceSamples
 import Synchronization
+package import Tunnels
 
 /// The containers of this node through runc, CRIU and cgroups.
 package final class SystemContainerHost: ContainerHost, LogSource {
@@ -18,6 +19,9 @@ package final class SystemContainerHost: ContainerHost, LogSource {
     /// The unpacked images of this node.
     package let images: ImageCache
     let archive: LogArchive
+    let logQuota: LogQuota
+    /// The DNS domains of users on this node.
+    package let userDomains: UserDomains
     let scratch: String
     let cacheLimit: ByteCount
     private let devices: GPUInventory
@@ -58,6 +62,8 @@ package final class SystemContainerHost: ContainerHost, LogSource {
         images = try ImageCache(containers)
         jobImages = try JobImages(folder: configuration.folders.state + "/job-images")
         archive = LogArchive(folder: configuration.folders.state + "/logs")
+        logQuota = LogQuota(archive, limit: configuration.containerLogs.userLimit)
+        userDomains = UserDomains(runtimeFolder: configuration.folders.runtime)
         scratch = configuration.checkpoints.tmpfs
         cacheLimit = configuration.images.cacheLimit
         devices = inventory
@@ -168,7 +174,7 @@ package final class SystemContainerHost: ContainerHost, LogSource {
         request.cpuAllocation = plan.allocation
         request.cpuLimit = plan.cpuLimit
         request.memoryLimit = plan.memoryLimit
-        request.network = plan.network
+        (request.network, request.isolation) = (try network(of: plan), plan.isolation)
         request.isFenced = plan.isFenced
         request.securityContext = plan.securityContext
         request.mounts = mounts(of: plan)
@@ -212,7 +218,8 @@ package final class SystemContainerHost: ContainerHost, LogSource {
         request.killOrder = MemoryKillOrder(plan.specification)
         request.stopSignal = plan.specification.container.stopSignal
         request.tcpEstablished = plan.specification.checkpoint.tcpEstablished
-        (request.network, request.staysLocked) = (plan.network, plan.staysLocked)
+        (request.network, request.isolation) = (try network(of: plan), plan.isolation)
+        request.staysLocked = plan.staysLocked
         // Requests wait in the proxy while an instance wakes. Only its migration has connections to keep.
         request.holdsFrames = plan.staysLocked || plan.specification.service == nil
         request.isFenced = plan.isFenced
@@ -285,6 +292,7 @@ package final class SystemContainerHost: ContainerHost, LogSource {
         _ exit: Containers.ContainerExit,
         isMachineOutOfMemory: Bool = false
     ) -> ClusterModel.ContainerExit {
+        if let excess = exit.diskExcess { return .outOfDisk(used: excess.used, limit: excess.limit) }
         if exit.isFenced { return .fenced }
         if exit.isShutdown { return .shutdown }
         // The node's failure and not the program's: the job goes on from its last checkpoint.
@@ -316,7 +324,12 @@ package final class SystemContainerHost: ContainerHost, LogSource {
 
     package func remove(_ key: ContainerKey) async throws {
         open.withLock { $0[key] = nil }
-        do { try archive.keep(runtime.logsFolder(of: id(key)), of: key) } catch {
+        do {
+            try archive.keep(runtime.logsFolder(of: id(key)), of: key)
+            if let owner = runtime.isolation(of: id(key))?.owner {
+                try await tryOnThread { [logQuota] in try logQuota.charge(key, to: owner) }
+            }
+        } catch {
             logger.warning("container.logs.lost", metadata: ["container": "\(key)", "error": "\(error)"])
         }
         if case let output = outputFolder(of: key), FileSystem.exists(output) {

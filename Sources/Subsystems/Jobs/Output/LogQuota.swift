@@ -1,0 +1,69 @@
+import JobModel
+import LinuxSystem
+import Synchronization
+
+/// Bounds what the archived logs of each user's isolated containers take on this node; the oldest are removed first.
+final class LogQuota: Sendable {
+    private struct Entry {
+        var folder: String
+        var size: ByteCount
+    }
+
+    private let archive: LogArchive
+    private let limit: ByteCount
+    /// Oldest first; nil until the archive was read.
+    private let entries = Mutex<[UserID: [Entry]]?>(nil)
+
+    init(_ archive: LogArchive, limit: ByteCount) { (self.archive, self.limit) = (archive, limit) }
+
+    /// Counts the logs that a container has just left in the archive, which themselves are kept whatever their size.
+    func charge(_ key: ContainerKey, to owner: UserID) throws {
+        let folder = "\(archive.folder)/\(key.job)/\(key.incarnation)"
+        guard case let entry = Self.entry(folder), entry.size > .zero else { return }
+        try entries.withLock { entries in
+            if entries == nil { entries = try read() }
+            try FileSystem.replace(ownerFile(of: key.job), with: owner.rawValue)
+            var own = entries?.removeValue(forKey: owner) ?? []
+            defer { entries?[owner] = own + [entry] }
+            own.removeAll { $0.folder == folder }
+            func total() -> ByteCount { own.reduce(entry.size) { $0 + $1.size } }
+            guard total() > limit else { return }
+            // Jobs are forgotten without a word to this.
+            own.removeAll { !FileSystem.exists($0.folder) }
+            // Well below the limit, so that the list is not gone through for every container.
+            var excess = total().rawValue - limit.rawValue / 10 * 9
+            while excess > 0, !own.isEmpty {
+                excess -= own[0].size.rawValue
+                try replaceWithNote(own.removeFirst().folder)
+            }
+        }
+    }
+
+    private func ownerFile(of job: JobID) -> String { "\(archive.folder)/\(job)/owner" }
+
+    private static func entry(_ folder: String) -> Entry {
+        let sizes = ((try? FileSystem.list(folder)) ?? []).compactMap { FileSystem.status("\(folder)/\($0)")?.size }
+        return Entry(folder: folder, size: sizes.reduce(.zero, +))
+    }
+
+    private func read() throws -> [UserID: [Entry]] {
+        var found: [(owner: UserID, entry: Entry, time: Timestamp)] = []
+        for job in try archive.jobs() {
+            guard let owner = try? FileSystem.readLine(ownerFile(of: job)) else { continue }
+            for incarnation in archive.incarnations(of: job) {
+                let folder = "\(archive.folder)/\(job)/\(incarnation)"
+                guard let time = FileSystem.status(folder)?.modified else { continue }
+                found.append((UserID(rawValue: owner), Self.entry(folder), time))
+            }
+        }
+        return Dictionary(grouping: found.sorted { $0.time < $1.time }, by: \.owner).mapValues { $0.map(\.entry) }
+    }
+
+    /// The number of its file says that something before it is missing.
+    private func replaceWithNote(_ folder: String) throws {
+        for name in (try? FileSystem.list(folder)) ?? [] { try FileSystem.removeAll("\(folder)/\(name)") }
+        let text =
+            "godwit: this log was removed, since its owner's logs took more than \(limit) (containerLogs.userLimit)"
+        try? FileSystem.replace(folder + "/0000000002.log", with: "\(WallClock.now().rawValue) stderr F \(text)\n")
+    }
+}

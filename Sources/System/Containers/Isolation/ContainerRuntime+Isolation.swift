@@ -1,0 +1,140 @@
+internal import JobModel
+internal import FoundationEssentials
+internal import Glibc
+internal import LinuxSystem
+internal import Synchronization
+
+// What starts and restores do for containers with namespaces that runc or CRIU makes.
+extension ContainerRuntime {
+    /// How a container is isolated; nil when it is not, or is gone.
+    package func isolation(of id: ContainerID) -> ContainerIsolation? { try? folder(of: id).readRecord()?.isolation }
+
+    /// A failure is remembered only if it is for good, which a full disk is not.
+    private func layerMap() throws(SystemError) -> IDMap {
+        try knownLayerMap.withLock { (known) throws(SystemError) in
+            if let known { return try known.get() }
+            do throws(SystemError) {
+                let map = try UserNamespace.workingMap(in: configuration.containersFolder)
+                known = .success(map)
+                return map
+            } catch {
+                if error.meansNoUserNamespaces { known = .failure(error) }
+                throw error
+            }
+        }
+    }
+
+    /// The map for a new isolated container; nil where the kernel has none to give.
+    func layerMapIfSupported() throws -> IDMap? {
+        do throws(SystemError) { return try layerMap() } catch {
+            if error.meansNoUserNamespaces { return nil }
+            throw ContainerError(error, while: "preparing the container's user namespace")
+        }
+    }
+
+    /// The map for a container that was dumped; nil when it had no user namespace.
+    func layerMap(restoring specification: RuntimeSpecification) throws -> IDMap? {
+        guard specification.hasUserNamespace else { return nil }
+        if let map = try layerMapIfSupported() { return map }
+        throw ContainerError(
+            .toolMissing,
+            "The checkpoint has a user namespace, which this node cannot make.",
+            remedy: "Restore it on another node; `godwitd doctor` says what this one lacks."
+        )
+    }
+
+    /// Mounts what runc and CRIU need where they can reach it, and writes the bundle that names those places.
+    ///
+    /// In a user namespace they are not root, and cannot enter the agent's folders.
+    func stage(
+        _ specification: RuntimeSpecification,
+        _ paths: HeldPaths,
+        of id: ContainerID,
+        hasNetworkHook: Bool,
+        isRestore: Bool = false
+    ) throws {
+        let (folder, isShifted) = (try folder(of: id), specification.hasUserNamespace)
+        var staged = try paths.stage(specification, on: stage(of: id, isShifted: isShifted), isRestore: isRestore)
+        if isShifted {
+            staged.root.path = try rootStage(of: id).add(HeldFile(folder.rootMount), as: "root", isRecursive: false)
+            // runc mounts the root below its own state for CRIU.
+            if isRestore {
+                _ = try stage(of: id, isShifted: true).add(
+                    HeldFile(configuration.runcRoot),
+                    as: "runc",
+                    isRecursive: false
+                )
+            }
+        }
+        if hasNetworkHook {
+            var hooks = staged.hooks ?? .init()
+            hooks.createRuntime = [NetworkHook.declaration(in: folder)] + (hooks.createRuntime ?? [])
+            staged.hooks = hooks
+        } else if specification.makesNetwork {
+            // So that ping(8) works without CAP_NET_RAW.
+            staged.linux.sysctl = ["net.ipv4.ping_group_range": "0 \(UserNamespace.idCount - 1)"]
+        }
+        guard staged != specification else { return }
+        try FileSystem.createFolder(folder.stagedBundle)
+        try FileSystem.writePlain(Array(try JSONEncoder().encode(staged)), to: folder.stagedBundle + "/config.json")
+    }
+
+    /// Where the sources of a container's mounts are while it starts.
+    func stage(of id: ContainerID, isShifted: Bool) -> MountStage {
+        isShifted
+            ? MountStage(path: "\(Self.shiftedStages)/\(networkPrefix)\(id).sources", group: UserNamespace.firstID)
+            : MountStage(path: "\(configuration.runtimeFolder)/mounts/\(id)")
+    }
+
+    /// Where the root of a container with a user namespace is for as long as it exists; `runc exec` enters it.
+    func rootStage(of id: ContainerID) -> MountStage {
+        MountStage(path: "\(Self.shiftedStages)/\(networkPrefix)\(id).root", group: UserNamespace.firstID)
+    }
+
+    private static let shiftedStages = "/run/godwit-mounts"
+
+    func clearSources(of id: ContainerID) {
+        for isShifted in [false, true] { stage(of: id, isShifted: isShifted).clear() }
+    }
+
+    /// Removes the stages of containers that nothing else is left of.
+    func removeStrayStages(besides names: Set<String>) {
+        for name in (try? FileSystem.list(Self.shiftedStages)) ?? [] where name.hasPrefix(networkPrefix) {
+            let id = name.dropFirst(networkPrefix.count).split(separator: ".").dropLast().joined(separator: ".")
+            if !names.contains(id) { MountStage(path: "\(Self.shiftedStages)/\(name)").clear() }
+        }
+    }
+
+    /// Lets CRIU read its images from within a user namespace, by a descriptor; the folder above them stays closed.
+    func openImages(in folder: String) throws {
+        try FileSystem.setMode(folder, 0o700)
+        try FileSystem.setMode(folder + "/images", 0o711)
+        for name in try FileSystem.list(folder + "/images") where name.hasSuffix(".img") {
+            try FileSystem.setMode("\(folder)/images/\(name)", 0o644)
+        }
+    }
+
+    /// Launches a container with a ``NetworkHook``, and gives it its address, or else only its loopback interface.
+    func settingUpNetwork(
+        _ network: ContainerNetwork?,
+        of id: ContainerID,
+        isHeld: Bool,
+        during launch: () async throws -> RunningContainer
+    ) async throws -> RunningContainer {
+        try await NetworkHook(in: folder(of: id)).serve(during: launch) { [self] pid in
+            try await NetworkNamespace.run(at: "/proc/\(pid)/ns/net") { () throws(SystemError) in
+                try NetworkNamespace.startLoopback()
+                ContainerLink.allowPing()
+            }
+            try await makeNetwork(network, of: id, inNamespaceOf: pid, isHeld: isHeld)
+        }
+    }
+}
+
+extension SystemError {
+    /// Whether the kernel, its settings or the file system refuse for good; a limit of 0 namespaces gives ENOSPC.
+    fileprivate var meansNoUserNamespaces: Bool {
+        [EINVAL, ENOSYS, EPERM, EOPNOTSUPP].contains(code)
+            || code == ENOSPC && (try? FileSystem.readLine("/proc/sys/user/max_user_namespaces")) == "0"
+    }
+}

@@ -1,0 +1,93 @@
+package import JobModel
+internal import LinuxSystem
+
+/// What keeps a container apart from its node: a network and a user namespace of its own, and a limit on its disk.
+package struct ContainerIsolation: Sendable, Equatable, Codable {
+    /// Whose job it is.
+    package var owner: UserID
+    /// What its files and log may take; nil leaves it the free space, down to the node's reserve.
+    package var diskLimit: ByteCount?
+
+    package init(owner: UserID, diskLimit: ByteCount?) { (self.owner, self.diskLimit) = (owner, diskLimit) }
+}
+
+/// The user namespaces of isolated containers, in which root is an unused ID of the node.
+///
+/// All nodes use the same range, since CRIU restores the map that it dumped.
+package enum UserNamespace {
+    /// The node's ID for root in a container; systemd and `/etc/subuid` leave the range from here on unused.
+    static let firstID: UInt32 = 0x7000_0000
+    static let idCount: UInt32 = 1 << 27
+
+    /// The name of its ``capability(in:)``.
+    package static let capabilityName = "userNamespaces"
+
+    /// Whether this machine can give containers with their layers below a folder a user namespace.
+    package static func capability(in folder: String) -> CapabilityReport {
+        var place = folder
+        while !FileSystem.exists(place), place != "/" { place = FileSystem.parent(of: place) }
+        do throws(SystemError) {
+            _ = try workingMap(in: place)
+            return .present(capabilityName, "IDs from \(firstID) on")
+        } catch {
+            return .absent(
+                capabilityName,
+                "cannot \(error.operation): \(error.reason)",
+                cost: "With `privacy` enforced, root in users' containers is still root on this node.",
+                remedy: "Use Linux 5.19 or newer, keep folders.state on ext4, XFS or Btrfs, and set "
+                    + "user.max_user_namespaces above 0."
+            )
+        }
+    }
+
+    /// The map for the layers of containers, after a trial with an overlay in a folder.
+    static func workingMap(in folder: String) throws(SystemError) -> IDMap {
+        // overlayfs makes its own files as the node's root, which therefore needs an ID too.
+        let map = try IDMap("0 \(firstID) \(idCount)\n\(idCount) 0 1\n")
+        let trial = ContainerFolder(path: "\(folder)/.trial-\(UInt64.random(in: 0 ... .max))")
+        defer { try? trial.remove() }
+        try FileSystem.createFolder(trial.path, mode: 0o700)
+        for part in [trial.rootMount, trial.upper, trial.work, trial.skeleton, trial.path + "/image"] {
+            try FileSystem.createFolder(part)
+        }
+        try trial.mountLayers(over: trial.path + "/image", mappedBy: map)
+        return map
+    }
+}
+
+extension RuntimeSpecification {
+    var hasUserNamespace: Bool { linux.uidMappings != nil }
+
+    /// Whether runc or CRIU makes its network namespace, instead of joining one.
+    var makesNetwork: Bool { linux.namespaces.contains { $0.type == "network" && $0.path == nil } }
+
+    /// Has runc make a network namespace.
+    ///
+    /// CRIU restores sockets from within the container, so a user namespace must own the network: the agent cannot
+    /// make that one beforehand.
+    mutating func addNetworkNamespace() {
+        linux.namespaces.removeAll { $0.type == "network" }
+        linux.namespaces.append(.init(type: "network"))
+    }
+
+    /// Gives it a user namespace, in which it keeps the node's groups that its devices need.
+    mutating func addUserNamespace(deviceGroups: Set<UInt32>) throws {
+        let (user, count) = (process.user, UserNamespace.idCount)
+        guard
+            ([user.uid, user.gid] + (user.additionalGids ?? [])).allSatisfy({ $0 < count || deviceGroups.contains($0) })
+        else {
+            throw ContainerError(
+                .settingInvalid,
+                "The job would run as \(user.uid):\(user.gid), and an isolated container has only the IDs below \(count).",
+                remedy: "Set `user` to a smaller ID."
+            )
+        }
+        let shift = IDMapping(containerID: 0, hostID: UserNamespace.firstID, size: count)
+        let kept = deviceGroups.filter { (1..<count).contains($0) }.sorted()
+        linux.uidMappings = [shift]
+        linux.gidMappings = [shift] + kept.map { IDMapping(containerID: count + $0, hostID: $0, size: 1) }
+        if !kept.isEmpty { process.user.additionalGids = (user.additionalGids ?? []) + kept.map { count + $0 } }
+        linux.namespaces.append(.init(type: "user"))
+        addNetworkNamespace()
+    }
+}

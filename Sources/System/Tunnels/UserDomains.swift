@@ -1,0 +1,31 @@
+package import ClusterModel
+internal import Digests
+internal import LinuxSystem
+internal import Synchronization
+
+/// The DNS domain of each user on this node.
+///
+/// A name server answers all containers alike, so names are private because nobody else can guess their domain.
+package final class UserDomains: Sendable {
+    private let keyFile: String
+    private let known = Mutex<[UserID: String]>([:])
+    /// Two objects must not both make the key.
+    private static let making = Mutex(())
+
+    /// The folder lasts as long as containers do; the key is made there when it is first needed.
+    package init(runtimeFolder: String) { keyFile = runtimeFolder + "/name-key" }
+
+    /// Such as `9f86d081884c7d659a2f.godwit`.
+    package func domain(of user: UserID) throws -> String {
+        if let domain = known.withLock({ $0[user] }) { return domain }
+        let key = try Self.making.withLock { _ in
+            if !FileSystem.exists(keyFile) {
+                try FileSystem.replace(keyFile, with: (0..<4).map { _ in "\(UInt64.random(in: 0 ... .max))" }.joined())
+            }
+            return try FileSystem.readLine(keyFile)
+        }
+        let domain = try RunningDigest.of(text: "\(user) \(key)").prefix(20) + ".godwit"
+        known.withLock { $0[user] = String(domain) }
+        return String(domain)
+    }
+}
