@@ -122,12 +122,12 @@ let layers: [[Target]] = [
             module("Digests", ["COpenSSL", "LinuxSystem"]),
             module("YAML", ["CYAML"]),
             module("Storage", ["StateCore", "CLZ4", "CSQLite"]),
+            module("Tunnels", ["Overlay", "LinuxSystem", "Digests"]),
             module(
                 "Containers",
-                ["JobModel", "ResourceSamples", "AccessRules", "Checkpointing", "LinuxSystem", "YAML"]
+                ["JobModel", "ResourceSamples", "AccessRules", "Checkpointing", "LinuxSystem", "YAML", "Tunnels"]
             ),
             module("ImageStore", ["Checkpointing", "COpenSSL", "CLZ4", "LinuxSystem", "Digests"]),
-            module("Tunnels", ["Overlay", "LinuxSystem", "Digests"]),
             module("HAProxy", ["LinuxSystem"]),
             module("HTTPClient", ["CCurl", "LinuxSystem"]),
             module("Providers", ["CExpat", "LinuxSystem", "HTTPClient"]),
@@ -184,8 +184,8 @@ let layers: [[Target]] = [
             module(
                 "Jobs",
                 [
-                    "ResourceSamples", "QoS", "Checkpointing", "Queueing", "Placement", "Storage", "Containers",
-                    "ImageStore", "Tunnels", "GPU", "Copies",
+                    "ResourceSamples", "QoS", "Checkpointing", "Queueing", "Placement", "Storage", "Tunnels",
+                    "Containers", "ImageStore", "GPU", "Copies",
                 ]
             ),
             module("Cluster", ["Placement", "Gossip", "Secrets", "Jobs"]),
@@ -210,7 +210,7 @@ let layers: [[Target]] = [
             module(
                 "Agent",
                 [
-                    "ResourceSamples", "QoS", "Placement", "YAML", "Storage", "Containers", "ImageStore", "Tunnels",
+                    "ResourceSamples", "QoS", "Placement", "YAML", "Storage", "Tunnels", "Containers", "ImageStore",
                     "HAProxy", "Providers", "GPU", "Joining", "HTTPServer", "Gossip", "Secrets", "Sites", "Network",
                     "Copies", "Jobs", "Cluster", "Certificates", "Ports", "Scaling", "Monitoring", "Services",
                     "Ingress", "Records", "Notifications", "Files", "Control", unixSignals,

@@ -108,7 +108,7 @@ struct NetworkPolicyTests {
         #expect(
             asks == [
                 "\(ends) tcp dport 80 accept", "\(ends) return",
-                "ip6 saddr @containers_ip6 ip6 daddr @containers_ip6 accept",
+                "ip6 saddr @containers_ip6 ip6 saddr != @isolated_ip6 ip6 daddr @containers_ip6 accept",
             ]
         )
     }

@@ -345,17 +345,6 @@ int godwit_bind_mapped(const char *source, const char *target, int user_namespac
 
 int godwit_enter_network(int descriptor) { return setns(descriptor, CLONE_NEWNET); }
 
-int godwit_start_loopback(void) {
-    struct ifreq request = {.ifr_name = "lo", .ifr_flags = IFF_UP | IFF_LOOPBACK};
-    int any = socket(AF_INET, SOCK_DGRAM | SOCK_CLOEXEC, 0);
-    if (any < 0) return -1;
-    int result = ioctl(any, SIOCSIFFLAGS, &request);
-    int code = errno;
-    close(any);
-    errno = code;
-    return result;
-}
-
 int godwit_tap(const char *name) {
     struct ifreq request = {.ifr_flags = IFF_TAP | IFF_NO_PI};
     if (strlen(name) >= sizeof request.ifr_name) {

@@ -38,11 +38,6 @@ package enum NetworkNamespace {
         }
     }
 
-    /// Sets the loopback interface up, in the namespace of the calling thread.
-    package static func startLoopback() throws(SystemError) {
-        _ = try retrying("set up", "the loopback interface") { godwit_start_loopback() }
-    }
-
     private enum Outcome<Result: Sendable>: Sendable {
         case done(Result)
         case failed(SystemError)

@@ -100,7 +100,7 @@ package struct SystemNetwork: KernelNetwork {
         try list(.link, Self.naming(name), flags: []).first.map(Self.link)
     }
 
-    private static func naming(_ name: String) -> Message {
+    static func naming(_ name: String) -> Message {
         var message = Message(header: [UInt8](repeating: 0, count: 16))
         message.attributes.add(IFLA.name, name)
         return message

@@ -213,9 +213,6 @@ int godwit_clock_is_synchronized(void);
 /// setns(2) for the calling thread alone, with a descriptor of a network namespace.
 int godwit_enter_network(int descriptor);
 
-/// Sets `lo` up in the network namespace of the calling thread.
-int godwit_start_loopback(void);
-
 /// Makes a TAP device without a packet information header; its descriptor does not wait.
 int godwit_tap(const char *_Nonnull name);
 

@@ -122,9 +122,8 @@ extension ContainerRuntime {
         during launch: () async throws -> RunningContainer
     ) async throws -> RunningContainer {
         try await NetworkHook(in: folder(of: id)).serve(during: launch) { [self] pid in
-            try await NetworkNamespace.run(at: "/proc/\(pid)/ns/net") { () throws(SystemError) in
-                try NetworkNamespace.startLoopback()
-                ContainerLink.allowPing()
+            guard network != nil else {
+                return try await ContainerLink.change(at: "/proc/\(pid)/ns/net", ContainerLink.startLoopback)
             }
             try await makeNetwork(network, of: id, inNamespaceOf: pid, isHeld: isHeld)
         }
