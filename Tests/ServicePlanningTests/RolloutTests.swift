@@ -145,6 +145,59 @@ struct RolloutTests {
         #expect(world.serving == [2] && world.status.versions.map(\.cause) == [.applied, .secretChanged("key")])
     }
 
+    @Test(arguments: [false, true])
+    func `A service does not sleep while the agent of a proxy is silent`(isLost: Bool) {
+        var world = ServiceWorld(instances: .range(minimum: 0, maximum: 1))
+        world.must(.node(.cordon(node: ServiceWorld.nodes[1], by: UserID(rawValue: "ada"), time: world.now)))
+        world.apply()
+        world.run(5)
+        (world.hasTraffic, world.silent) = (false, [ServiceWorld.nodes[1]])
+        if isLost { world.must(.node(.nodeLost(node: ServiceWorld.nodes[1], reason: "silent", time: world.now))) }
+        world.run(60)
+        #expect(world.serving == [1])
+        if isLost { world.register(ServiceWorld.nodes[1]) }
+        world.silent = []
+        world.run(8)
+        #expect(world.serving == [1], "the time without reports has counted as idle")
+        world.run(10)
+        #expect(world.instances.map(\.isAsleep) == [true])
+    }
+
+    @Test func `An instance without a route is stopped when its connections have closed, or at the timeout`() {
+        var world = ServiceWorld(instances: .range(minimum: 1, maximum: 1))
+        (world.settings.routes, world.directConnections) = ([], 1)
+        world.apply()
+        world.run(5)
+        world.apply()
+        world.run(20)
+        #expect(world.instances.map(\.state) == [.running, .running])
+        world.directConnections = 0
+        world.run(2)
+        #expect(world.instances.count == 1)
+        world.directConnections = 1
+        world.apply()
+        world.run(40)
+        #expect(world.instances.count == 1)
+    }
+
+    @Test(arguments: ["cancel", "reservation", "drain"])
+    func `Whatever stops an instance lets its requests finish first`(cause: String) throws {
+        var world = running(1)
+        let (job, user) = (try #require(world.instances.first), UserID(rawValue: "ada"))
+        let node = try #require(job.node)
+        world.directConnections = 1
+        switch cause {
+        case "cancel": world.must(.job(.requestCancel(job: job.id, grace: nil, by: user, time: world.now)))
+        case "drain": world.must(.node(.drain(node: node, restartsJobs: true, by: user, time: world.now)))
+        default: world.must(.migration(.makeWay(job: job.id, checkpoints: false, reason: "Reserved.", time: world.now)))
+        }
+        world.run(10)
+        #expect(world.state.job(job.id)?.state == .running && world.serving.count == 1)
+        world.directConnections = 0
+        world.run(2)
+        #expect(world.state.job(job.id)?.state.isFinal == true && world.serving.count == 1)
+    }
+
     @Test func `A removed service drains its instances and ends`() {
         var world = running(2)
         world.ask { .job(.requestCancel(job: $0, grace: nil, by: $1, time: $2)) }

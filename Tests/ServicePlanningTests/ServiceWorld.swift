@@ -22,6 +22,8 @@ struct ServiceWorld {
     var gpus = 0
     /// Whether clients send requests.
     var hasTraffic = true
+    /// The connections that each instance has from clients that use no proxy.
+    var directConnections = 0
     /// Nodes whose agents do nothing.
     var silent: Set<NodeID> = []
     var random: SeededGenerator
@@ -106,7 +108,7 @@ struct ServiceWorld {
         for _ in 0..<Int(seconds / Self.tick.inSeconds) {
             now = now + Self.tick
             for job in instances { work(on: job) }
-            for proxy in Self.proxies where !silent.contains(proxy) { report(from: proxy) }
+            for node in state.nodes.map(\.node) where !silent.contains(node) { report(from: node) }
             lead(location)
             scheduler.look(at: state, suspects: silent, now: now)
             for command in scheduler.plan() { must(command, location: location) }
@@ -189,7 +191,7 @@ struct ServiceWorld {
     private mutating func report(from proxy: NodeID) {
         guard let service else { return }
         var traffic = ProxyTraffic()
-        for job in service.instances {
+        for job in service.instances where Self.proxies.contains(proxy) {
             var server = ProxyTraffic.Server()
             server.isEnabled = isReachable(job)
             if server.isEnabled, hasTraffic {
@@ -203,7 +205,10 @@ struct ServiceWorld {
         }
         traffic.waiting = hasTraffic && !service.instances.contains(where: isReachable) ? 1 : 0
         var report = ServiceReport()
-        (report.period, report.proxy) = (Self.tick, [service.record.id: traffic])
+        (report.period, report.proxy) = (Self.tick, Self.proxies.contains(proxy) ? [service.record.id: traffic] : nil)
+        for job in service.instances where job.node == proxy && job.instance?.retirement != nil {
+            report.usage[job.id, default: InstanceUsage()].connections = directConnections
+        }
         if Int.random(in: 0..<10, using: &random) > 0 { load.receive(report, from: proxy, now: now) }
     }
 }

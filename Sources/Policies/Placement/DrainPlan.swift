@@ -30,7 +30,7 @@ package struct DrainPlan: Sendable {
         for record in draining {
             let jobs = state.activeJobs(on: record.node).filter { $0.state.mayHaveContainer && $0.node == record.node }
             var room = limitForNode - jobs.count { $0.request?.isMovingAway == true }
-            for job in jobs where room > 0 && job.instance == nil && job.mayMoveAway(at: now) {
+            for job in jobs where room > 0 && job.mayMoveAway(at: now) {
                 let views = nodes ?? NodeView.all(of: state, suspects: suspects, now: now)
                 nodes = views
                 if state.knowsMigrations, migration.movesLive(job, among: views, now: now) { continue }

@@ -5,14 +5,28 @@ import Queueing
 /// Clears reserved room of the jobs that are in its way, by what loses least.
 ///
 /// A job that ends in time stays. Another one moves while it runs, or else ends with a checkpoint and waits. What is
-/// still there when the reservation begins is stopped, and goes on from its last checkpoint.
+/// still there when the reservation begins is stopped, and goes on from its last checkpoint. An instance of a
+/// service that cannot migrate is replaced, and is retired when the reservation begins at the latest.
 package enum ReservationPlan {
     /// So long before a reservation no job comes any more that would have to make way.
     static let horizon = Duration.seconds(3600)
 
     /// What to propose now.
     package static func commands(_ state: ClusterState, suspects: Set<NodeID> = [], now: Timestamp) -> [Command] {
-        var commands: [Command] = []
+        plan(state, suspects: suspects, now: now).commands
+    }
+
+    /// The instances that their services should replace now.
+    package static func instancesToReplace(_ state: ClusterState, suspects: Set<NodeID>, now: Timestamp) -> Set<JobID> {
+        plan(state, suspects: suspects, now: now).instances
+    }
+
+    private static func plan(
+        _ state: ClusterState,
+        suspects: Set<NodeID>,
+        now: Timestamp
+    ) -> (commands: [Command], instances: Set<JobID>) {
+        var (commands, instances) = ([Command](), Set<JobID>())
         var views: [NodeView]?
         var asked: Set<JobID> = []
         for reservation in state.shares.reservations where reservation.end > now && reservation.start - now <= horizon {
@@ -28,14 +42,20 @@ package enum ReservationPlan {
                     "Reservation '\(reservation.name)' needs its capacity on node \(node.node) from \(reservation.start.secondsText) on."
                 for job in jobs where asked.insert(job.id).inserted {
                     if job.state == .queued { commands.append(.job(.unassign(job: job.id, reason: why, time: now))) }
-                    guard job.state == .running, job.request == nil, job.migration == nil else { continue }
+                    guard job.state == .running, job.request == nil, job.migration == nil,
+                        job.instance?.retirement == nil
+                    else { continue }
                     var others = views ?? NodeView.all(of: state, suspects: suspects, now: now)
-                    commands += [way(of: job, why: why, isDue: left <= 0, &others, state, now: now)].compactMap(\.self)
+                    if let command = way(of: job, why: why, isDue: left <= 0, &others, state, now: now) {
+                        commands.append(command)
+                    } else if job.instance != nil {
+                        instances.insert(job.id)
+                    }
                     views = others
                 }
             }
         }
-        return commands
+        return (commands, instances)
     }
 
     private static func way(
@@ -62,8 +82,8 @@ package enum ReservationPlan {
             let reason = "\(why) It is preempted with a checkpoint and resumes when capacity is free."
             return .migration(.makeWay(job: job.id, checkpoints: true, reason: reason, time: now))
         }
-        guard isDue, job.specification.checkpoint.recovery != .fail else { return nil }
-        let reason = "\(why) The job cannot be checkpointed, so it is stopped."
+        guard isDue, job.instance != nil || job.specification.checkpoint.recovery != .fail else { return nil }
+        let reason = "\(why) The job cannot be \(job.instance == nil ? "checkpointed" : "migrated"), so it is stopped."
         return .migration(.makeWay(job: job.id, checkpoints: false, reason: reason, time: now))
     }
 

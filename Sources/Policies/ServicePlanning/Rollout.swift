@@ -6,7 +6,7 @@ import Placement
 ///
 /// It keeps no memory, so a new leader continues where the last one stopped.
 struct Rollout {
-    /// How long clients that found an instance by name get to finish, where no proxy can tell.
+    /// How long clients that have looked an instance up by name may still connect to it.
     private static let nameGrace = Duration.seconds(2)
 
     let service: ServiceView
@@ -96,15 +96,16 @@ struct Rollout {
     /// Stops a retired instance once its requests have finished.
     private func stop(_ job: JobRecord) -> ServiceCommand? {
         guard let instance = job.instance, let since = instance.retirement?.since else { return nil }
-        let isFinished =
-            if !instance.wasReady || !job.state.mayHaveContainer || service.settings.port == nil {
-                true
-            } else if service.settings.routes.isEmpty || nodes.ingress.isEmpty {
-                now - since >= Self.nameGrace
-            } else {
-                load.isDrained(job.id, of: service.record.id, on: nodes.ingress, since: since)
-            }
-        return isFinished || now - since >= policy.drainTimeout ? .stopInstance(job: job.id, time: now) : nil
+        let command = ServiceCommand.stopInstance(job: job.id, time: now)
+        guard instance.wasReady, job.state.mayHaveContainer, job.specification.service?.port != nil else {
+            return command
+        }
+        let proxies = service.settings.routes.isEmpty ? [] : nodes.ingress
+        let isDrained = load.isDrained(job.id, of: service.record.id, on: proxies, since: since)
+        // A proxy that has not confirmed may still send requests, and could not wake the instance again.
+        if job.isDormant, !isDrained { return nil }
+        let isUnused = load.hasNoConnections(job.id, since: job.isDormant ? since : since + Self.nameGrace)
+        return isDrained && isUnused || now - since >= policy.drainTimeout ? command : nil
     }
 
     /// Brings back an instance that sleeps or was about to; one that is being checkpointed is woken afterwards.
@@ -147,10 +148,11 @@ struct Rollout {
         job.state.mayHaveContainer && job.node.map(nodes.silent.contains) == true
     }
 
-    /// Whether an instance has to be replaced because of its node: that is silent, or is drained without a migration.
+    /// Whether an instance has to be replaced because its node is silent, or is drained or reserved without a migration.
     func isDisplaced(_ job: JobRecord) -> Bool {
         guard service.bounds != .everyNode else { return false }
         if isOnSilentNode(job) { return policy.surge > 0 }
+        if nodes.reservedInstances.contains(job.id) { return true }
         guard job.state == .running, job.request == nil, job.migration == nil,
             job.node.flatMap(state.node)?.isDraining == true
         else { return false }

@@ -75,7 +75,7 @@ package struct ServiceLoad: Sendable {
         }
         let before = proxies[node]?.services
         proxies[node] = report.proxy.map { (now, $0) }
-        var isUrgent = false
+        var isUrgent = report.usage.values.contains { $0.connections == 0 }
         for (service, proxy) in report.proxy ?? [:] {
             record(proxy, of: service, period: report.period, now: now)
             let old = before?[service]
@@ -158,6 +158,11 @@ package struct ServiceLoad: Sendable {
         usage.busiestThread = mean(samples.compactMap(\.busiestThread?.rawValue)).map { VCPUCount($0) }
         usage.allocation = samples.first?.allocation
         return usage
+    }
+
+    /// Whether an instance's node has said, at `moment` or later, that it has no open connections.
+    package func hasNoConnections(_ instance: JobID, since moment: Timestamp) -> Bool {
+        usages[instance]?.last.map { $0.time >= moment && $0.usage.connections == 0 } ?? false
     }
 
     /// Whether each of these proxies has said, at `moment` or later, that an instance has and gets no requests.

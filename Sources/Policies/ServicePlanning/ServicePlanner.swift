@@ -25,7 +25,10 @@ package struct ServicePlanner: Sendable {
         let nodes = ServiceNodes(state, doubted: doubted, silent: Set(silent), now: now)
         var commands: [ServiceCommand] = []
         for var service in state.services {
-            if !service.isRemoving, let command = scaler.command(for: service, load: load, now: now) {
+            let isLoadKnown = service.settings.routes.isEmpty || !nodes.hasSilentIngress
+            if !service.isRemoving,
+                let command = scaler.command(for: service, load: load, isLoadKnown: isLoadKnown, now: now)
+            {
                 commands.append(command)
                 // A request that waits gets its instance in the same write.
                 if case .scaleService(_, let desired, _, _, _, _) = command { service.status.desired = desired }
@@ -44,6 +47,10 @@ struct ServiceNodes {
     let silent: Set<NodeID>
     /// Those whose proxies must have drained an instance before it is stopped.
     let ingress: [NodeID]
+    /// Whether a proxy may be serving requests that its agent does not report; that of a lost node can too.
+    let hasSilentIngress: Bool
+    /// Instances that are in the way of a reservation and cannot migrate.
+    let reservedInstances: Set<JobID>
     /// Where instances could migrate to; empty unless a node is being drained.
     let views: [NodeView]
 
@@ -51,6 +58,10 @@ struct ServiceNodes {
         (self.doubted, self.silent) = (doubted, silent)
         let active = state.nodes.filter { $0.state == .active }
         ingress = active.filter(\.isIngress).map(\.node)
+        hasSilentIngress = state.nodes.contains {
+            $0.isIngress && ($0.state == .lost || $0.state == .active && doubted.contains($0.node))
+        }
+        reservedInstances = ReservationPlan.instancesToReplace(state, suspects: doubted, now: now)
         views = active.contains(where: \.isDraining) ? NodeView.all(of: state, suspects: doubted, now: now) : []
     }
 }

@@ -24,6 +24,8 @@ package struct ServiceScaler: Sendable {
         var guarantee = Surplus()
         var instances = Surplus()
         var limitChanged: Timestamp
+        /// When the load was last unknown, which counts as a request.
+        var lastUnknown: Timestamp?
     }
 
     /// Tracks for how long less has been needed than there is.
@@ -51,12 +53,20 @@ package struct ServiceScaler: Sendable {
     package init() {}
 
     /// The `scaleService` command for a service; nil while nothing is to change.
-    package mutating func command(for service: ServiceView, load: ServiceLoad, now: Timestamp) -> ServiceCommand? {
+    ///
+    /// Unless `isLoadKnown`, `load` may lack requests, so the service neither shrinks nor goes to sleep.
+    package mutating func command(
+        for service: ServiceView,
+        load: ServiceLoad,
+        isLoadKnown: Bool = true,
+        now: Timestamp
+    ) -> ServiceCommand? {
         let (id, status) = (service.record.id, service.status)
         if memories[id] == nil { memories = memories.filter { now - $0.value.seen < Self.instanceDelay } }
         var memory = memories[id] ?? Memory(seen: now, limitChanged: now)
         memory.seen = now
         defer { memories[id] = memory }
+        if !isLoadKnown { (memory.lastUnknown, memory.instances) = (now, Surplus()) }
 
         let reading = ServiceReading(service, load: load, now: now)
         let demand = ServiceDemand(reading, target: service.settings.target, model: &memory.model)
@@ -66,9 +76,12 @@ package struct ServiceScaler: Sendable {
         if case .range(0, let maximum) = service.bounds {
             if status.desired == 0 {
                 // An idle proxy reports a long connection, such as a WebSocket, only once its instance retires.
-                desired = min(maximum, load.waiting(for: id) + load.inFlight(of: id) > 0 ? 1 : 0)
-                if desired > 0 { cause = .request }
-            } else if Self.isIdle(service, load: load, now: now) {
+                let hasRequests = load.waiting(for: id) + load.inFlight(of: id) > 0
+                // The agent of a proxy may have ended just before the service seemed idle.
+                let staysAwake = !isLoadKnown && service.instances.contains { $0.state.mayHaveContainer }
+                desired = min(maximum, hasRequests || staysAwake ? 1 : 0)
+                if hasRequests { cause = .request }
+            } else if Self.isIdle(service, load: load, since: memory.lastUnknown, now: now) {
                 (desired, limit, cause) = (0, nil, .idle)
             }
         }
@@ -138,11 +151,11 @@ package struct ServiceScaler: Sendable {
     }
 
     /// Whether a service has had no request for its `sleep.after`; one that is starting or updating is not idle.
-    private static func isIdle(_ service: ServiceView, load: ServiceLoad, now: Timestamp) -> Bool {
+    private static func isIdle(_ service: ServiceView, load: ServiceLoad, since: Timestamp?, now: Timestamp) -> Bool {
         let id = service.record.id
         guard service.status.update == nil, load.inFlight(of: id) == 0, load.waiting(for: id) == 0,
             let ready = service.instances.compactMap(\.instance?.readySince).max()
         else { return false }
-        return now - max(ready, load.lastActivity(of: id)) >= service.settings.sleep.after
+        return now - max(ready, since ?? ready, load.lastActivity(of: id)) >= service.settings.sleep.after
     }
 }

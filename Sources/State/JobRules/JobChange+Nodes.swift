@@ -152,7 +152,7 @@ extension JobChange {
 
     /// Asks for a stop and a new start elsewhere; whether the job may be started anew is its own rule.
     mutating func requestMove(graceLimit: Duration = ContainerSetup.graces.upperBound, by user: UserID) -> Bool {
-        guard record.specification.checkpoint.recovery != .fail else { return false }
+        guard !drainInstance(), record.specification.checkpoint.recovery != .fail else { return false }
         // It is about to end with a checkpoint, as its user asked.
         if case .checkpoint(stops: true, _, let moves, _) = record.request, moves != true { return false }
         switch record.state {
@@ -189,6 +189,7 @@ extension JobChange {
 
     /// Takes a job out of the way of a reservation; it goes on when there is room.
     mutating func makeWay(checkpoints: Bool, because reason: String) throws(Refusal) {
+        if drainInstance() { return decide(.reported(.preempted, reason)) }
         if checkpoints, record.mayMoveAway(at: time) {
             record.request = .checkpoint(stops: true, requested: time, moves: true, yieldsTo: record.id)
         } else if !checkpoints, record.state == .running, record.request == nil, record.migration == nil,

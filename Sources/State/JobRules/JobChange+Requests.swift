@@ -193,6 +193,8 @@ extension JobChange {
             try record.requireNoService("cancelled")
             throw record.templateRefusal
         }
+        // A second request does not wait for the instance's requests.
+        if record.instance?.retirement?.purpose != .stop, drainInstance() { return }
         switch record.state {
         case .completed, .failed, .cancelled: break
         case .queued where record.isParent: cancelParent(grace: grace, by: user)

@@ -245,6 +245,8 @@ extension JobRecord {
     /// Whether the job may be asked now to leave its node with a last checkpoint: it runs, its rule allows to go on
     /// from one, and it is time to try again if that failed before.
     package func mayMoveAway(at now: Timestamp) -> Bool {
+        // The checkpoint would cut the requests of an instance, so its service replaces it instead.
+        guard instance == nil else { return false }
         guard state == .running, request == nil, migration == nil, specification.checkpoint.recovery == .restore else {
             return false
         }

@@ -28,7 +28,8 @@ struct UsageMark {
 extension NodeController {
     /// What the ready instances here have used since the last call; nil if no instance runs here.
     ///
-    /// The CPU that a program needs to start is not load, so it is left out.
+    /// The CPU that a program needs to start is not load, so it is left out. Of a retired instance only
+    /// the connections are counted.
     package func takeInstanceUsage() async -> [JobID: InstanceUsage]? {
         let state = await newestState
         var found: [JobID: InstanceUsage]?
@@ -37,6 +38,15 @@ extension NodeController {
                 continue
             }
             found = found ?? [:]
+            if instance.retirement != nil, !instance.isStopping, let port = state.job(job)?.specification.service?.port {
+                var usage = InstanceUsage()
+                usage.connections = 0
+                if let host = host as? any InstanceHost {
+                    usage.connections = host.connectionCount(to: port, in: status.key)
+                }
+                found?[job] = usage
+                continue
+            }
             guard instance.readySince != nil, let sample = host.sample(status.key) else {
                 runner.container?.usageMark = nil
                 continue

@@ -33,7 +33,7 @@ struct ReportSchedule {
 extension ServiceReport {
     /// Whether it shows requests, a server that drains, or more CPU use than health checks cause.
     fileprivate var isBusy: Bool {
-        usage.values.contains { $0.used > 0.02 }
+        usage.values.contains { $0.used > 0.02 || $0.connections != nil }
             || (proxy ?? [:]).values.contains { traffic in
                 traffic.waiting > 0 || !traffic.latencies.isEmpty
                     || traffic.servers.values.contains { !$0.isEnabled || $0.inFlight > 0 || $0.requests > 0 }

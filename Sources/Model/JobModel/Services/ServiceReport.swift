@@ -39,7 +39,7 @@ package struct ProxyTraffic: Sendable, Codable, Equatable {
     package init() {}
 }
 
-/// The CPU use of one instance.
+/// The CPU use and connections of one instance.
 package struct InstanceUsage: Sendable, Codable, Equatable {
     package var used = VCPUCount.zero
     /// The fraction of the time in which it waited for a CPU.
@@ -48,6 +48,8 @@ package struct InstanceUsage: Sendable, Codable, Equatable {
     package var busiestThread: VCPUCount?
     /// What its node allocates to it, which admitted deadlines may keep below its guarantee.
     package var allocation: VCPUCount?
+    /// The open connections to its port; counted only while it is retired.
+    package var connections: Int?
 
     /// Idle.
     package init() {}

@@ -102,6 +102,14 @@ extension JobChange {
         decide(.retired(to: purpose))
     }
 
+    /// Retires an instance that may have requests, in place of stopping it; false for any other job.
+    mutating func drainInstance() -> Bool {
+        guard let instance = record.instance, instance.wasReady, !instance.isStopping, hasRunningContainer else {
+            return false
+        }
+        return (try? retireInstance(to: .stop)) != nil
+    }
+
     mutating func stopInstance() throws(Refusal) {
         let instance = try liveInstance()
         guard let retirement = instance.retirement else { throw Refusal(.stale, "Job \(record.id) is not retired.") }

@@ -34,8 +34,8 @@ struct CancelHandler: Sendable {
             group.addTask(name: "job.cancel") {
                 try await lookup.wait(for: id, until: { $0.state.isFinal }).state.rawValue
             }
-            // The caller does not know the job's own grace, and would give up before it is over.
-            if let own, own > waitLimit {
+            // The caller does not know the job's own grace or drain time, and would give up before it is over.
+            if own ?? .zero > waitLimit || record.instance != nil {
                 group.addTask(name: "job.cancel.patience") {
                     try await Task.sleep(for: waitLimit)
                     return JobState.stopping.rawValue

@@ -1,6 +1,7 @@
 import Containers
 package import JobModel
 import LinuxSystem
+import ResourceSamples
 import Synchronization
 
 extension SystemContainerHost: InstanceHost {
@@ -42,6 +43,13 @@ extension SystemContainerHost: InstanceHost {
         if case .success = await limit.result { return "the command did not end within \(timeout.text)" }
         return status == 255
             ? "the command could not be started, or exited with 255" : "the command exited with \(status)"
+    }
+
+    package func connectionCount(to port: Int, in key: ContainerKey) -> Int? {
+        guard let process = processes(of: key.job).min() else { return 0 }
+        // A kernel without IPv6 has only the first table.
+        let paths = ["tcp", "tcp6"].map { "/proc/\(process)/net/\($0)" }.filter(FileSystem.exists)
+        return try? paths.reduce(0) { $0 + TCPTable.connectionCount(to: port, in: try FileSystem.readText($1)) }
     }
 
     package func threadTimes(of key: ContainerKey) -> [Int32: Duration] {

@@ -1,0 +1,16 @@
+import ResourceSamples
+import Testing
+
+struct TCPTableTests {
+    @Test func `Only open connections to the port are counted`() {
+        let table = """
+              sl  local_address rem_address   st tx_queue rx_queue tr tm->when retrnsmt   uid  timeout inode
+               0: 00000000:1F90 00000000:0000 0A 00000000:00000000 00:00000000 00000000     0        0 1 1
+               1: 0700010A:1F90 0100010A:D2F0 01 00000000:00000000 00:00000000 00000000     0        0 2 1
+               2: 0700010A:1F90 0100010A:D2F2 06 00000000:00000000 03:00000F3C 00000000     0        0 0 3
+               3: 0700010A:C350 0800010A:1F90 01 00000000:00000000 00:00000000 00000000     0        0 3 1
+               4: 0000000000000000FFFF00000700010A:1F90 0000000000000000FFFF00000100010A:D2F4 08 00000000:00000000
+            """
+        #expect(TCPTable.connectionCount(to: 8080, in: table) == 2)
+    }
+}
