@@ -24,7 +24,7 @@ let scenarios: [any Scenario.Type] = [
     FilesInAndOut.self, RegistryRequests.self, MachineShutdown.self, LeaseLoss.self,
     BackupAndRestore.self, LogsAcrossRestart.self, GatewayInterfaces.self,
     ServiceUpdates.self, ServiceFailures.self, ServiceFeatures.self, ServiceScaling.self,
-    ServiceLatency.self, ServiceBenchmark.self,
+    ServiceLatency.self, ServiceAutoscaling.self, ServiceBenchmark.self,
     WebPage.self, WebViews.self,
 ]
 

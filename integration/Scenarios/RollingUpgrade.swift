@@ -189,6 +189,7 @@ private struct UpgradeStory {
     }
 
     private func expectNewRefused(naming older: AgentProcess, asking agent: AgentProcess) async throws {
+        if changesForm { try await expectServiceRefused(naming: older, asking: agent) }
         guard isFirstRelease else { return }
         let line = "job restore veteran \(Self.newOption)"
         let before = try await cluster.agreedLeader(of: cluster.agents)
@@ -200,6 +201,17 @@ private struct UpgradeStory {
             return
         }
         try expect(answer.text.contains("upgrade node \(older.name)"), "\(older.name) is not named: \(answer.text)")
+    }
+
+    /// An older node could not read a service in the log.
+    private func expectServiceRefused(naming older: AgentProcess, asking agent: AgentProcess) async throws {
+        let path = run.folder + "/service.yaml"
+        try FileSystem.replace(path, with: "{service: early, image: {rootfs: /}, command: [/bin/true]}")
+        let answer = try await cluster.godwitInTime("service apply \(path)", asking: agent)
+        try expect(
+            answer.status != 0 && answer.text.lowercased().contains("upgrade node \(older.name)"),
+            "`service apply` beside the old \(older.name): \(answer.text)"
+        )
     }
 
     /// An upgraded cluster takes an old command line's acts on an agent's word, until one command ends that.

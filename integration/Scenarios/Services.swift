@@ -97,6 +97,15 @@ struct ServiceLatency: ServiceScenario {
     static let isLong = true
 }
 
+/// The number of instances, and of machines, follows the load.
+struct ServiceAutoscaling: ServiceScenario {
+    static let name = "ServiceAutoscaling"
+    static let promise = "latency and CPU use add instances and a machine, and instances go when the load falls"
+    static let module = "autoscaling"
+    static let nodes = ["north3"]
+    static let isLong = true
+}
+
 /// The figures of services on the page of performance.
 struct ServiceBenchmark: ServiceScenario {
     static let name = "ServiceBenchmark"

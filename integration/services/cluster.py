@@ -52,7 +52,9 @@ class Node:
         os.kill(self.process, signal.SIGKILL)
         eventually(f"the end of {self.name}", lambda: not is_running(self.process), pause=0.01)
 
-    def start(self) -> None:
+    def start(self, *settings: str) -> None:
+        """`settings` are further words `section.key=value`, which stay."""
+        self._command += [word for setting in settings for word in ("--set", setting)]
         with (self.folder / "agent.log").open("a") as log:
             self.process = subprocess.Popen(
                 ["nsenter", f"--net=/proc/{os.getpid()}/fd/{self._network}", *self._command],

@@ -5,10 +5,11 @@ import shutil
 import subprocess
 import tarfile
 
-from client import Load, values
+from client import Endpoint, Load, values
 from cluster import Cluster, Service, reachable
 from expectations import eventually, expect
 from formats import compose, kubernetes, marathon, nomad
+from stops import cancelled_and_reserved, direct_request, silent_ingress
 
 
 def await_version(service: Service, version: int, count: int = 1) -> None:
@@ -155,8 +156,48 @@ def secrets(cluster: Cluster) -> None:
     load.expect_no_loss()
 
 
+def proxy_protocol(cluster: Cluster) -> None:
+    """With `proxyProtocol`, an instance learns the address of a TCP client."""
+    plain = cluster.service("plain").begin()
+    raw = cluster.service("raw", route={"tcp": 7001, "proxyProtocol": True}, health={"tcp": True})
+    raw.endpoint = Endpoint(cluster.ingress.address, 7001, "raw")
+    seen = raw.begin(MODE="proxied").endpoint.get()["client"]
+    expect(seen.removeprefix("::ffff:") == plain.endpoint.get()["client"].removeprefix("::ffff:"), f"it got {seen!r}")
+
+
+def command_checks(cluster: Cluster) -> None:
+    """A failing `health` command takes an instance out of the proxy, and a failing `liveness` command restarts it."""
+    checks = {
+        key: {"command": ["/web", "check", path], "interval": "500ms", "timeout": "20s", "failures": 1}
+        for key, path in (("health", "/healthz"), ("liveness", "/livez"))
+    }
+    probed = cluster.service("probed", **checks).begin()
+    token = probed.endpoint.get("/unready")["token"]
+    (instance,) = eventually("a failed check", lambda: [one for one in probed.instances() if one["state"] != "ready"])
+    cluster.godwit("job", "exec", instance["id"], "/web", "get", "127.0.0.1", 8080, "/ready")
+    probed.await_ready(1)
+    expect(probed.endpoint.get("/hang")["token"] == token, "it was restarted although it was alive")
+    eventually("a restart", lambda: probed.endpoint.get()["token"] != token)
+
+
+def distant_clone(cluster: Cluster) -> None:
+    """A clone starts warm on a node that has no copy of the checkpoint yet."""
+    twin = cluster.service("twin", instances={"min": 0, "max": 2}, sleep={"after": "1s", "clones": True}).begin()
+    token = twin.endpoint.get()["token"]
+    eventually("its sleep", lambda: twin.instances("asleep"))
+    twin.command("scale", 1, "--wait")
+    twin.await_ready(1)
+    twin.command("scale", 2, "--wait")
+    twin.expect_spread("north2", "north3")
+    with Load(twin.endpoint, rate=20) as load:
+        # Each counts its own answers, so the same count comes from both.
+        eventually("answers of both", lambda: len(load.next(10)) and len(values(load.answers, "count")) < len(load.answers))
+    expect(values(load.answers, "token") == {token}, "an instance was started cold")
+
+
 CHECKS = (
     reachable,
     *(compose, kubernetes, marathon, nomad),
     *(plan, promote_after, paused, follow, dependents, pinned, every_node, secrets),
+    *(proxy_protocol, command_checks, distant_clone, direct_request, cancelled_and_reserved, silent_ingress),
 )

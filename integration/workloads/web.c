@@ -2,6 +2,7 @@
 //
 //   web serve                   listens on $PORT. SIGTERM ends it at once, so a request that is still open is lost.
 //   web get HOST PORT [PATH]    prints the answer of such a server
+//   web check PATH              fails unless the server in this container answers with status 200
 //   web burn THREADS [SECONDS]  computes, until each thread has used so much CPU time
 //
 // Each answer is one line of JSON with $VERSION, the host name, a token that was drawn at the start, the number of
@@ -11,8 +12,9 @@
 //   /healthz  /livez     status 500 after /unready or /hang, until /ready
 //
 // After a WebSocket handshake, each line is answered like a request. $MODE is `errors` (500 except for checks), `unready`,
-// `crash` (exits at its start) or `deaf` (ignores SIGTERM). $START_MS delays the start.
+// `crash` (exits at its start), `deaf` (ignores SIGTERM) or `proxied` (expects the PROXY protocol). $START_MS delays the start.
 #define _GNU_SOURCE
+#include <arpa/inet.h>
 #include <netdb.h>
 #include <netinet/in.h>
 #include <netinet/tcp.h>
@@ -65,6 +67,7 @@ static int perform(const char *path) {
     if (strstr(path, "/hang")) is_hung = 1;
     if (strstr(path, "/ready")) is_unready = is_hung = 0;
     burn(&(double){number_after(path, "/burn/") / 1e3});
+    if (number_after(path, "/slow/") >= 5000) dprintf(STDOUT_FILENO, "%s begins\n", path);
     usleep(number_after(path, "/slow/") * 1000);
     return has_mode("errors") ? 500 : 200;
 }
@@ -74,6 +77,10 @@ static void *converse(void *connection) {
     FILE *input = fdopen(peer, "r");
     char line[1024], path[256] = "", client[64] = "", body[512];
     setsockopt(peer, IPPROTO_TCP, TCP_NODELAY, &(int){1}, sizeof(int));
+    // Version 2 of the PROXY protocol: 16 bytes that end with the length of the addresses, the client's first.
+    unsigned char head[16 + 256];
+    if (has_mode("proxied") && fread(head, 16, 1, input) == 1 && fread(head + 16, head[15], 1, input) == 1)
+        inet_ntop(head[13] >> 4 == 2 ? AF_INET6 : AF_INET, head + 16, client, sizeof client);
     while (fgets(line, sizeof line, input)) {
         if (!*path && sscanf(line, "%*s %255s HTTP", path) == 1) continue;
         if (strncasecmp(line, "x-forwarded-for:", 16) == 0) sscanf(line + 16, "%63s", client);
@@ -117,21 +124,25 @@ static int serve(void) {
     }
 }
 
-static int get(const char *host, const char *port, const char *path) {
+static int get(const char *host, const char *port, const char *path, int is_checking) {
     struct addrinfo *found, hints = {.ai_family = AF_INET, .ai_socktype = SOCK_STREAM};
     int error = getaddrinfo(host, port, &hints, &found), peer = socket(AF_INET, SOCK_STREAM, 0);
     if (error) return fprintf(stderr, "%s: %s\n", host, gai_strerror(error)), 1;
     if (connect(peer, found->ai_addr, found->ai_addrlen)) return perror(host), 1;
     dprintf(peer, "GET %s HTTP/1.1\r\nHost: %s\r\n\r\n", path, host);
     char line[512];
-    for (FILE *input = fdopen(peer, "r"); fgets(line, sizeof line, input);)
-        if (*line == '{') return fputs(line, stdout) < 0;
+    int status = 0;
+    for (FILE *input = fdopen(peer, "r"); fgets(line, sizeof line, input);) {
+        sscanf(line, "HTTP/1.1 %d", &status);
+        if (*line == '{') return fputs(line, stdout) < 0 || (status != 200 && is_checking);
+    }
     return 1;
 }
 
 int main(int count, char **words) {
     if (count == 2 && strcmp(words[1], "serve") == 0) return serve();
-    if (count >= 4 && strcmp(words[1], "get") == 0) return get(words[2], words[3], count > 4 ? words[4] : "/");
+    if (count >= 4 && strcmp(words[1], "get") == 0) return get(words[2], words[3], count > 4 ? words[4] : "/", 0);
+    if (count == 3 && strcmp(words[1], "check") == 0) return get("127.0.0.1", variable("PORT"), words[2], 1);
     if (count < 3 || strcmp(words[1], "burn") != 0) return fputs("see the top of web.c\n", stderr), 2;
     double seconds = count > 3 ? atof(words[3]) : 1e9;
     pthread_t thread;

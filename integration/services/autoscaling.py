@@ -1,0 +1,56 @@
+"""ServiceAutoscaling: one node with an ingress, which starts local machines."""
+
+import json
+
+from client import Load, values
+from cluster import Cluster, reachable
+from expectations import eventually, expect
+
+# One instance can answer ten such requests a second.
+SMALL = {"cpus": 0.1, "cpuLimit": 0.1, "memory": "64MiB"}
+PATH, RATE = "/burn/10", 14
+LATENCY = {"latency": "400ms", "percentile": 95}
+
+
+def up_and_down(cluster: Cluster) -> None:
+    """A missed objective of latency or CPU use adds instances, and they go again without loss when the load falls."""
+    bounds = {"min": 1, "max": 2}
+    quick = cluster.service("quick", instances=bounds, resources=SMALL, objective=LATENCY).begin()
+    busy = cluster.service("busy", instances=bounds, resources=SMALL, objective={"cpu": 0.7}).begin()
+    with Load(quick.endpoint, PATH, "POST", RATE) as first, Load(busy.endpoint, PATH, "POST", RATE) as second:
+        for service, load in ((quick, first), (busy, second)):
+            service.await_ready(2)
+            eventually("answers of both instances", lambda load=load: len(values(load.next(10), "token")) == 2)
+        first.rate = second.rate = 1
+        eventually("fewer instances", lambda: len(quick.instances()) == len(busy.instances()) == 1, 180, pause=2)
+    first.expect_no_loss()
+    second.expect_no_loss()
+
+
+def machine(cluster: Cluster) -> None:
+    """An instance that fits on no node gets a new machine, and the proxy reaches it there."""
+    node, providers = cluster.ingress, cluster.folder / "providers"
+    provider = {"kind": "local", "folder": str(cluster.folder / "machines"), "subnet": "10.99.0.0/24"}
+    providers.mkdir(mode=0o700)
+    (providers / "local.yaml").write_text(json.dumps(provider | {"range": "10.99.0.100-10.99.0.199"}))
+    node.kill()
+    node.start(f"machines.providers={providers}")
+    memory = int(eventually("the agent", lambda: cluster.ask("node", "list"))["nodes"][0]["memoryBytes"]) >> 20
+    size = ("--cpus", 1, "--memory", f"{memory}MiB", "--maximum", 1, "--boot", "3s", "--site", "north")
+    eventually("the provider", lambda: cluster.godwit("scale", "set", "extra", "--provider", "local", *size))
+    resources = SMALL | {"memory": f"{memory * 6 // 10}MiB"}
+    large = cluster.service("large", instances={"min": 1, "max": 2}, resources=resources, objective=LATENCY).begin()
+    expect(not cluster.ask("scale", "status").get("machines"), "a machine was started before it was needed")
+    try:
+        with Load(large.endpoint, PATH, rate=RATE) as load:
+            nodes = {instance["node"] for instance in large.await_ready(2)}
+            expect(len(nodes) == 2, f"the instances run on {nodes}")
+            eventually("answers from the machine", lambda: len(values(load.next(10), "token")) == 2)
+        load.expect_no_loss()
+        large.command("scale", 1, "--wait")
+    finally:
+        cluster.godwit("scale", "set", "extra", "--maximum", 0)
+    eventually("the end of the machine", lambda: not cluster.ask("scale", "status").get("machines"), 120)
+
+
+CHECKS = (reachable, up_and_down, machine)
