@@ -44,7 +44,7 @@ struct MethodsTests {
         .echo, .status, .nodeList, .nodeShow, .jobPlan, .jobList, .jobShow, .jobWatch, .jobExplain, .jobLogs, .jobGraph,
         .clusterMembers, .clusterVoters, .sharesShow, .clusterEvents, .revocationList, .authorityList, .checkpointList,
         .checkpointShow, .accessShow, .siteList, .siteShow, .siteTrace, .networkShow,
-        .siteRoutes, .siteLinks, .packetTrace,
+        .siteRoutes, .siteLinks, .packetTrace, .jobSearch, .overview, .changes,
     ]
     private static let forSubmitters = forReaders.union([
         .jobSubmit, .jobCheckpoint, .jobRestore, .jobResize, .jobCancel, .jobMigrate, .jobSteer, .checkpointVerify,

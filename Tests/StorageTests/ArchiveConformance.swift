@@ -34,6 +34,16 @@ import Testing
         let next = try await archive.summaries(after: first.last?.mark, in: [.completed], of: nil, limit: 2)
         let tasks = try await archive.summaries(after: nil, in: [.completed, .failed], of: id(1), limit: 2)
         #expect((first + next + tasks).map(\.mark.id) == [7, 3, 1, 6].map(id))
+        let orders: [(JobOrder, [UInt64])] = [
+            (JobOrder(.submitted, isDescending: true), [1, 2, 3, 7]), (JobOrder(.name), [2, 7, 3, 1]),
+            (JobOrder(.ended, isDescending: true), [7, 3, 2, 1]),
+        ]
+        for (order, numbers) in orders {
+            var search = ArchiveSearch(order: order)
+            let page = try await archive.summaries(search, limit: 3)
+            search.after = page.last?.key
+            #expect(try await (page + archive.summaries(search, limit: 3)).map(\.key.mark.id) == numbers.map(id))
+        }
         let old = try await archive.expired(endedBy: Timestamp(rawValue: 2), orBelow: 2, limit: 9)
         let many = try await archive.expired(endedBy: .epoch, orBelow: 4, limit: 9)
         #expect(old + many == [1, 2, 1, 2, 3].map(id))

@@ -48,6 +48,14 @@ extension ClusterState {
         jobTable.jobs(in: group, after: mark)
     }
 
+    /// Shows the jobs of a group in the order of their submission, without the cost of copying their records.
+    package func visit(
+        _ group: JobGroup,
+        beyond mark: JobMark? = nil,
+        newestFirst: Bool = false,
+        while goesOn: (JobRecord) -> Bool
+    ) { jobTable.visit(group, beyond: mark, newestFirst: newestFirst, while: goesOn) }
+
     /// How many jobs a group has.
     package func count(of group: JobGroup) -> Int { jobTable.count(of: group) }
 

@@ -75,6 +75,11 @@ extension JobTable {
         records.jobs(in: group, after: mark)
     }
 
+    /// Shows the jobs of a group in the order of their submission, without the cost of copying their records.
+    package func visit(_ group: JobGroup, beyond mark: JobMark?, newestFirst: Bool, while goesOn: (JobRecord) -> Bool) {
+        records.visit(group, beyond: mark, newestFirst: newestFirst, while: goesOn)
+    }
+
     /// How many jobs a group has.
     package func count(of group: JobGroup) -> Int { records.count(of: group) }
 

@@ -90,6 +90,16 @@ struct RecordTable: Sendable, Equatable {
         return JobSequence(entries: members.entries { key in mark.map { key > $0 } ?? true })
     }
 
+    func visit(_ group: JobGroup, beyond mark: JobMark?, newestFirst: Bool, while goesOn: (JobRecord) -> Bool) {
+        guard let members = groups[group] else { return }
+        if newestFirst {
+            let entries = members.reversed(before: { key in mark.map { key >= $0 } ?? false })
+            _ = entries.allSatisfy { goesOn($0.value.record) }
+        } else {
+            _ = members.entries { key in mark.map { key > $0 } ?? true }.allSatisfy { goesOn($0.value.record) }
+        }
+    }
+
     /// The keys of the groups ``JobGroup/environment(key:)`` that have jobs.
     var environmentKeys: [UInt64] {
         var keys: [UInt64] = []

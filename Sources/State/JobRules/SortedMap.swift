@@ -68,6 +68,13 @@ package struct SortedMap<Key: Comparable & Sendable, Value: Sendable>: Sendable 
         return Iterator(chunks: chunks, chunk: chunk, index: index)
     }
 
+    /// The entries before the first key that `belongs`, from the last to the first.
+    func reversed(before belongs: (Key) -> Bool) -> some Sequence<Entry> {
+        let (chunk, index) = place(where: belongs)
+        let parts = chunks[..<chunk].map { $0[...] } + chunks[chunk...].prefix(1).map { $0[..<index] }
+        return parts.reversed().lazy.flatMap { $0.reversed() }
+    }
+
     /// The keys that only one of the maps has, or whose values are not the same; chunks that they share are not read.
     package func keys(differingFrom other: Self, isSame: (Value, Value) -> Bool) -> [Key] {
         var (left, right) = (makeIterator(), other.makeIterator())

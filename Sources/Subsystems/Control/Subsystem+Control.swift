@@ -104,6 +104,8 @@ extension Subsystem {
         let (replica, controller, others) = (lookup.replica, summaries.controller, summaries.others)
         let routes = [
             JobListHandler(node: node, replica: replica, controller: controller, summaries: summaries, now: now).routes,
+            JobSearchHandler(node: node, replica: replica, summaries: summaries, now: now).routes,
+            ChangesHandler(replica: replica, hub: lookup.hub, liveness: summaries.liveness).routes,
             JobDetailHandler(
                 node: node,
                 replica: replica,

@@ -38,7 +38,8 @@ extension NodeController {
                 continue
             }
             found = found ?? [:]
-            if instance.retirement != nil, !instance.isStopping, let port = state.job(job)?.specification.service?.port {
+            if instance.retirement != nil, !instance.isStopping, let port = state.job(job)?.specification.service?.port
+            {
                 var usage = InstanceUsage()
                 usage.connections = 0
                 if let host = host as? any InstanceHost {

@@ -22,6 +22,8 @@ struct ArchiveTable: JobArchive {
         CREATE INDEX IF NOT EXISTS archive_by_name ON archive (name, submitted);
         CREATE INDEX IF NOT EXISTS archive_by_submission ON archive (submission) WHERE submission IS NOT NULL;
         CREATE INDEX IF NOT EXISTS archive_by_mark ON archive (array, submitted, id, state);
+        CREATE INDEX IF NOT EXISTS archive_for_search ON archive (array, submitted, id, state, ended, name, summary)
+            WHERE array IS NULL;
         CREATE INDEX IF NOT EXISTS archive_by_end ON archive (ended);
         CREATE TABLE IF NOT EXISTS archiveSettled (first INTEGER PRIMARY KEY, beyond INTEGER NOT NULL);
         """
@@ -118,6 +120,46 @@ struct ArchiveTable: JobArchive {
                 [.text(array?.rawValue), .integer(time), .text(id), .text(names), Self.value(limit)]
             ) {
                 (JobMark(time: Timestamp(rawValue: $0.integer(0)), id: JobID(rawValue: $0.text(1))), $0.data(2))
+            }
+        }
+    }
+
+    func summaries(_ search: ArchiveSearch, limit: Int) async throws -> [(key: JobOrder.Key, summary: Data)] {
+        let order = search.order
+        let columns = (order.field == .name ? ["name"] : []) + [order.field == .ended ? "ended" : "submitted", "id"]
+        var (conditions, values) = ([String](), [Database.Value]())
+        func require(_ condition: String, _ arguments: [Database.Value] = []) {
+            conditions.append(condition)
+            values += arguments
+        }
+        if let array = search.array { require("array = ?", [.text(array.rawValue)]) } else { require("array IS NULL") }
+        if let key = search.after {
+            let marks = columns.map { _ in "?" }.joined(separator: ", ")
+            require(
+                "(\(columns.joined(separator: ", "))) \(order.isDescending ? "<" : ">") (\(marks))",
+                [.text(key.name), .integer(key.mark.time.rawValue), .text(key.mark.id.rawValue)].suffix(columns.count)
+            )
+        }
+        if search.omitsChildren { require("NOT instr(id, '-')") }
+        if !search.name.isEmpty { require("instr(lower(name), ?)", [.text(search.name)]) }
+        for choices in search.fragments {
+            let tests = choices.map { _ in "instr(summary, ?)" } + ["ifnull(length(summary), 0) = 0"]
+            require("(\(tests.joined(separator: " OR ")))", choices.map { .bytes(Array($0)) })
+        }
+        require("instr(?, state)", [.text(search.states.map(\.rawValue).sorted().joined(separator: " "))])
+        // That index has every column of the search, so that the large records are not read.
+        let sql = """
+            SELECT name, submitted, id, ended, summary FROM archive
+            INDEXED BY \(search.array == nil ? "archive_for_search" : "archive_by_mark")
+            WHERE \(conditions.joined(separator: " AND "))
+            ORDER BY \(columns.map { order.isDescending ? "\($0) DESC" : $0 }.joined(separator: ", ")) LIMIT ?
+            """
+        return try await store.reading { [values] database in
+            try database.rows(sql, values + [Self.value(limit)]) { row in
+                let mark = JobMark(time: Timestamp(rawValue: row.integer(1)), id: JobID(rawValue: row.text(2)))
+                return (
+                    order.key(name: row.text(0), mark: mark, ended: Timestamp(rawValue: row.integer(3))), row.data(4)
+                )
             }
         }
     }

@@ -50,6 +50,9 @@ package protocol JobArchive: Sendable {
         limit: Int
     ) async throws -> [(mark: JobMark, summary: Data)]
 
+    /// The first `limit` summaries that a search selects.
+    func summaries(_ search: ArchiveSearch, limit: Int) async throws -> [(key: JobOrder.Key, summary: Data)]
+
     /// Those of these jobs that it does not hold.
     func unknown(among jobs: [JobID]) async throws -> [JobID]
 

@@ -43,6 +43,21 @@ final class InMemoryArchive: JobArchive {
             .sorted { $0.mark < $1.mark }.prefix(limit).map { ($0.mark, $0.summary) }
     }
 
+    func summaries(_ search: ArchiveSearch, limit: Int) -> [(key: JobOrder.Key, summary: Data)] {
+        let order = search.order
+        let jobs = all.filter { job in
+            job.array == search.array && search.states.contains(job.state)
+                && (search.name.isEmpty || job.name.lowercased().firstRange(of: search.name) != nil)
+                && !(search.omitsChildren && job.id.rawValue.contains("-"))
+                && search.fragments.allSatisfy { choices in
+                    job.summary.isEmpty || choices.contains { job.summary.firstRange(of: $0) != nil }
+                }
+        }
+        let rows = jobs.map { (key: order.key(name: $0.name, mark: $0.mark, ended: $0.ended), summary: $0.summary) }
+            .filter { row in search.after.map { order.precedes($0, row.key) } ?? true }
+        return Array(rows.sorted { order.precedes($0.key, $1.key) }.prefix(limit))
+    }
+
     func unknown(among jobs: [JobID]) -> [JobID] { contents.withLock { held in jobs.filter { held.jobs[$0] == nil } } }
 
     func expired(endedBy time: Timestamp, orBelow number: UInt64, limit: Int) -> [JobID] {

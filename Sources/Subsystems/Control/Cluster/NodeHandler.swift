@@ -10,7 +10,7 @@ import Replication
 import SubsystemCore
 import Transport
 
-/// Answers `node list` and `node show`.
+/// Answers `node list`, `node show` and the overview.
 struct NodeHandler: Sendable {
     let node: OwnNode
     let replica: Replica
@@ -23,7 +23,7 @@ struct NodeHandler: Sendable {
     let now: @Sendable () -> Timestamp
 
     var routes: [Route] {
-        [Route(.nodeList, nodeList), Route(.nodeShow, nodeShow)]
+        [Route(.nodeList, nodeList), Route(.nodeShow, nodeShow), Route(.overview, overview)]
     }
 
     func nodeList(_ request: WireNodeListRequest, _ call: RPCCall) async throws -> WireNodeListReply {

@@ -48,10 +48,7 @@ struct StatusHandler: Sendable {
         let held = await liveness.held(jobs)
         reply.jobsRunning = UInt32(held.count)
         reply.jobsUnknown = UInt32(jobs.count(where: \.state.mayHaveContainer) - held.count)
-        let running = state.jobs(in: .begunParents).count { $0.service == nil && $0.shownState == .running }
-        // The records of a service and of its versions never run.
-        let ofServices = state.jobs(in: .services).reduce(0) { $0 + 1 + ($1.service?.versions.count ?? 0) }
-        reply.jobsQueued = UInt32(clamping: state.jobCount(in: .queued) - running - ofServices)
+        reply.jobsQueued = UInt32(clamping: state.queuedJobCount)
         reply.jobsSuspended = UInt32(jobs.count { $0.state == .suspended })
         reply.jobsEnded = UInt32(state.count(of: .ended))
         reply.jobsAtRisk = UInt32(jobs.count { !$0.state.isFinal && statuses[$0.id]?.condition == "atrisk" })

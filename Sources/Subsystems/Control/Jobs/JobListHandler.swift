@@ -1,6 +1,7 @@
 import Storage
 package import ClusterState
 import ControlMessages
+import FoundationEssentials
 import JobModel
 import Jobs
 import Methods
@@ -31,7 +32,7 @@ struct JobListHandler: Sendable {
     }
 
     func list(_ request: WireJobListRequest, _ call: RPCCall) async throws -> WireJobListReply {
-        let (states, mark) = (try request.wantedStates(), try request.mark())
+        let (states, mark) = (try request.wantedStates(), try JobOrder.Key(token: request.pageToken)?.mark)
         let isPaged = request.pageSize > 0
         // One more tells whether another page follows.
         let limit = isPaged ? min(Int(request.pageSize), Self.pageLimits.jobs) + 1 : Int.max
@@ -50,7 +51,7 @@ struct JobListHandler: Sendable {
             // What has left the state since it was read would be there twice.
             rows = found.filter { state.job($0.mark.id) == nil }
             if found.count == limit { end = found.last?.mark }
-            reply.nextPageToken = end?.token ?? ""
+            reply.nextPageToken = end.map { JobOrder.Key(mark: $0).token } ?? ""
         }
         func isWanted(_ job: JobRecord) -> Bool {
             // An array speaks for its tasks that have no container.
@@ -83,7 +84,7 @@ struct JobListHandler: Sendable {
         for (rank, row) in rows.enumerated() {
             room -= 400 + row.summary.message.utf8.count + row.summary.waitsFor.utf8.count
             guard rank == 0 || room >= 0 && rank < limit - 1 else {
-                reply.nextPageToken = rows[rank - 1].mark.token
+                reply.nextPageToken = JobOrder.Key(mark: rows[rank - 1].mark).token
                 break
             }
             reply.jobs.append(row.summary)
@@ -111,9 +112,7 @@ struct JobListHandler: Sendable {
             try Task.checkCancellation()
             let found = try await replica.archive().summaries(after: mark, in: states, of: array, limit: batch)
             for (mark, bytes) in found {
-                // `godwitd recover` writes no summaries.
-                let record = bytes.isEmpty ? try await replica.job(mark.id) : nil
-                let summary = try record?.wireSummary(status: nil, now: now()) ?? .init(serializedBytes: bytes)
+                let summary = try await replica.summary(ofArchived: mark.id, stored: bytes, now: now())
                 if viewer.includes(summary) { rows.append(JobRow(mark: mark, summary: summary)) }
             }
             guard found.count == batch else { break }
@@ -161,29 +160,17 @@ struct JobListHandler: Sendable {
     }
 }
 
-extension JobMark {
-    /// It means the same to every agent, so a list goes on across a change of leader.
-    fileprivate var token: String { "\(time.rawValue):\(id)" }
-}
-
 extension WireJobListRequest {
     fileprivate func wantedStates() throws -> Set<JobState> {
-        if let unknown = states.first(where: { JobState(rawValue: $0) == nil }) {
-            let known = JobState.allCases.map(\.rawValue).joined(separator: ", ")
-            throw RPCFailure(.invalid, "there is no state '\(unknown)'; the states are \(known)")
-        }
-        return Set(
-            JobState.allCases.filter { states.isEmpty ? includeEnded || !$0.isFinal : states.contains($0.rawValue) }
-        )
+        states.isEmpty ? Set(JobState.allCases.filter { includeEnded || !$0.isFinal }) : try JobState.named(states)
     }
+}
 
-    fileprivate func mark() throws -> JobMark? {
-        guard !pageToken.isEmpty else { return nil }
-        let parts = pageToken.split(separator: ":")
-        guard parts.count == 2, let time = Int64(parts[0]) else {
-            throw RPCFailure(.invalid, "the page token is not valid; start without one")
-        }
-        return JobMark(time: Timestamp(rawValue: time), id: JobID(rawValue: String(parts[1])))
+extension Replica {
+    /// The summary of an archived job; `godwitd recover` stores none, so it is then made from the record.
+    nonisolated func summary(ofArchived id: JobID, stored bytes: Data, now: Timestamp) async throws -> WireJobSummary {
+        let record = bytes.isEmpty ? try await job(id) : nil
+        return try record?.wireSummary(status: nil, now: now) ?? .init(serializedBytes: bytes)
     }
 }
 

@@ -1,0 +1,36 @@
+package import ControlMessages
+import TLS
+
+extension Method<WireJobSearchRequest, WireJobSearchReply> {
+    /// One page of jobs, filtered and sorted, with children folded into their parents.
+    package static let jobSearch = Self(
+        .jobSearch,
+        place: .leaderElseHere,
+        right: .user(.read),
+        on: .anyJob,
+        repeated: { $0 }
+    )
+}
+
+extension Method<WireOverviewRequest, WireOverviewReply> {
+    /// The numbers of jobs and nodes, the use of resources, and the next deadlines.
+    package static let overview = Self(
+        .overview,
+        place: .leaderElseHere,
+        right: .user(.read),
+        on: .anyJob,
+        repeated: { $0 }
+    )
+}
+
+extension Method<WireChangesRequest, WireChangesReply> {
+    /// Says what has changed in the state of the agent that is asked, until the caller stops reading.
+    package static let changes = Self(
+        .changes,
+        place: .here,
+        right: .user(.read),
+        on: .anyJob,
+        flow: .replies,
+        isEndless: { _ in true }
+    )
+}

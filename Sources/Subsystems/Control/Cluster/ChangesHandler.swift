@@ -1,0 +1,77 @@
+import ClusterState
+import ControlMessages
+import Gossip
+import JobModel
+import Methods
+import Raft
+import Replication
+import SubsystemCore
+import SwiftProtobuf
+import Transport
+
+/// Tells pages what they should read again, so that they need not poll.
+struct ChangesHandler: Sendable {
+    let replica: Replica
+    let hub: ChangeHub
+    let liveness: Liveness
+
+    var routes: [Route] { [Route(streaming: .changes, changes)] }
+
+    private static let gap = Duration.milliseconds(500)
+    /// Of more changed jobs, none is named.
+    private static let jobLimit = 200
+
+    /// What a page shows besides jobs. Copies share their storage, so what has not changed is compared at once.
+    private struct Shown {
+        var nodes: [NodeRecord]
+        var leader: RaftMemberID?
+        var suspects: Set<NodeID>
+        var machines: MachineTable
+        var audit: UInt64
+
+        func topics(since last: Self) -> [String] {
+            (nodes != last.nodes || leader != last.leader || suspects != last.suspects ? ["nodes"] : [])
+                + (machines != last.machines ? ["machines"] : []) + (audit != last.audit ? ["audit"] : [])
+        }
+    }
+
+    private func changes(_ request: WireChangesRequest, _ replies: Replies<WireChangesReply>) async throws {
+        let subscription = hub.subscribe()
+        defer { subscription.end() }
+        var last = await shown(replica.state)
+        try await replies.send(.with { $0.topics = ["jobs", "services", "nodes", "machines", "audit"] })
+        while true {
+            // By a timer, since neither a suspicion nor the loss of the leader changes the state.
+            try await Task.sleep(for: Self.gap)
+            let (changed, state) = (subscription.take(), await replica.state)
+            let present = await shown(state)
+            var message = changed.isEmpty ? .init() : Self.message(changed, in: state, for: await replica.visibility)
+            message.topics += present.topics(since: last)
+            last = present
+            if !message.topics.isEmpty { try await replies.send(message) }
+        }
+    }
+
+    private func shown(_ state: ClusterState) async -> Shown {
+        Shown(
+            nodes: state.nodes,
+            leader: await replica.leader,
+            suspects: await liveness.gossip?.suspects() ?? [],
+            machines: state.machines,
+            audit: state.lastAudit
+        )
+    }
+
+    /// Other people's jobs change the counts and the queue, but are not named.
+    private static func message(_ changed: [JobID], in state: ClusterState, for visible: Visibility) -> WireChangesReply
+    {
+        guard changed.count <= jobLimit else { return .with { $0.topics = ["jobs", "services"] } }
+        let jobs = changed.compactMap(state.job).filter { visible.includes($0) }
+        return .with { message in
+            message.topics = ["jobs"] + (jobs.contains { $0.specification.service != nil } ? ["services"] : [])
+            // A task may have ended and left the state since the last message.
+            guard changed.allSatisfy({ state.job($0) != nil }) else { return }
+            message.jobIds = Set(jobs.map(\.id) + jobs.compactMap(\.parent)).sorted().map(\.rawValue)
+        }
+    }
+}

@@ -1,0 +1,69 @@
+import ClusterState
+import ControlMessages
+import Gossip
+import JobModel
+import Jobs
+import Replication
+import SubsystemCore
+import SwiftProtobuf
+import Transport
+
+extension NodeHandler {
+    private static let deadlineLimit = 50
+
+    /// Sums up the cluster from the state and gossip; only the nodes of the jobs that it lists are asked.
+    func overview(_ request: WireOverviewRequest, _ call: RPCCall) async throws -> WireOverviewReply {
+        var reply = WireOverviewReply()
+        reply.ageSeconds = await replica.age(on: node)
+        reply.timeUnixSeconds = now().seconds
+        let (state, visible) = (await replica.state, await replica.visibility)
+        for jobState in JobState.allCases where !jobState.isFinal {
+            let count = jobState == .queued ? state.queuedJobCount : state.jobCount(in: jobState)
+            if count > 0 { reply.jobCounts[jobState.rawValue] = UInt32(clamping: count) }
+        }
+        await addNodes(of: state, to: &reply)
+        var first = FirstOf<JobMark>(Self.deadlineLimit, by: <)
+        for group in [JobGroup.active, .waitingDeadline] {
+            state.visit(group) { job in
+                if let deadline = job.deadline, visible.includes(job) { first.add(JobMark(time: deadline, id: job.id)) }
+                guard job.state.mayHaveContainer else { return true }
+                reply.vcpus.allocated += job.allocation.rawValue
+                reply.memoryBytes.allocated += Double(job.memoryLimit?.rawValue ?? 0)
+                reply.gpus.allocated += Double(job.specification.resources.gpus)
+                return true
+            }
+        }
+        let records = first.elements.compactMap { state.job($0.id) }
+        reply.deadlines = await summaries.summaries(records, summaries.statuses(of: records, for: call))
+        return reply
+    }
+
+    private func addNodes(of state: ClusterState, to reply: inout WireOverviewReply) async {
+        let (told, suspects) = (await toldFacts(), await gossip?.suspects() ?? [])
+        for record in state.nodes where record.state != .left {
+            let isSuspect = record.state == .active && suspects.contains(record.node)
+            reply.nodeCounts[isSuspect ? "suspect" : record.shownState, default: 0] += 1
+            guard record.state == .active else { continue }
+            reply.vcpus.capacity += record.vcpus.rawValue
+            reply.memoryBytes.capacity += Double(record.memory.rawValue)
+            reply.gpus.capacity += Double(record.deviceCount)
+            if record.node == node.node {
+                reply.vcpus.used += await controller.use.vcpus.rawValue
+                reply.memoryBytes.used += Double(await resources.reading.memoryUsed.rawValue)
+            } else if !isSuspect, let load = told[record.node]?.load {
+                reply.vcpus.used += load.used.rawValue
+                reply.memoryBytes.used += Double(load.memoryUsed.rawValue)
+            }
+        }
+    }
+}
+
+extension ClusterState {
+    /// The jobs that users see as queued.
+    var queuedJobCount: Int {
+        let running = jobs(in: .begunParents).count { $0.service == nil && $0.shownState == .running }
+        // The records of a service and of its versions never run.
+        let ofServices = jobs(in: .services).reduce(0) { $0 + 1 + ($1.service?.versions.count ?? 0) }
+        return jobCount(in: .queued) - running - ofServices
+    }
+}

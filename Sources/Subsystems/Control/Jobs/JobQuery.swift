@@ -1,0 +1,137 @@
+import ClusterState
+import ControlMessages
+import FoundationEssentials
+import JobModel
+import Storage
+import SwiftProtobuf
+import Transport
+
+/// The filters and the order of a search of jobs.
+struct JobQuery {
+    let order: JobOrder
+    let after: JobOrder.Key?
+    let states: Set<JobState>
+    private let request: WireJobSearchRequest
+    private let name: String
+    private let parent: JobID?
+    private let isOfArray: Bool
+    private let visible: Visibility
+
+    init(_ request: WireJobSearchRequest, parent: JobRecord?, visible: Visibility) throws {
+        let sort = request.sort.isEmpty ? "-submitted" : request.sort
+        guard let field = JobOrder.Field(rawValue: String(sort.trimmingPrefix("-"))) else {
+            let known = JobOrder.Field.allCases.map(\.rawValue).joined(separator: ", ")
+            throw RPCFailure(.invalid, "jobs cannot be sorted by '\(sort)'; use one of \(known), with '-' to reverse")
+        }
+        order = JobOrder(field, isDescending: sort.hasPrefix("-"))
+        after = try JobOrder.Key(token: request.pageToken)
+        states = request.states.isEmpty ? Set(JobState.allCases) : try JobState.named(request.states)
+        (self.request, self.visible, name) = (request, visible, request.name.lowercased())
+        (self.parent, isOfArray) = (parent?.id, parent?.tasks != nil)
+    }
+
+    /// The keys of the first matching jobs in the state.
+    func firstKeys(in state: ClusterState, limit: Int) -> [JobOrder.Key] {
+        var first = FirstOf(limit, by: order.precedes)
+        // Groups are sorted by submission, so in that order only the jobs up to the end of the page are read.
+        let isSorted = order.field == .submitted
+        // Parents are among the waiting jobs, also those that are shown as running.
+        let waiting: [JobGroup] = states.contains(.queued) ? [.waiting] : [.begunParents, .services, .functions]
+        let live = parent.map { [JobGroup.children(of: $0)] } ?? [.active] + waiting
+        for group in live + (states.contains(where: \.isFinal) ? [.ended] : []) {
+            var left = limit
+            state.visit(group, beyond: isSorted ? after?.mark : nil, newestFirst: order.isDescending) { job in
+                guard matches(job), group != .begunParents || job.service == nil && job.function == nil else {
+                    return true
+                }
+                let key = order.key(name: job.specification.name, mark: job.mark, ended: job.ended)
+                if let after, !order.precedes(after, key) { return true }
+                first.add(key)
+                left -= 1
+                return left > 0 || !isSorted
+            }
+        }
+        return first.elements
+    }
+
+    private func matches(_ job: JobRecord) -> Bool {
+        matches(user: job.submitter, account: job.specification.terms.account) && job.parent == parent
+            && (request.node.isEmpty || job.node?.rawValue == request.node)
+            && (name.isEmpty || containsName(job.specification.name))
+            && (request.states.isEmpty || states.contains(job.shownState)) && !job.isServiceVersion
+    }
+
+    /// Whether a job that the archive has found by its state and name matches in the rest.
+    func matches(_ job: WireJobSummary) -> Bool {
+        matches(user: UserID(rawValue: job.user), account: job.account.isEmpty ? nil : AccountID(rawValue: job.account))
+            && job.parentID == parent?.rawValue ?? "" && (request.node.isEmpty || job.node == request.node)
+            // Only the versions of a service have both a parent and counts.
+            && !(job.kind == "service" && job.hasCounts && parent != nil)
+    }
+
+    private func matches(user: UserID, account: AccountID?) -> Bool {
+        (request.user.isEmpty || user.rawValue == request.user)
+            && (request.account.isEmpty || account?.rawValue ?? user.rawValue == request.account)
+            && visible.includes(owner: user, account: account)
+    }
+
+    /// Compares bytes, which is many times faster than comparing characters.
+    private func containsName(_ text: String) -> Bool {
+        let (whole, part) = (text.utf8.span, name.utf8.span)
+        return stride(from: 0, through: whole.count - part.count, by: 1).contains { start in
+            part.indices.allSatisfy { offset in
+                let byte = whole[start + offset]
+                return (byte >= UInt8(ascii: "A") && byte <= UInt8(ascii: "Z") ? byte | 0x20 : byte) == part[offset]
+            }
+        }
+    }
+
+    /// Selects all archived jobs that match, and few others.
+    func archiveSearch() throws -> ArchiveSearch {
+        var search = ArchiveSearch(order: order)
+        (search.after, search.states, search.name) = (after, states, name)
+        (search.array, search.omitsChildren) = (isOfArray ? parent : nil, parent == nil)
+        // An encoded summary contains the encoding of each of its fields.
+        func field(_ path: WritableKeyPath<WireJobSummary, String>, _ value: String) throws -> Data {
+            try WireJobSummary.with { $0[keyPath: path] = value }.serializedBytes()
+        }
+        func account(_ name: String) throws -> [Data] { try [field(\.account, name), field(\.user, name)] }
+        if let parent { search.fragments.append([try field(\.parentID, parent.rawValue)]) }
+        if !request.user.isEmpty { search.fragments.append([try field(\.user, request.user)]) }
+        if !request.node.isEmpty { search.fragments.append([try field(\.node, request.node)]) }
+        if !request.account.isEmpty { search.fragments.append(try account(request.account)) }
+        if visible.isRestricted, let user = visible.user {
+            search.fragments.append(try ([user.rawValue] + visible.sharedAccounts.map(\.rawValue)).flatMap(account))
+        }
+        return search
+    }
+}
+
+extension JobOrder.Key {
+    /// It means the same to every agent, so a list goes on across a change of leader.
+    var token: String { "\(mark.time.rawValue):\(mark.id)\(name.isEmpty ? "" : ":\(name)")" }
+
+    /// Nil for an empty token.
+    init?(token: String) throws {
+        guard !token.isEmpty else { return nil }
+        let parts = token.split(separator: ":", maxSplits: 2)
+        guard parts.count >= 2, let time = Int64(parts[0]) else {
+            throw RPCFailure(.invalid, "the page token is not valid; start without one")
+        }
+        let mark = JobMark(time: Timestamp(rawValue: time), id: JobID(rawValue: String(parts[1])))
+        self.init(name: parts.dropFirst(2).joined(), mark: mark)
+    }
+}
+
+extension JobState {
+    /// The states that a request names.
+    static func named(_ names: [String]) throws -> Set<Self> {
+        Set(
+            try names.map { name in
+                if let state = Self(rawValue: name) { return state }
+                let known = allCases.map(\.rawValue).joined(separator: ", ")
+                throw RPCFailure(.invalid, "there is no state '\(name)'; the states are \(known)")
+            }
+        )
+    }
+}

@@ -1,0 +1,72 @@
+import ClusterState
+import ControlMessages
+import FoundationEssentials
+import JobModel
+import Methods
+import Replication
+import Storage
+import SubsystemCore
+import SwiftProtobuf
+import Transport
+
+/// Answers searches of jobs, from the state and the archive together.
+struct JobSearchHandler: Sendable {
+    let node: OwnNode
+    let replica: Replica
+    let summaries: JobSummaries
+    let now: @Sendable () -> Timestamp
+
+    var routes: [Route] { [Route(.jobSearch, search)] }
+
+    /// A page fits into a frame.
+    private static let pageLimits = (standard: 50, jobs: 500, bytes: 900 << 10)
+
+    private typealias Row = (key: JobOrder.Key, summary: WireJobSummary)
+
+    func search(_ request: WireJobSearchRequest, _ call: RPCCall) async throws -> WireJobSearchReply {
+        let parent = request.parent.isEmpty ? nil : try await replica.resolve(request.parent)
+        let query = try JobQuery(request, parent: parent, visible: await replica.visibility)
+        let size = request.pageSize == 0 ? Self.pageLimits.standard : min(Int(request.pageSize), Self.pageLimits.jobs)
+        var reply = WireJobSearchReply()
+        reply.ageSeconds = await replica.age(on: node)
+        let state = await replica.state
+        // One more tells whether another page follows.
+        let keys = query.firstKeys(in: state, limit: size + 1)
+        let records = keys.compactMap { state.job($0.mark.id) }
+        var rows: [Row] = Array(
+            zip(keys, await summaries.summaries(records, summaries.statuses(of: records, for: call)))
+        )
+        if state.lastArchived > 0, query.states.contains(where: \.isFinal) {
+            rows += try await archived(query, limit: size + 1, besides: state)
+        }
+        rows.sort { query.order.precedes($0.key, $1.key) }
+        var room = Self.pageLimits.bytes
+        for (rank, row) in rows.enumerated() {
+            room -= 600 + 2 * (row.summary.message.utf8.count + row.summary.waitsFor.utf8.count)
+            guard rank == 0 || room >= 0 && rank < size else {
+                reply.nextPageToken = rows[rank - 1].key.token
+                break
+            }
+            reply.jobs.append(row.summary)
+        }
+        return reply
+    }
+
+    private func archived(_ query: JobQuery, limit: Int, besides state: ClusterState) async throws -> [Row] {
+        var (search, rows) = (try query.archiveSearch(), [Row]())
+        while rows.count < limit {
+            try Task.checkCancellation()
+            // Larger batches once some candidates have not matched.
+            let batch = search.after == query.after ? limit : max(limit, 1000)
+            let found = try await replica.archive().summaries(search, limit: batch)
+            // A job that has left the state since it was read would be listed twice.
+            for (key, bytes) in found where state.job(key.mark.id) == nil {
+                let summary = try await replica.summary(ofArchived: key.mark.id, stored: bytes, now: now())
+                if query.matches(summary) { rows.append((key, summary)) }
+            }
+            guard found.count == batch else { break }
+            search.after = found.last?.key
+        }
+        return rows
+    }
+}

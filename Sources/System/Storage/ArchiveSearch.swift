@@ -1,0 +1,59 @@
+package import ClusterModel
+package import FoundationEssentials
+
+/// The order of a list of jobs, which is the same for live and archived ones.
+package struct JobOrder: Sendable {
+    /// What is compared first.
+    package enum Field: String, Sendable, CaseIterable { case submitted, name, ended }
+
+    /// A job's place in the list; a page continues after it even when the job is gone.
+    package struct Key: Sendable, Equatable {
+        /// Empty unless the list is sorted by name.
+        package var name: String
+        package var mark: JobMark
+
+        /// Takes the values as they are.
+        package init(name: String = "", mark: JobMark) { (self.name, self.mark) = (name, mark) }
+    }
+
+    package var field: Field
+    package var isDescending: Bool
+
+    /// Takes the values as they are.
+    package init(_ field: Field, isDescending: Bool = false) { (self.field, self.isDescending) = (field, isDescending) }
+
+    /// The key of a job; one that has not ended counts as ending last.
+    package func key(name: String, mark: JobMark, ended: Timestamp?) -> Key {
+        switch field {
+        case .submitted: Key(mark: mark)
+        case .name: Key(name: name, mark: mark)
+        case .ended: Key(mark: JobMark(time: ended ?? Timestamp(rawValue: .max), id: mark.id))
+        }
+    }
+
+    /// Whether `first` is listed before `second`.
+    package func precedes(_ first: Key, _ second: Key) -> Bool {
+        let (low, high) = isDescending ? (second, first) : (first, second)
+        // By bytes, as SQLite compares.
+        return low.name == high.name ? low.mark < high.mark : low.name.utf8.lexicographicallyPrecedes(high.name.utf8)
+    }
+}
+
+/// Selects a page of archived jobs.
+package struct ArchiveSearch: Sendable {
+    package var order: JobOrder
+    /// The last key of the page before.
+    package var after: JobOrder.Key?
+    package var states = Set(JobState.allCases)
+    /// A part of the name, in lower case.
+    package var name = ""
+    /// The array whose tasks are wanted; nil for jobs that are no tasks.
+    package var array: JobID?
+    /// Whether numbered children, such as the runs of a schedule, are left out.
+    package var omitsChildren = false
+    /// A summary must contain one byte string of each list, or be empty. This narrows a search without decoding.
+    package var fragments: [[Data]] = []
+
+    /// Selects all jobs that are no tasks.
+    package init(order: JobOrder) { self.order = order }
+}
