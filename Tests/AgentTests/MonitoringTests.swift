@@ -54,7 +54,7 @@ struct MonitoringTests {
         var scale = WireScaleReply()
         scale.classes = [.with { ($0.name, $0.currency, $0.dayBudget, $0.spentToday) = ("big", "EUR", 10, 2.5) }]
         scale.machines = [.with { ($0.className, $0.power) = ("big", "on") }]
-        var services: [WireService] = [.with { $0.name = "db" }, .with { $0.name = "shop" }]
+        var services: [WireService] = [.with { $0.name = "db" }, .with { ($0.name, $0.user) = ("shop", "ada") }]
         services[1].load = .with { ($0.seconds, $0.requests) = (10, 25) }
         let text = ClusterMetrics(status: .init(), nodes: nodes, scale: scale, shares: .init(), services: services).text
         func series(_ name: String) -> [Substring] { text.split(separator: "\n").filter { $0.hasPrefix(name) } }
@@ -63,7 +63,11 @@ struct MonitoringTests {
                 #"godwit_gpu_memory_bytes{gpu="0",model="A \"big\" one",node="alive",site="s"} 8.0"#
             ]
         )
-        #expect(series("godwit_service_requests_per") == [#"godwit_service_requests_per_second{service="shop"} 2.5"#])
+        #expect(
+            series("godwit_service_requests_per") == [
+                #"godwit_service_requests_per_second{service="shop",user="ada"} 2.5"#
+            ]
+        )
         #expect(series("godwit_gpu_utilization").isEmpty && series("godwit_node_info").count == 2)
         #expect(
             series("godwit_class_budget") == [#"godwit_class_budget{class="big",currency="EUR",period="day"} 10.0"#]

@@ -223,6 +223,7 @@ struct SecretsTests {
         try await Self.with { bench in
             let a = try await bench.agent("a")
             let job = try await Self.submit("one", to: a, on: "a")
+            _ = try await a.ask(.accessGates, .with { ($0.gates, $0.open) = (["privacy"], true) })
             for (caller, sees) in [
                 (Self.user("ada", .submit), true), (Self.user("bo", .admin), true), (Self.user("ada", .read), false),
                 (Self.user("bo", .submit), false),
@@ -422,7 +423,7 @@ struct SecretsTests {
             let log = String(decoding: try await b.store.load().entries.flatMap(\.command), as: UTF8.self)
             let question = WireJobShowRequest.with { $0.job.nameOrID = "two" }
             let own = try await a.ask(.jobShow, question).specificationJson
-            let others = try await a.ask(.jobShow, question, as: Self.user("bo", .submit)).specificationJson
+            let others = try await a.ask(.jobShow, question, as: Self.user("bo", .read)).specificationJson
             for value in ["in-env", "in-text", "in-query"] {
                 #expect(own.contains(value) && !others.contains(value) && !log.contains(value))
             }

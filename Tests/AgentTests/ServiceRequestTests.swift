@@ -75,6 +75,8 @@ struct ServiceRequestTests {
 
             let eve = PeerIdentity.user(cluster: Self.flock, user: UserID(rawValue: "eve"), right: .submit)
             let removal = WireServiceChangeRequest.with { ($0.service, $0.remove) = ("shop", true) }
+            #expect(await failure { _ = try await agent.ask(.serviceChange, removal, as: eve) }?.code == .notFound)
+            _ = try await agent.ask(.accessGates, .with { ($0.gates, $0.open) = (["privacy"], true) })
             #expect(await failure { _ = try await agent.ask(.serviceChange, removal, as: eve) }?.code == .forbidden)
             for method in [Method.servicePlan, .serviceApply] {
                 #expect(await failure { _ = try await agent.ask(method, Self.file(), as: eve) }?.code == .forbidden)

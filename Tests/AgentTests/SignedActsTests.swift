@@ -143,7 +143,7 @@ struct SignedActsTests {
         try await RightsBench.with { rights in
             let job = try await rights.running("solver", on: rights.worker)
             let resize = WireJobResizeRequest.with { ($0.job, $0.vcpus) = (.named("solver"), 1) }
-            #expect(await failure { _ = try await rights.worker.ask(.jobResize, resize, as: bo) }?.code == .forbidden)
+            #expect(await failure { _ = try await rights.worker.ask(.jobResize, resize, as: bo) }?.code == .notFound)
             _ = try await rights.worker.ask(.jobResize, resize)
             _ = try await rights.worker.ask(.jobCheckpoint, .with { $0.job = .named("solver") })
             _ = try await rights.worker.ask(.jobCancel, .with { $0.job = .named("solver") })
@@ -173,6 +173,7 @@ struct SignedActsTests {
     @Test func `What is declared for a user's own job is refused for that of another`() async throws {
         try await RightsBench.with { rights in
             _ = try await rights.running("theirs", on: rights.leader)
+            _ = try await rights.leader.ask(.accessGates, .with { ($0.gates, $0.open) = (["privacy"], true) })
             let methods = WireMethod.allCases.compactMap { try? rights.leader.assembly.routes.route(of: $0).method }
             // These name their job in field 1. Two others make one, and the scenario Forwarding tries the ports;
             // SharesTests tries the acts on several jobs. The list of kept output leaves out that of other users.

@@ -29,6 +29,22 @@ struct SingleNodeTests {
         #expect((state.objection(to: .flow(.raiseVersion)) == nil) == isNeeded)
     }
 
+    @Test(arguments: [StateVersion.previous, StateVersion.newest])
+    func `A new cluster stays private unless the last release joins it`(speaks: Int) throws {
+        func state(startsPrivate: Bool?) -> ClusterState {
+            var state = ClusterState()
+            _ = state.apply(
+                .access(.setGates([.paths], closed: true, by: nil, time: .epoch, startsPrivate: startsPrivate))
+            )
+            _ = state.apply(register("knot", member: 1, speaks: state.versionToRegister))
+            #expect(state.access.isClosed(.privacy) == (startsPrivate == true))
+            #expect(state.apply(register("ruff", member: 2, speaks: speaks)).refusal == nil)
+            return state
+        }
+        // The last release ignores the field, and must reach the same state.
+        #expect((state(startsPrivate: true) == state(startsPrivate: nil)) == (speaks == StateVersion.previous))
+    }
+
     @Test(arguments: [false, true])
     func `Jobs follow a single node to its new name`(wasRegistered: Bool) throws {
         var state = Bench.running().state

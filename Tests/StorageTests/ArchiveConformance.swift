@@ -23,7 +23,8 @@ import Testing
         for _ in 0..<2 { try await store.commit(batch) }
         let archive = store.archive
         let queries: [(ArchiveQuery, [UInt64])] = [
-            (.id(id(6)), [6]), (.id(id(4)), []), (.name("n1"), [1, 3]), (.idBeginning("i"), [1, 2]),
+            (.id(id(6)), [6]), (.id(id(4)), []), (.name("n1"), [1, 3]), (.name("n1", containing: "absent"), []),
+            (.idBeginning("i"), [1, 2]),
             (.idBeginning("h"), []),
             (.submission("key7"), [7]), (.numbers(3..<7), [3, 6]),
         ]

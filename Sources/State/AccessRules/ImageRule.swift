@@ -68,6 +68,14 @@ package struct ImageRule: Sendable, Codable, Hashable {
     }
 }
 
+extension AccessDenial {
+    /// The refusal of a node that has image rules, and lacks the record to apply them to.
+    package static let unknownImage = AccessDenial(
+        "The image rules cannot be checked, because this node does not know the job yet.",
+        remedy: "Try again."
+    )
+}
+
 extension AccessPolicy {
     private static let imageRuleLimit = 64
 
@@ -76,8 +84,8 @@ extension AccessPolicy {
 
     /// The most specific rule that allows a job's image; nil when no rule is needed.
     package func imageRule(for job: JobSpecification) throws(AccessDenial) -> ImageRule? {
-        // The node's own programs have a setting of their own.
-        guard let images, !job.runsOnNodeFiles else { return nil }
+        // The node's own programs have a setting of their own, and a warm function starts no container.
+        guard let images, !job.runsOnNodeFiles, !job.isWarm else { return nil }
         let isUpload = job.files.imageDigest != nil
         if !isUpload, let rule = images.last(where: { $0.covers(job.image) }) { return rule }
         let image =

@@ -2,7 +2,7 @@ package import JobModel
 
 // What the security setting `privacy` hides, and from whom.
 extension ClusterState {
-    /// Problems whose messages are about nodes and never name a job. Any other is shown only by its code.
+    /// Problems whose messages are about nodes and never name a job; any other is shown only by its code.
     private static let publicProblems: Set<Reason.Code> = [
         .replicaStopped, .snapshotTooLarge, .prerequisiteMissing, .tooFewVoters, .ownCertificateExpiring, .peerRefused,
         .siteProblem, .networkProblem, .autoscalingProblem, .outputKept, .storageFailed, .moreProblems,

@@ -4,13 +4,19 @@ package import Containers
 import Jobs
 import LinuxSystem
 import HTTPClient
+import Replication
 import Secrets
 import Transport
 
 extension FileService: JobSupplier {
     package func imageAccess(of id: JobID) async -> ImageAccess {
         var access = ImageAccess()
-        guard let job = try? await record(id) else { return access }
+        let policy = await replica.state.access
+        guard let job = try? await record(id) else {
+            if !policy.imageRules.isEmpty { access.denial = .unknownImage }
+            return access
+        }
+        do { access.rule = try policy.imageRule(for: job.specification) } catch { access.denial = error }
         let files = job.specification.files
         (access.user, access.pull) = (job.submitter, files.pull ?? .newer)
         access.probe = { [registries] in await registries.digest(of: $0, logins: $1) }

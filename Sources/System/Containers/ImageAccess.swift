@@ -1,3 +1,4 @@
+package import AccessRules
 package import JobModel
 internal import FoundationEssentials
 
@@ -23,12 +24,19 @@ package struct ImageAccess: Sendable {
     package var borrow: (@Sendable (PinnedImage?, ContainerError) async throws -> PreparedImage)?
     /// Asks for the digest of a reference more cheaply than skopeo does, with the content of the file of logins.
     package var probe: (@Sendable (String, [UInt8]?) async -> DigestAnswer)?
+    /// The image rule that allows the image; nil when none is needed.
+    package var rule: ImageRule?
+    /// Why the image rules refuse it.
+    package var denial: AccessDenial?
 
     /// Has no means beside the node's.
     package init() {}
 
-    /// Who shares what was fetched with it.
-    var circle: String { login.map { "\(user?.rawValue ?? "") \($0.name)" } ?? "" }
+    /// Whether the image must be signed, so that only what this node has checked itself will do.
+    package var needsSignature: Bool { rule?.key != nil }
+
+    /// Who shares what was fetched with it; an image that was checked with one key is not trusted for another.
+    var circle: String { (login.map { "\(user?.rawValue ?? "") \($0.name)" } ?? "") + (rule?.key ?? "") }
 
     /// The content of a file of logins for skopeo, from `USER:PASSWORD` or from Docker's `config.json`.
     static func logins(_ secret: [UInt8], for reference: String) throws -> [UInt8] {

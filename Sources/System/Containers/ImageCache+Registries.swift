@@ -1,3 +1,4 @@
+import AccessRules
 internal import JobModel
 internal import FoundationEssentials
 internal import LinuxSystem
@@ -28,13 +29,16 @@ extension ImageCache {
                     }
                     if let known, known.digest == digest { return known.image }
                 }
-                let arguments = ["copy", "--quiet", "--override-os", "linux"] + options
+                let policy = try access.rule?.skopeoOptions(in: temporary) ?? []
+                // An OCI layout cannot hold the signatures that skopeo has checked.
+                let arguments = policy + ["copy", "--quiet", "--remove-signatures", "--override-os", "linux"] + options
                 try await runSkopeo(arguments + [source, "oci:\(temporary):image"], for: reference)
                 let image = try await unpack(OCILayout(folder: temporary, name: reference), reference: nil)
                 let note = note(of: reference, access)
                 try? FileSystem.writeAtomically("\(note.head)\(image.key)\n\(digest ?? "")", to: note.path)
                 return noting(digest, of: image)
             } catch let error as ContainerError {
+                if let rejection = access.rule?.rejection(of: reference, in: error) { throw rejection }
                 // Other nodes would only add to the load of a registry that is overloaded.
                 guard Self.isOverloaded(error), let fallback else { throw error }
                 return fallback

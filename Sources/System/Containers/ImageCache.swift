@@ -55,6 +55,7 @@ package actor ImageCache {
         under securityContext: SecurityContext? = nil,
         access: ImageAccess = ImageAccess()
     ) async throws -> PreparedImage {
+        if let denial = access.denial { throw ContainerError(.pathRefused, denial.reason, remedy: denial.remedy) }
         do { return try await prepareHere(source, pinned, securityContext, access) } catch let error as ContainerError
             where error.code == .imageMissing
         {
@@ -64,7 +65,7 @@ package actor ImageCache {
             default: break
             }
             do {
-                guard let borrow = access.borrow else { throw error }
+                guard let borrow = access.borrow, !access.needsSignature else { throw error }
                 return try await borrow(pinned, error)
             } catch let error as ContainerError {
                 // Last, since another node may reach the registry.
@@ -82,7 +83,9 @@ package actor ImageCache {
         _ securityContext: SecurityContext?,
         _ access: ImageAccess
     ) async throws -> PreparedImage {
-        if let pinned, let image = stored(pinned.key) ?? stored(pinned.key.origin) {
+        if case .registry(let reference) = source, access.needsSignature {
+            if let pinned, let image = copy(of: reference, access), image.key == pinned.key.origin { return image }
+        } else if let pinned, let image = stored(pinned.key) ?? stored(pinned.key.origin) {
             // An agent before this one did not keep the digest with the image.
             return image.registryDigest == nil ? noting(pinned.registryDigest, of: image) : image
         }

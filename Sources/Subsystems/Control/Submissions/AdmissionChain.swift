@@ -164,8 +164,10 @@ package struct AdmissionChain: Sendable {
         try await replica.requireRoom(for: command)
         var state = await replica.state
         if let objection = state.objection(to: command) { throw objection }
-        if let holder = all.lazy.compactMap({ [state] in state.holder(ofName: $0.specification.name, for: $0.submitter)
-        }).first {
+        for submission in all {
+            guard let holder = state.holder(ofName: submission.specification.name, for: submission.submitter) else {
+                continue
+            }
             return " The name '\(holder.specification.name)' is in use until job \(holder.id) has ended."
         }
         if mayBeSubmitted, let refusal = state.apply(command).refusal { throw refusal }

@@ -28,13 +28,15 @@ extension SystemContainerHost {
     /// program, as do the tasks of an array on this node.
     func prepareImage(_ plan: ContainerPlan) async throws -> PreparedImage {
         let owner = plan.array ?? plan.key.job
+        let access = await supplier.imageAccess(of: plan.key.job)
         if let known = jobImages.image(of: plan.key.job) ?? jobImages.image(of: owner),
             let image = await images.image(known.key)
         {
+            // The rules may have changed since then.
+            if access.denial != nil || access.needsSignature { return try await prepareImage(plan, pinned: known) }
             note(known, of: plan.key.job, isStored: image.size > .zero)
             return image
         }
-        let access = await supplier.imageAccess(of: plan.key.job)
         let image = try await images.prepare(plan.specification.image, under: plan.securityContext, access: access)
         for job in [plan.key.job, owner] { note(image.pin, of: job, isStored: image.size > .zero) }
         if image.size > .zero { await collectImages() }

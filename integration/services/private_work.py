@@ -1,0 +1,109 @@
+"""PrivateWork: ada and bo have the role submit, and use the same names."""
+
+import json
+import time
+from typing import Any
+
+from cluster import Cluster, reachable
+from expectations import eventually, expect
+
+MARKER = "zq7marker"
+
+
+def submit(cluster: Cluster, user: str, name: str, node: str = "north3", **keys: Any) -> str:
+    """Runs a web server as a job of a user, and returns its ID."""
+    document = {
+        "name": name,
+        "image": {"rootfs": str(cluster.root)},
+        "command": ["/web", "serve"],
+        "resources": {"cpus": 0.1},
+        "constraints": {"node": node},
+    }
+    reply = cluster.godwit("job", "submit", "-", "-o", "json", text=json.dumps(document | keys), user=user)
+    cluster.jobs.append(json.loads(reply)["id"])
+    return cluster.jobs[-1]
+
+
+def shown(cluster: Cluster, user: str, name: str) -> dict[str, Any]:
+    return json.loads(cluster.godwit("job", "show", name, "-o", "json", user=user))["job"]
+
+
+def await_running(cluster: Cluster, *jobs: str) -> None:
+    eventually("the jobs' start", lambda: all(shown(cluster, "administrator", j)["state"] == "running" for j in jobs))
+
+
+def expect_hidden(cluster: Cluster, job: str) -> None:
+    lines = ["status", "job list --all", "node show north3", "cluster events", "checkpoint list", "access show"]
+    for node in cluster.nodes.values():
+        for line in lines:
+            said = cluster.godwit(*line.split(), "-o", "json", "--agent", node.address, user="bo")
+            expect(MARKER not in said and job not in said, f"`godwit {line}` at {node.name} tells bo: {said}")
+    for verb in ("show", "logs", "explain", "cancel", "checkpoint"):
+        hidden = cluster.godwit("job", verb, MARKER, user="bo", status=1)
+        missing = cluster.godwit("job", verb, "zq7absent", user="bo", status=1)
+        expect(hidden.replace(MARKER, "zq7absent") == missing, f"a hidden job answers differently: {hidden}")
+
+
+def users(cluster: Cluster) -> None:
+    """A new cluster is private."""
+    expect("privacy" in cluster.ask("access", "show")["closedGates"], "privacy is relaxed")
+    identity = cluster.folder / "bo.pem"
+    cluster.godwit("ca", "issue", "--folder", cluster.folder / "ca", "--user", "bo", "--role", "submit", "--out", identity)
+    cluster.godwit("access", "paths", "add", cluster.root)
+    for user in ("ada", "bo"):
+        cluster.godwit("access", "unix-users", "set", user, "0:0", "--allow-root")
+
+
+def same_names(cluster: Cluster) -> None:
+    """Each user's name leads to their own job on its node, and an administrator must say whose is meant."""
+    jobs = {"ada": submit(cluster, "ada", "train"), "bo": submit(cluster, "bo", "train", node="north2")}
+    await_running(cluster, *jobs.values())
+    for user, job in jobs.items():
+        expect(shown(cluster, user, "train")["id"] == job, f"{user} gets another job")
+        expect(shown(cluster, "administrator", f"{user}/train")["id"] == job, f"{user}/train is another job")
+    said = cluster.godwit("job", "cancel", "train", status=1)
+    expect("ada/train, bo/train" in said, said)
+    follower = submit(cluster, "bo", "follower", after=[{"job": "train", "on": "end"}])
+    cluster.godwit("job", "cancel", "train", "--grace", "1ms", user="ada")
+    expect(shown(cluster, "bo", "train")["state"] == "running", "ada has cancelled the job of bo")
+    expect(shown(cluster, "bo", follower)["state"] == "queued", "the job of bo has followed that of ada")
+
+
+def sharing(cluster: Cluster) -> None:
+    """Members of an account see each other's work only while it is shared, and never control it."""
+    cluster.godwit("account", "set", "lab", "--add-member", "ada", "--add-member", "bo")
+    job = submit(cluster, "ada", MARKER)
+    await_running(cluster, job)
+    expect_hidden(cluster, job)
+    cluster.godwit("account", "set", "lab", "--share-work")
+    eventually("the shared job", lambda: cluster.attempt("job", "logs", MARKER, user="bo").returncode == 0)
+    expect("belongs to ada" in cluster.godwit("job", "cancel", MARKER, user="bo", status=6), "bo controls it")
+    cluster.godwit("account", "set", "lab", "--no-share-work")
+    eventually("the end of sharing", lambda: expect_hidden(cluster, job) is None)
+
+
+def request_rate(cluster: Cluster) -> None:
+    """A user over the rate is slowed down, and is not refused."""
+    cluster.godwit("access", "rate", 1)
+    began = time.monotonic()
+    for _ in range(14):
+        cluster.godwit("secret", "list", user="bo")
+    took = time.monotonic() - began
+    cluster.godwit("access", "rate", 100)
+    expect(took >= 3, f"14 requests with a burst of 10 took only {took:.1f} s")
+
+
+def new_leader(cluster: Cluster) -> None:
+    """Work stays hidden under a new leader, and at an agent that has restarted."""
+    job = submit(cluster, "ada", MARKER)
+    await_running(cluster, job)
+    eventually("three voters", lambda: len(cluster.ask("status")["voters"]) == 3)
+    leader = cluster.leader()
+    leader.kill()
+    eventually("another leader", lambda: cluster.leader() is not leader)
+    leader.start()
+    eventually("its return", lambda: cluster.attempt("status", "--agent", leader.address).returncode == 0)
+    expect_hidden(cluster, job)
+
+
+CHECKS = [reachable, users, same_names, sharing, request_rate, new_leader]
