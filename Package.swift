@@ -67,13 +67,14 @@ let layers: [[Target]] = [
             module("NetworkRules", ["StateCore"]),
             module("SiteRules", ["StateCore"]),
             module("ShareRules", ["JobModel", "StateCore"]),
+            module("UserRules", ["StateCore", "ShareRules"]),
             module("MachineRules", ["StateCore"]),
             module("JobRules", ["JobModel", "StateCore", "AccessRules", "NodeRules", "ShareRules", "MachineRules"]),
             module(
                 "ClusterState",
                 [
                     "JobModel", "StateCore", "TrustRules", "AccessRules", "NodeRules", "NetworkRules", "SiteRules",
-                    "ShareRules", "MachineRules", "JobRules",
+                    "ShareRules", "UserRules", "MachineRules", "JobRules",
                 ]
             ),
         ]
@@ -130,6 +131,7 @@ let layers: [[Target]] = [
             module("ImageStore", ["Checkpointing", "COpenSSL", "CLZ4", "LinuxSystem", "Digests"]),
             module("HAProxy", ["LinuxSystem"]),
             module("HTTPClient", ["CCurl", "LinuxSystem"]),
+            module("OpenID", ["COpenSSL", "Digests", "HTTPClient"]),
             module("Providers", ["CExpat", "LinuxSystem", "HTTPClient"]),
             module("GPU", ["ResourceSamples", "CNVML", "LinuxSystem"]),
         ]
@@ -190,6 +192,7 @@ let layers: [[Target]] = [
             ),
             module("Cluster", ["Placement", "Gossip", "Secrets", "Jobs"]),
             module("Certificates", ["Digests"]),
+            module("Users", ["YAML", "OpenID", "Certificates"]),
             module("Ports", ["Containers"]),
             module("Scaling", ["Placement", "Providers", "Jobs", "Certificates"]),
             module("Monitoring", ["HTTPServer", http]),
@@ -212,7 +215,7 @@ let layers: [[Target]] = [
                 [
                     "ResourceSamples", "QoS", "Placement", "YAML", "Storage", "Tunnels", "Containers", "ImageStore",
                     "HAProxy", "Providers", "GPU", "Joining", "HTTPServer", "Gossip", "Secrets", "Sites", "Network",
-                    "Copies", "Jobs", "Cluster", "Certificates", "Ports", "Scaling", "Monitoring", "Services",
+                    "Copies", "Jobs", "Cluster", "Certificates", "Users", "Ports", "Scaling", "Monitoring", "Services",
                     "Ingress", "Records", "Notifications", "Files", "Control", unixSignals,
                 ]
             ),
@@ -238,6 +241,10 @@ let layers: [[Target]] = [
                     "Reports", "JobClient", nio, protobuf,
                 ]
             ),
+            module(
+                "LoginClient",
+                ["OpenID", "TLS", "Transport", "ControlMessages", "Methods", "ControlAPI", nio, protobuf]
+            ),
         ]
     ),
     layer(
@@ -248,8 +255,8 @@ let layers: [[Target]] = [
                 "godwit",
                 [
                     "ClusterModel", "JobModel", "JobFile", "LinuxSystem", "YAML", "TLS", "Transport", "ControlMessages",
-                    "Methods", "Joining", "ForeignJobs", "Reports", "JobClient", "ControlAPI", argumentParser, nio,
-                    protobuf,
+                    "Methods", "Joining", "ForeignJobs", "Reports", "JobClient", "ControlAPI", "LoginClient",
+                    argumentParser, nio, protobuf,
                 ]
             ),
             program("godwit-shim", ["CPOSIX", "CLinux"]),

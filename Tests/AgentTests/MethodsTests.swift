@@ -45,7 +45,9 @@ struct MethodsTests {
         .clusterMembers, .clusterVoters, .sharesShow, .clusterEvents, .revocationList, .authorityList, .checkpointList,
         .checkpointShow, .accessShow, .siteList, .siteShow, .siteTrace, .networkShow,
         .siteRoutes, .siteLinks, .packetTrace, .jobSearch, .overview, .changes,
+        .tokenCreate, .tokenList, .tokenRevoke, .userShow,
     ]
+    private static let forNewcomers: Set<WireMethod> = [.enrol, .sessionOpen, .loginOptions, .login]
     private static let forSubmitters = forReaders.union([
         .jobSubmit, .jobCheckpoint, .jobRestore, .jobResize, .jobCancel, .jobMigrate, .jobSteer, .checkpointVerify,
         .checkpointExport, .checkpointImport, .checkpointRemove, .portOpen, .portConnect, .jobRestart, .jobTrigger,
@@ -58,20 +60,20 @@ struct MethodsTests {
     func `A right opens its methods and no other`(right: UserRight) async throws {
         let open =
             right == .admin
-            ? Set(Self.routed.filter { !Self.ofAgents.contains($0.rawValue) && $0 != .enrol })
+            ? Set(Self.routed.filter { !Self.ofAgents.contains($0.rawValue) && !Self.forNewcomers.contains($0) })
             : right == .submit ? Self.forSubmitters : Self.forReaders
         let user = PeerIdentity.user(cluster: ClusterID(rawValue: "flock"), user: UserID(rawValue: "bo"), right: right)
         try await expect(open, for: user)
     }
 
-    @Test func `A newcomer may enrol and nothing else`() async throws {
+    @Test func `A newcomer may ask for a credential and nothing else`() async throws {
         let uri = "spiffe://flock/site/coast/node/large-1/newcomer/00ff"
-        try await expect([.enrol], for: PeerIdentity(uri: uri, organizationalUnit: "newcomer"))
+        try await expect(Self.forNewcomers, for: PeerIdentity(uri: uri, organizationalUnit: "newcomer"))
     }
 
-    @Test func `The holder of an invitation may enrol and nothing else`() async throws {
+    @Test func `The holder of an invitation may ask for a credential and nothing else`() async throws {
         let uri = "spiffe://flock/invitation/0123456789ab"
-        try await expect([.enrol], for: PeerIdentity(uri: uri, organizationalUnit: "invitee"))
+        try await expect(Self.forNewcomers, for: PeerIdentity(uri: uri, organizationalUnit: "invitee"))
     }
 
     private func expect(_ open: Set<WireMethod>, for peer: PeerIdentity) async throws {

@@ -12,3 +12,36 @@ package func hexDigits(_ number: UInt64, count: Int) -> String {
 package func hexDigits(_ bytes: [UInt8], separator: String = "") -> String {
     bytes.map { hexDigits(UInt64($0), count: 2) }.joined(separator: separator)
 }
+
+private let base64URLDigits = Array("ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789-_".utf8)
+
+/// Bytes in base64url without padding (RFC 4648, section 5).
+package func base64URL(_ bytes: [UInt8]) -> String {
+    var (digits, bits, count) = ([UInt8](), 0, 0)
+    for byte in bytes {
+        (bits, count) = ((bits << 8 | Int(byte)) & 0xFFFF, count + 8)
+        while count >= 6 {
+            count -= 6
+            digits.append(base64URLDigits[bits >> count & 63])
+        }
+    }
+    if count > 0 { digits.append(base64URLDigits[bits << (6 - count) & 63]) }
+    return String(decoding: digits, as: UTF8.self)
+}
+
+extension [UInt8] {
+    /// Reads base64url, with or without padding; nil for any other text.
+    package init?(base64URL text: some StringProtocol) {
+        self.init()
+        var (bits, count) = (0, 0)
+        let padding = text.utf8.reversed().prefix { $0 == UInt8(ascii: "=") }.count
+        for digit in text.utf8.dropLast(padding) {
+            guard let value = base64URLDigits.firstIndex(of: digit) else { return nil }
+            (bits, count) = ((bits << 6 | value) & 0xFFFF, count + 6)
+            guard count >= 8 else { continue }
+            count -= 8
+            append(UInt8(truncatingIfNeeded: bits >> count))
+        }
+        guard count < 6 else { return nil }
+    }
+}

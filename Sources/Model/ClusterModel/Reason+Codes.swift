@@ -10,6 +10,8 @@ extension Reason.Code {
     package static let upgradeNeeded = Self(rawValue: "upgradeNeeded")
     /// Administrators do not allow the job's notification address.
     package static let notifyForbidden = Self(rawValue: "notifyForbidden")
+    /// The agent does not know the caller's token or login: it has expired or was revoked.
+    package static let keyUnknown = Self(rawValue: "keyUnknown")
     /// The certificate of the other side has expired.
     package static let certificateExpired = Self(rawValue: "certificateExpired")
 

@@ -23,13 +23,13 @@ package struct InvitationToken: Sendable {
     package let addresses: [String]
     /// The fingerprint of the cluster's root CA, 64 hexadecimal digits.
     let authority: String
-    let key: InvitationKey
+    let key: TokenKey
 
     private static let prefix = "godwit1-"
     private static let limitBytes = 16 << 10
 
     /// The token of an invitation that the cluster has stored for this key.
-    package static func text(of reply: WireInviteReply, key: InvitationKey) throws -> String {
+    package static func text(of reply: WireInviteReply, key: TokenKey) throws -> String {
         let digits = Array(reply.caFingerprint)
         let wire = WireInvitationToken.with { wire in
             (wire.secret, wire.cluster, wire.addresses) = (Data(key.secret), reply.cluster, reply.addresses)
@@ -38,9 +38,7 @@ package struct InvitationToken: Sendable {
                 stride(from: 1, to: digits.count, by: 2).compactMap { UInt8(String(digits[$0 - 1...$0]), radix: 16) }
             )
         }
-        let bytes: [UInt8] = try wire.serializedBytes()
-        let encoded = Data(bytes + checksum(bytes)).base64EncodedString()
-        return prefix + encoded.replacing("+", with: "-").replacing("/", with: "_").replacing("=", with: "")
+        return prefix + TokenText.encode(try wire.serializedBytes())
     }
 
     /// Reads the token of a command line: the argument itself, standard input for `-`, or a file.
@@ -84,12 +82,7 @@ package struct InvitationToken: Sendable {
             )
         }
         let damaged = RPCFailure(.invalid, "the token is incomplete or damaged; copy it again")
-        var encoded = text[start.upperBound...].filter { !$0.isWhitespace }
-        encoded = encoded.replacing("-", with: "+").replacing("_", with: "/")
-        encoded += String(repeating: "=", count: (4 - encoded.count % 4) % 4)
-        let bytes = Data(base64Encoded: encoded).map { [UInt8]($0) } ?? []
-        let content = Array(bytes.dropLast(4))
-        guard Array(bytes.suffix(4)) == Self.checksum(content),
+        guard let content = TokenText.decode(text[start.upperBound...].filter { !$0.isWhitespace }),
             let wire = try? WireInvitationToken(serializedBytes: content),
             wire.secret.count == 32, wire.caFingerprint.count == 32, isLabel(wire.cluster), !wire.addresses.isEmpty
         else { throw damaged }
@@ -102,7 +95,19 @@ package struct InvitationToken: Sendable {
         }
         (cluster, addresses) = (ClusterID(rawValue: wire.cluster), wire.addresses)
         authority = wire.caFingerprint.map { ($0 < 16 ? "0" : "") + String($0, radix: 16) }.joined()
-        key = try InvitationKey(secret: [UInt8](wire.secret))
+        key = try TokenKey(secret: [UInt8](wire.secret))
+    }
+}
+
+/// Bytes as the text of a token: base64url with a checksum.
+enum TokenText {
+    static func encode(_ bytes: [UInt8]) -> String { base64URL(bytes + checksum(bytes)) }
+
+    /// Nil for a text that is damaged.
+    static func decode(_ text: some StringProtocol) -> [UInt8]? {
+        guard let bytes = [UInt8](base64URL: text) else { return nil }
+        let content = Array(bytes.dropLast(4))
+        return Array(bytes.suffix(4)) == checksum(content) ? content : nil
     }
 
     /// FNV-1a.

@@ -20,6 +20,8 @@ package struct CertificateSummary: Sendable, Hashable {
     package let issuerSerial: String
     /// What that one may vouch for, when it is a delegate.
     package let delegation: Delegation?
+    /// Of the registered key of a user; nil for any other certificate.
+    package internal(set) var keyHash: String?
 
     /// Takes the values as they are.
     package init(

@@ -140,6 +140,9 @@ package func readAuthorities(pem: [UInt8], place: String) throws -> [Certificate
     return authorities
 }
 
+/// All certificates in a PEM text.
+package func readCertificates(pem: [UInt8]) throws -> [Certificate] { try PEMContents(pem).certificates }
+
 /// Reads the certificates of a PEM file that may hold anything else besides, for showing them.
 ///
 /// - Throws: `TLSError` when there is none.

@@ -97,6 +97,9 @@ package enum PeerIdentity: Sendable, Hashable, CustomStringConvertible {
         }
     }
 
+    /// Whether it is somebody without a credential who comes to log in.
+    package var isVisitor: Bool { if case .invitee(_, .login) = self { true } else { false } }
+
     /// The node that it is or is to become, with its site; nil for a user.
     var place: (site: SiteID, node: NodeID)? {
         switch self {

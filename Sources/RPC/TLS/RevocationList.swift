@@ -45,6 +45,22 @@ package enum Revocation: Sendable, Hashable {
     }
 }
 
+/// What handshakes must know of users who have no certificate from a CA, or must not use theirs.
+package struct RegisteredUsers: Sendable, Equatable {
+    /// How long the connection of somebody who comes to log in may stay open.
+    static let visitLimit = Duration.seconds(60)
+
+    /// The holder of each token, link, session and login, by the hash of its key.
+    package var keys: [String: PeerIdentity] = [:]
+    /// Users whose certificates are refused.
+    package var disabled: Set<UserID> = []
+    /// Whether anybody may connect in order to log in.
+    package var admitsVisitors = false
+
+    /// Lets nobody in, and refuses nobody.
+    package init() {}
+}
+
 /// The revocations that handshakes consult; shared by all contexts of an agent.
 ///
 /// An agent fills it from the replicated state whenever that changes. Connections that are open already are the
@@ -61,6 +77,7 @@ package final class RevocationList: Sendable {
         var nodes: [NodeID: SiteID] = [:]
         /// Hashes of the public keys of invitations.
         var invitations: Set<String> = []
+        var users = RegisteredUsers()
         var digest: UInt64 = 0
     }
     private let contents = Mutex(Contents())
@@ -106,12 +123,38 @@ package final class RevocationList: Sendable {
     /// Lets the holders of these invitations, named by the hashes of their keys, finish a handshake.
     package func bind(invitations: Set<String>) { contents.withLock { $0.invitations = invitations } }
 
-    /// Whether a self-signed certificate has the key of an invitation, and claims to be nothing but its holder.
-    func invites(_ certificate: Certificate) -> Bool {
+    /// Says whose keys are registered, who is disabled, and whether anybody may come to log in.
+    package func bind(users: RegisteredUsers) { contents.withLock { $0.users = users } }
+
+    /// Whether a self-signed certificate has a key that the cluster knows and claims only its holder's name.
+    func admits(selfSigned certificate: Certificate) -> Bool {
+        guard certificate.isSelfIssued, let claimed = try? certificate.identity else { return false }
         let hash = certificate.keyHash
-        guard contents.withLock({ $0.invitations.contains(hash) }), case .invitee(_, let id) = try? certificate.identity
-        else { return false }
-        return id == InvitationID(keyHash: hash)
+        return contents.withLock { contents in
+            if contents.users.keys[hash]?.uri == claimed.uri { return true }
+            guard case .invitee(_, let id) = claimed else { return false }
+            if id == .login { return contents.users.admitsVisitors }
+            return contents.invitations.contains(hash) && id == InvitationID(keyHash: hash)
+        }
+    }
+
+    /// Who has shown a verified certificate; the role of a registered key is the cluster's, whatever is claimed.
+    func summary(of certificate: Certificate, issuer: Certificate?, anchor: Certificate?) throws -> CertificateSummary {
+        let claimed = try certificate.summary(issuer: issuer, anchor: anchor)
+        guard certificate.isSelfIssued else { return claimed }
+        if claimed.identity.isVisitor {
+            let end = Timestamp(seconds: Double(time(nil))) + RegisteredUsers.visitLimit
+            return CertificateSummary(identity: claimed.identity, serial: "", issued: .epoch, notAfter: end)
+        }
+        if case .invitee = claimed.identity { return claimed }
+        let hash = certificate.keyHash
+        // The key may have ended since it was verified.
+        guard let holder = contents.withLock({ $0.users.keys[hash] }), holder.uri == claimed.identity.uri else {
+            throw TLSError(.certificateRevoked, "this token or login has expired or was revoked; get a new one")
+        }
+        var summary = CertificateSummary(identity: holder, serial: "", issued: .epoch, notAfter: claimed.notAfter)
+        summary.keyHash = hash
+        return summary
     }
 
     /// The only site that an authority vouches for; nil when it is not bound to one.
@@ -147,6 +190,8 @@ package final class RevocationList: Sendable {
     /// Whether a peer with this certificate is refused.
     package func revokes(_ certificate: CertificateSummary) -> Bool {
         contents.withLock { contents in
+            if let hash = certificate.keyHash { return contents.users.keys[hash] != certificate.identity }
+            if case .user(_, let user, _) = certificate.identity, contents.users.disabled.contains(user) { return true }
             if contents.serials.contains(Revocation.canonical(certificate.serial)) { return true }
             if !certificate.issuerSerial.isEmpty,
                 contents.serials.contains(Revocation.canonical(certificate.issuerSerial))
@@ -162,9 +207,11 @@ package final class RevocationList: Sendable {
     ///
     /// An authority has no identity; it can be revoked by its serial number.
     func revokes(_ certificate: Certificate) -> Bool {
-        let isEmpty = contents.withLock { $0.serials.isEmpty && $0.identities.isEmpty }
+        let isEmpty = contents.withLock { $0.serials.isEmpty && $0.identities.isEmpty && $0.users.disabled.isEmpty }
         // Most clusters revoke nothing, most of the time.
         guard !isEmpty else { return false }
+        // A registered key ends by being deleted, and is good after a revocation that came before it.
+        if certificate.isSelfIssued, !certificate.isAuthority { return false }
         if let summary = try? certificate.summary { return revokes(summary) }
         let serial = Revocation.canonical(certificate.serial)
         return contents.withLock { $0.serials.contains(serial) }

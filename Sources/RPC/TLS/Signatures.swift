@@ -10,6 +10,12 @@ package struct Signature: Sendable {
     package var bytes: [UInt8]
 
     package init(certificates: [UInt8], bytes: [UInt8]) { (self.certificates, self.bytes) = (certificates, bytes) }
+
+    /// The signer's certificate, and the one of these CAs that issued it; nil when it cannot be read.
+    package func certificate(among authorities: [Certificate]) -> (own: Certificate, authority: Certificate?)? {
+        guard let chain = try? PEMContents(certificates).certificates, let own = chain.first else { return nil }
+        return (own, own.authority(among: authorities, through: Array(chain.dropFirst())))
+    }
 }
 
 /// Makes signatures in one name, and checks those of others.
@@ -49,7 +55,9 @@ extension TLSContext: Signer {
         guard unsafe context != nil, unsafe EVP_DigestVerifyInit(context, nil, nil, nil, key) == 1,
             unsafe EVP_DigestVerify(context, signature.bytes, signature.bytes.count, message, message.count) == 1
         else { throw TLSError(.certificateRefused, "the signature does not fit the request") }
-        let signer = try chain[0].identity
+        let signer =
+            try chain[0].isSelfIssued
+            ? revocations.summary(of: chain[0], issuer: nil, anchor: nil).identity : chain[0].identity
         guard signer.cluster == identity.cluster else {
             throw TLSError(.wrongCluster, "it was signed in cluster \(signer.cluster)")
         }

@@ -142,5 +142,6 @@ private func isRevoked(
 /// Asks a `RevocationList` about a client's self-signed certificate.
 private func isInvited(_ list: UnsafeMutableRawPointer?, _ certificate: OpaquePointer?) -> Int32 {
     guard let list = unsafe list, let certificate = unsafe Certificate(borrowing: certificate) else { return 0 }
-    return unsafe Unmanaged<RevocationList>.fromOpaque(list).takeUnretainedValue().invites(certificate) ? 1 : 0
+    return unsafe Unmanaged<RevocationList>.fromOpaque(list).takeUnretainedValue().admits(selfSigned: certificate)
+        ? 1 : 0
 }

@@ -1,5 +1,7 @@
 import COpenSSL
 import CShims
+import ClusterModel
+import Synchronization
 package import NIO
 
 /// Tells the handlers behind a `TLSHandler` that the handshake is done.
@@ -234,7 +236,15 @@ package final class TLSHandler: ChannelDuplexHandler {
             let subject = refusedCertificate?.subject ?? "not shown"
             return TLSError.verification(verification, of: peerName, subject: subject)
         }
-        return TLSError.handshake(code, peer: peerName)
+        let error = TLSError.handshake(code, peer: peerName)
+        guard [.authorityUnknown, .certificateExpired].contains(error.code),
+            context.settings.withLock({ $0.bundle.certificate.isSelfIssued })
+        else { return error }
+        return TLSError(
+            error.code,
+            "this login or token has expired or was revoked: run `godwit login`, or create a new token",
+            reason: Reason(.keyUnknown)
+        )
     }
 
     private var refusedCertificate: Certificate? {
@@ -256,7 +266,9 @@ package final class TLSHandler: ChannelDuplexHandler {
         var (issuer, anchor): (OpaquePointer?, OpaquePointer?)
         unsafe godwit_verified_chain(ssl, &issuer, &anchor)
         let above = (unsafe Certificate(borrowing: issuer), unsafe Certificate(borrowing: anchor))
-        let summary = Result { try certificate.summary(issuer: above.0, anchor: above.1) }.mapError { error in
+        let summary = Result { [revocations = context.revocations] in
+            try revocations.summary(of: certificate, issuer: above.0, anchor: above.1)
+        }.mapError { error in
             error as? TLSError ?? TLSError(.identityInvalid, "\(error)")
         }
         return TLSHandshakeCompletion(

@@ -69,8 +69,11 @@ package struct RPCLimits: Sendable {
 extension RPCLimits {
     /// The bounds as they hold for a connection of this peer.
     func fitting(_ peer: PeerIdentity) -> RPCLimits {
-        guard case .node = peer else { return self }
         var limits = self
+        if peer.isVisitor {
+            (limits.maximumFrameBytes, limits.maximumStreamsPerConnection) = (min(maximumFrameBytes, 256 << 10), 2)
+        }
+        guard case .node = peer else { return limits }
         limits.maximumStreamsPerConnection = maximumStreamsPerNodeConnection
         limits.maximumRequestBytesInProgress = maximumNodeRequestBytesInProgress
         limits.maximumHeldBytes = maximumNodeHeldBytes

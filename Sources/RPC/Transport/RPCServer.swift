@@ -198,7 +198,14 @@ package final class RPCServer: Sendable {
         }
         // Revoked after libssl had asked, and before `disconnect` could find it.
         if let certificate, tls.revocations.revokes(certificate) { queue?.push(.disconnect(Self.noLongerTrusted)) }
+        if certificate?.identity.isVisitor == true, certificates.count(where: \.identity.isVisitor) > Self.visitorLimit
+        {
+            queue?.push(.disconnect(RPCFailure(.unavailable, "too many people are logging in at once; try again")))
+        }
     }
+
+    /// Connections of people who come to log in; anybody can open one, so they must not use up those of users.
+    private static let visitorLimit = 64
 
     /// The certificates of those who are connected now, each once for each connection.
     package var certificates: [CertificateSummary] {

@@ -13,7 +13,8 @@ package struct SignedRequest: Sendable {
     package let nonce: UInt64
     private let method: WireMethod
     private let content: Data
-    private let signature: Signature
+    /// Proves nothing until ``signer(judgedBy:)`` has returned.
+    package let signature: Signature
 
     /// Finds the proof in a request; nil when there is none.
     package init?(_ request: RPCRequest) {

@@ -2,7 +2,7 @@ package import SubsystemCore
 package import ClusterModel
 package import ControlMessages
 package import Methods
-import NIO
+package import NIO
 import SwiftProtobuf
 import Synchronization
 import TLS
@@ -142,9 +142,13 @@ package final class OtherNodes: Sendable {
 }
 
 /// Keeps the answer of a call until it is known what becomes of it.
-final class HeldReply: RPCSink {
+package final class HeldReply: RPCSink {
     private let reply = Mutex<ByteBuffer?>(nil)
-    var bytes: ByteBuffer? { reply.withLock { $0 } }
-    func reply(_ bytes: ByteBuffer) { reply.withLock { $0 = bytes } }
-    func send(_ bytes: ByteBuffer) async throws { reply(bytes) }
+
+    package init() {}
+
+    /// Nil until the reply has come.
+    package var bytes: ByteBuffer? { reply.withLock { $0 } }
+    package func reply(_ bytes: ByteBuffer) { reply.withLock { $0 = bytes } }
+    package func send(_ bytes: ByteBuffer) async throws { reply(bytes) }
 }

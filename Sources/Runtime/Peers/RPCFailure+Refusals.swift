@@ -25,7 +25,7 @@ extension RPCFailure {
     }
 
     /// What a caller is told of an error that refuses its call; nil for one that nobody expects.
-    init?(refusing error: any Error) {
+    package init?(refusing error: any Error) {
         switch error {
         case let failure as RPCFailure: self = failure
         case let refusal as Refusal: self.init(refusal)

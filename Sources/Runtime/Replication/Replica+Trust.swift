@@ -17,7 +17,7 @@ struct UnsettledTrust {
             else { return nil }
             if case .attributed(.ofUser(_, let asked)) = command { command = asked }
             switch command {
-            case .trust(.revoke), .trust(.trust), .trust(.distrust):
+            case .trust(.revoke), .trust(.trust), .trust(.distrust), .user(.revokeKey), .user(.disableUser):
                 return UnsettledTrust(index: entry.index, term: entry.term, command: command)
             default: return nil
             }
@@ -26,6 +26,9 @@ struct UnsettledTrust {
 }
 
 extension Replica {
+    /// As the state says; whoever holds a copy of the whole state makes the next change copy its tables.
+    package var users: UserTable { state.users }
+
     /// The state by which certificates are judged, and for nothing else: with the changes of trust that the log held at
     /// the start, until a leader has committed them or cut them off.
     ///

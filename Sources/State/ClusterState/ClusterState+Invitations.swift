@@ -21,10 +21,11 @@ extension Invitation {
 extension ClusterState {
     /// Whether an invitation can be redeemed at a time.
     ///
-    /// Revoking the user who made it, or the one whom it is for, revokes it too.
+    /// Revoking or disabling the user who made it, or the one whom it is for, revokes it too.
     package func condition(of invitation: Invitation, at time: Timestamp) -> Invitation.Condition {
         var users = [invitation.by]
         if case .user(let name, _) = invitation.grant { users.append(name) }
+        if users.contains(where: { self.users[$0]?.isDisabled == true }) { return .revoked }
         if invitation.isRevoked || users.contains(where: { revokes(invitation.uri(ofUser: $0), invitation.created) }) {
             return .revoked
         }
@@ -34,13 +35,14 @@ extension ClusterState {
 
     /// Whether a user of this name has left a trace or has an open invitation.
     ///
-    /// There is no list of users.
+    /// Users with certificates are in no list.
     package func knows(user: UserID, at time: Timestamp) -> Bool {
         let isInvited = invitations.all.contains { invitation in
             guard case .user(user, _) = invitation.grant else { return false }
             return condition(of: invitation, at: time) == .open
         }
-        return isInvited || secrets.all.contains { $0.owner == user } || jobs.contains { $0.submitter == user }
+        return isInvited || users[user] != nil || secrets.all.contains { $0.owner == user }
+            || jobs.contains { $0.submitter == user }
             || audit.contains { $0.by == user.rawValue }
     }
 

@@ -21,7 +21,8 @@ extension ClusterState {
         settings.join.isEmpty ? seeds(at: settings.site) : settings.join
     }
 
-    func seeds(at site: SiteID) -> [String] {
+    /// The addresses of up to five agents of a site, gateways first.
+    package func seeds(at site: SiteID) -> [String] {
         let all = nodes.filter { $0.state == .active && $0.site == site && $0.machineRank == nil }
         return (all.filter { $0.role == .gateway } + all.filter { $0.role != .gateway }).prefix(5).map(\.address)
     }

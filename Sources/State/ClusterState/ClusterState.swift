@@ -41,6 +41,8 @@ package struct ClusterState: Sendable, Equatable {
     package internal(set) var secrets = SecretTable()
     /// Who may get a first certificate.
     package internal(set) var invitations = InvitationTable()
+    /// Login providers, their users, and the keys of tokens and sessions.
+    package internal(set) var users = UserTable()
     var auditLog = AuditLog()
     /// The last time that the cluster began again from one log; nil when it never did.
     package internal(set) var recovery: Recovery?
@@ -92,14 +94,20 @@ package struct ClusterState: Sendable, Equatable {
         case .node(let command): try accept(command)
         case .invitation(let command): try accept(command)
         case .access(let command): try access.apply(command, audit: &auditLog)
-        case .trust(let command):
-            try trustRecords.apply(
-                command,
-                keys: &keys,
-                neededKeys: { [jobTable, secrets] in jobTable.neededKeys().union(secrets.all.map(\.key)) },
-                audit: &auditLog
-            )
+        case .trust(let command): try accept(command)
+        case .user(let command): try accept(command)
         }
+    }
+
+    private mutating func accept(_ command: TrustCommand) throws(Refusal) -> Acceptance {
+        let acceptance = try trustRecords.apply(
+            command,
+            keys: &keys,
+            neededKeys: { [jobTable, secrets] in jobTable.neededKeys().union(secrets.all.map(\.key)) },
+            audit: &auditLog
+        )
+        endKeys(after: command)
+        return acceptance
     }
 
     private mutating func accept(_ command: JobCommand) throws(Refusal) -> Acceptance {
@@ -109,6 +117,7 @@ package struct ClusterState: Sendable, Equatable {
             spentStamps.prune(at: time)
             shares.prune(at: time)
             invitations.prune(at: time)
+            users.prune(at: time)
             jobTable.usage.prune(at: time)
             nodeTable.prune(after: limits.endedRetention, at: time, into: &acceptance)
             trustRecords.pruneRevocations(at: time, into: &acceptance)
@@ -133,6 +142,7 @@ extension ClusterState: Codable {
         case network
         case perimeter, secrets
         // From version 10.
+        case users
         case runNumbers, handledObjects, invitations
         // Only after a recovery; a program that does not know it is not heard by the others then.
         case recovery
@@ -180,6 +190,7 @@ extension ClusterState: Codable {
         sealing = try container.decodeIfPresent(SealingRecords.self, forKey: .sealing) ?? SealingRecords()
         secrets = try container.decodeIfPresent(SecretTable.self, forKey: .secrets) ?? SecretTable()
         invitations = try container.decodeIfPresent(InvitationTable.self, forKey: .invitations) ?? InvitationTable()
+        users = try container.decodeIfPresent(UserTable.self, forKey: .users) ?? UserTable()
         recovery = try container.decodeIfPresent(Recovery.self, forKey: .recovery)
     }
 
@@ -210,6 +221,7 @@ extension ClusterState: Codable {
         if sealing != SealingRecords() { try container.encode(sealing, forKey: .sealing) }
         if secrets != SecretTable() { try container.encode(secrets, forKey: .secrets) }
         if invitations != InvitationTable() { try container.encode(invitations, forKey: .invitations) }
+        if users != UserTable() { try container.encode(users, forKey: .users) }
         try container.encodeIfPresent(recovery, forKey: .recovery)
     }
 }

@@ -23,6 +23,7 @@ package indirect enum Command: Sendable, Equatable {
     case access(AccessCommand)
     case sealing(SealingCommand)
     case secret(SecretCommand)
+    case user(UserCommand)
     case invitation(InvitationCommand)
     case service(ServiceCommand)
     case function(FunctionCommand)
@@ -47,6 +48,7 @@ package indirect enum Command: Sendable, Equatable {
         case .access(let command): command
         case .sealing(let command): command
         case .secret(let command): command
+        case .user(let command): command
         case .invitation(let command): command
         case .service(let command): command
         case .function(let command): command
@@ -59,7 +61,7 @@ package indirect enum Command: Sendable, Equatable {
             reading(Self.attributed), reading(Self.site),
             reading(Self.steer), reading(Self.share), reading(Self.machine),
             reading(Self.network),
-            reading(Self.perimeter),
+            reading(Self.perimeter), reading(Self.user),
             reading(Self.job), reading(Self.flow), reading(Self.checkpoint), reading(Self.copy),
             reading(Self.migration),
             reading(Self.node), reading(Self.trust), reading(Self.access), reading(Self.sealing),

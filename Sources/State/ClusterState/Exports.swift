@@ -8,3 +8,4 @@
 @_exported public import SiteRules
 @_exported public import StateCore
 @_exported public import TrustRules
+@_exported public import UserRules

@@ -19,6 +19,7 @@ package actor TrustService: Service {
     /// The connections that this agent has made.
     package let peers: PeerConnections?
     private let sources: TrustSources?
+    private let hub: ChangeHub?
     package let logger: Logger
     let now: @Sendable () -> Timestamp
     /// A revocation is in force everywhere after so long, on open connections too.
@@ -28,6 +29,8 @@ package actor TrustService: Service {
     private var sites: [NodeID: SiteID] = [:]
     /// The records from which `sites` was made.
     private var records: [NodeRecord] = []
+    /// The users whose keys the handshakes know, and when the first of those keys expires.
+    private var bound: (users: UserTable, until: Timestamp?) = (UserTable(), nil)
     /// The last entry that was applied at the last pass.
     private var applied: LogIndex = 0
     /// What another agent has told, which counts until the log has come as far.
@@ -41,6 +44,7 @@ package actor TrustService: Service {
         server: LateServer,
         peers: PeerConnections?,
         sources: TrustSources? = nil,
+        hub: ChangeHub? = nil,
         logger: Logger,
         now: @escaping @Sendable () -> Timestamp
     ) {
@@ -49,6 +53,7 @@ package actor TrustService: Service {
         self.server = server
         self.peers = peers
         self.sources = sources
+        self.hub = hub
         self.logger = logger
         self.now = now
     }
@@ -69,6 +74,16 @@ package actor TrustService: Service {
             group.addTask(name: "trust.glance") {
                 while (try? await Ticker.wait(self.period)) != nil { await self.glance() }
             }
+            // A new token is used at once, and a revoked one must not be.
+            if let subscription = hub?.subscribe(toAll: true) {
+                group.addTask(name: "trust.users") {
+                    defer { subscription.end() }
+                    for await _ in subscription.changes {
+                        _ = subscription.take()
+                        await self.followUsers()
+                    }
+                }
+            }
             while !Task.isCancelled {
                 await reconcile()
                 try? await replica.idleBackoff.wait(period, minding: .cluster)
@@ -77,7 +92,29 @@ package actor TrustService: Service {
     }
 
     private func glance() async {
-        if takeOverIdentity() { await reconcile() } else { server.disconnect(expiredAt: now()) }
+        if takeOverIdentity() || hasKeyExpired { await reconcile() } else { server.disconnect(expiredAt: now()) }
+    }
+
+    private var hasKeyExpired: Bool { bound.until.map { $0 <= now() } ?? false }
+
+    private func followUsers() async { if await replica.users != bound.users { await reconcile() } }
+
+    /// Tells the handshakes whose keys are registered; true when that is news.
+    private func bind(_ users: UserTable) -> Bool {
+        guard users != bound.users || hasKeyExpired else { return false }
+        let (keys, cluster) = (users.keys(at: now()), tls.identity.cluster)
+        var registered = RegisteredUsers()
+        for key in keys {
+            registered.keys[key.hash] =
+                key.kind == .link
+                ? .invitee(cluster: cluster, invitation: InvitationID(keyHash: key.hash))
+                : .user(cluster: cluster, user: key.user, right: UserRight(rawValue: key.role.rawValue) ?? .read)
+        }
+        registered.disabled = Set(users.records.values.filter(\.isDisabled).map(\.name))
+        registered.admitsVisitors = !users.providers.isEmpty
+        tls.revocations.bind(users: registered)
+        bound = (users, keys.map(\.expires).min())
+        return true
     }
 
     /// Takes over what has changed, and ends connections that would not be let in any more.
@@ -98,7 +135,7 @@ package actor TrustService: Service {
             wanted.revocations += told.trust.revocations
         }
         tls.revocations.bind(invitations: Set(state.invitations.all.map(\.keyHash)))
-        let hasChanged = bind(state.nodes) || wanted != inForce
+        let hasChanged = [bind(state.users), bind(state.nodes), wanted != inForce].contains(true)
         if wanted != inForce { putInForce(wanted) }
         let present = tls.trusted
         if trusted.withLock({ exchange(&$0, with: present) }) != present || hasChanged { await judgeAgain() }

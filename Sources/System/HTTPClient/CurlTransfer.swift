@@ -70,6 +70,15 @@ final class CurlTransfer {
             texts += [(CURLOPT_USERNAME, signature.key), (CURLOPT_PASSWORD, signature.secret)]
         }
         if let file = request.caFile { texts += [(CURLOPT_CAINFO, file), (CURLOPT_CAPATH, nil)] }
+        if var text = request.caText {
+            texts += [(CURLOPT_CAINFO, nil), (CURLOPT_CAPATH, nil)]
+            let isSet = text.withUTF8 { bytes in
+                // The flag makes libcurl copy the bytes.
+                var blob = unsafe curl_blob(data: .init(mutating: bytes.baseAddress), len: bytes.count, flags: 1)
+                return unsafe godwit_curl_set_pointer(handle, CURLOPT_CAINFO_BLOB, &blob) == CURLE_OK
+            }
+            guard isSet else { return false }
+        }
         if request.isDirect { texts.append((CURLOPT_PROXY, "")) }
         // Numbers first: the size of the body says how much of it is copied.
         return numbers.allSatisfy { unsafe godwit_curl_set_number(handle, $0.0, $0.1) == CURLE_OK }

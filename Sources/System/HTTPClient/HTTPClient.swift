@@ -51,6 +51,8 @@ package struct HTTPRequest: Sendable {
     package var signature: Signature?
     /// PEM with the authorities to trust instead of the system's.
     package var caFile: String?
+    /// The same as text.
+    package var caText: String?
     /// Whether proxies that the environment names are passed by.
     package var isDirect = false
     /// `USER:PASSWORD`; no other host gets it after a redirect.

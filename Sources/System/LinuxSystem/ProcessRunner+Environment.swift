@@ -64,3 +64,11 @@ extension ProgramCommand {
         return command
     }
 }
+
+extension ProcessRunner {
+    /// Starts the user's browser on an address, and does not wait for it; other users can read the address.
+    package static func openBrowser(_ address: String) {
+        let script = #"setsid -f ${BROWSER:-xdg-open} "$1" </dev/null >/dev/null 2>&1"#
+        _ = try? runInForeground(["sh", "-c", script, "sh", address])
+    }
+}

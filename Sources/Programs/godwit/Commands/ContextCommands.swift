@@ -17,7 +17,7 @@ extension CommandContext {
     }
 
     /// Says that a context is the current one, and what overrides it.
-    fileprivate func announce(_ name: String) throws {
+    func announce(_ name: String) throws {
         try output.send("the current context is \(name)\n")
         for variable in ["GODWIT_CONTEXT", "GODWIT_IDENTITY", "GODWIT_AGENT"] where environment(variable) ?? "" != "" {
             diagnostics.write("godwit: \(variable) is set and overrides it\n")
@@ -27,7 +27,7 @@ extension CommandContext {
 
 extension CommandFailure {
     /// A failure with files, certificates or arguments of this machine.
-    fileprivate init(local error: any Error) {
+    init(local error: any Error) {
         switch error {
         case let failure as RPCFailure where failure.code == .invalid: self.init(.usage, failure.message)
         case let failure as RPCFailure: self.init(failure.wire)

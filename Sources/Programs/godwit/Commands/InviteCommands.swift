@@ -28,7 +28,7 @@ struct InviteOptions: ParsableArguments {
     ) async throws -> ExitStatus {
         guard address.count <= 8 else { throw CommandFailure(.usage, "give --address at most 8 times") }
         let addresses = try explaining { try address.map { try AgentAddress($0, place: "--address").description } }
-        let key = try reporting { try InvitationKey.random() }
+        let key = try reporting { try TokenKey.random() }
         var request = request
         request.keyHash = key.hash
         var reply = try await options.withConnection(in: context) { [request] in try await $0.call(.invite, request) }
@@ -106,15 +106,6 @@ struct NodeInvite: GodwitCommand {
         }
         return try await common.invite(request, program: "godwitd", options: options, in: context)
     }
-}
-
-/// `godwit user`.
-struct UserGroup: ParsableCommand {
-    static let configuration = CommandConfiguration(
-        commandName: "user",
-        abstract: "Invite people to the cluster.",
-        subcommands: [UserInvite.self]
-    )
 }
 
 /// `godwit user invite`.

@@ -53,6 +53,7 @@ extension Command {
         case .node(.cordon(let node, _, _)), .node(.drain(let node, _, _, _)), .node(.undrain(let node, _, _)):
             .onNode(node)
         case .node(.nodeLeft(let departure)): .onNode(departure.node)
+        case .user(let command): command.isOfUsers ? .onCluster : nil
         case .secret(.resealSecret), .invitation(.redeemInvitation): nil
         case .trust, .access, .secret, .invitation: .onCluster
         case .job, .checkpoint, .copy, .migration, .node, .sealing, .attributed: nil

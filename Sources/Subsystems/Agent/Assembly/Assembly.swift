@@ -127,7 +127,8 @@ struct Assembly: Sendable {
         problems = AgentProblems(node: settings.facts, replica: base.replica, controller: controller) {
             await others.problems()
         }
-        subsystems = others + parts.control(controller, leadership, gossip, departure, keeper, problems, serviceSources)
+        let control = parts.control(controller, leadership, gossip, departure, keeper, problems, serviceSources)
+        subsystems = others + control + [parts.users(trust, jobs: control.flatMap(\.routes))]
 
         leader = LeaderLoop(
             subsystems.flatMap(\.controllers),

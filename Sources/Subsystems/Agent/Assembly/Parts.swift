@@ -17,6 +17,8 @@ import Secrets
 import Sites
 import TLS
 import Telemetry
+import Users
+import Methods
 
 /// Makes each part of an agent from what all share and from the parts that it needs.
 struct Parts: Sendable {
@@ -259,6 +261,19 @@ struct Parts: Sendable {
             server: tls.server,
             peers: tls.peers,
             sources: TrustSources(seeds: settings.seeds, directory: base.directory, link: dependencies.link),
+            hub: base.hub,
+            logger: base.logger,
+            now: base.now
+        )
+    }
+
+    func users(_ trust: TrustService?, jobs: [Route]) -> Subsystem {
+        .users(
+            on: settings.facts,
+            replica: base.replica,
+            signer: dependencies.signer,
+            trust: trust,
+            jobs: jobs,
             logger: base.logger,
             now: base.now
         )

@@ -4,14 +4,14 @@ import Testing
 @testable import TLS
 
 /// The key of an invitation opens a connection, as its holder and as nobody else.
-struct InvitationKeyTests {
+struct TokenKeyTests {
     private let cluster: Cluster
-    private let key: InvitationKey
+    private let key: TokenKey
     private let list = RevocationList()
     private let holder: IdentityBundle
 
     init() throws {
-        (cluster, key) = (try Cluster(), try InvitationKey.random())
+        (cluster, key) = (try Cluster(), try TokenKey.random())
         holder = try key.bundle(in: cluster.authority.cluster)
         list.bind(invitations: [key.hash])
     }
@@ -27,8 +27,8 @@ struct InvitationKeyTests {
     }
 
     @Test func `The secret alone gives the same hash`() throws {
-        #expect(try InvitationKey(secret: key.secret).hash == key.hash && key.hash.count == 64)
-        #expect(try InvitationKey.random().hash != key.hash)
+        #expect(try TokenKey(secret: key.secret).hash == key.hash && key.hash.count == 64)
+        #expect(try TokenKey.random().hash != key.hash)
     }
 
     @Test func `An agent admits the holder while it knows the invitation`() throws {
@@ -39,7 +39,7 @@ struct InvitationKeyTests {
     }
 
     @Test func `Another key cannot use the name of an invitation`() throws {
-        #expect(try admitted(InvitationKey.random().bundle(as: holder.identity)) == nil)
+        #expect(try admitted(TokenKey.random().bundle(as: holder.identity)) == nil)
     }
 
     @Test func `The holder cannot pose as a user, a node or another invitation`() throws {

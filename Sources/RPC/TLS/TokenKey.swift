@@ -1,10 +1,10 @@
 import COpenSSL
 package import ClusterModel
 
-/// The secret of an invitation: an Ed25519 key, of which the cluster stores only a hash of the public half.
+/// The secret of an invitation, token or login: an Ed25519 key, of which the cluster stores only a hash of the public half.
 ///
 /// Its holder shows a self-signed certificate in the handshake, so the secret is never sent.
-package struct InvitationKey: Sendable {
+package struct TokenKey: Sendable {
     /// The private key, 32 bytes.
     package let secret: [UInt8]
     /// SHA-256 of the public key, 64 hexadecimal digits.
@@ -15,7 +15,7 @@ package struct InvitationKey: Sendable {
     package init(secret: [UInt8]) throws {
         LibSSL.enter()
         guard let pointer = unsafe EVP_PKEY_new_raw_private_key(NID_ED25519, nil, secret, secret.count) else {
-            throw TLSError.library("reading the key of an invitation")
+            throw TLSError.library("reading the key of a token")
         }
         let key = unsafe PrivateKey(owning: pointer)
         (self.secret, self.key) = (secret, key)
@@ -23,11 +23,11 @@ package struct InvitationKey: Sendable {
     }
 
     /// Draws a new secret.
-    package static func random() throws -> InvitationKey {
+    package static func random() throws -> TokenKey {
         LibSSL.enter()
         var secret = [UInt8](repeating: 0, count: 32)
         guard unsafe RAND_priv_bytes(&secret, 32) == 1 else { throw TLSError.library("drawing a key") }
-        return try InvitationKey(secret: secret)
+        return try TokenKey(secret: secret)
     }
 
     /// The identity with which the holder asks for a certificate.
@@ -37,27 +37,34 @@ package struct InvitationKey: Sendable {
         try bundle(as: .invitee(cluster: cluster, invitation: InvitationID(keyHash: hash)))
     }
 
-    func bundle(as identity: PeerIdentity) throws -> IdentityBundle {
+    /// An identity with a self-signed certificate; agents go by what the cluster has registered for the key.
+    package func bundle(
+        as identity: PeerIdentity,
+        trusting authorities: [Certificate] = [],
+        until expiry: Timestamp? = nil
+    ) throws -> IdentityBundle {
         let certificate = try Self.certificate(
             for: key,
             subject: [
                 (NID_organizationalUnitName, identity.organizationalUnit), (NID_commonName, identity.commonName),
             ],
-            names: [identity.uri]
+            names: [identity.uri],
+            expiry: expiry
         )
-        return IdentityBundle(identity: identity, certificate: certificate, authorities: [], key: key)
+        return IdentityBundle(identity: identity, certificate: certificate, authorities: authorities, key: key)
     }
 
-    /// Valid at any time: the leader's clock decides when an invitation expires, not that of a new machine.
+    /// Valid at any time by default: the leader's clock decides when an invitation expires, not that of a new machine.
     private static func certificate(
         for key: PrivateKey,
         subject: [(kind: Int32, text: String)],
-        names: [String]
+        names: [String],
+        expiry: Timestamp? = nil
     ) throws -> Certificate {
         try CertificateDraft(
             subject: subject,
             notBefore: .epoch,
-            notAfter: Timestamp(seconds: 8e9),
+            notAfter: expiry ?? Timestamp(seconds: 8e9),
             extensions: [(NID_basic_constraints, "critical,CA:FALSE"), (NID_ext_key_usage, "clientAuth")]
                 + names.map { (NID_subject_alt_name, "critical,URI:\($0)") }
         ).signed(key: key, by: nil, issuerKey: key)
@@ -65,8 +72,13 @@ package struct InvitationKey: Sendable {
 }
 
 extension Certificate {
+    /// Whether it names itself as its issuer, as that of a ``TokenKey`` does.
+    package var isSelfIssued: Bool {
+        unsafe X509_NAME_cmp(X509_get_subject_name(pointer), X509_get_issuer_name(pointer)) == 0
+    }
+
     /// SHA-256 of its public key, 64 hexadecimal digits; empty when that cannot be read.
-    var keyHash: String {
+    package var keyHash: String {
         var digest = [UInt8](repeating: 0, count: 32)
         var count: UInt32 = 32
         guard unsafe X509_pubkey_digest(pointer, EVP_sha256(), &digest, &count) == 1 else { return "" }

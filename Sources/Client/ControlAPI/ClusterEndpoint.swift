@@ -1,0 +1,90 @@
+package import ClusterModel
+package import ControlMessages
+package import Joining
+package import Methods
+import SwiftProtobuf
+package import TLS
+import Transport
+
+/// Where a cluster is and how to recognize it: all that a client needs beside a token.
+package struct ClusterEndpoint: Sendable {
+    package let cluster: ClusterID
+    /// Empty only while a first login asks for them; no agent is checked then.
+    package let authorities: [Certificate]
+    /// Tried in this order.
+    package let agents: [AgentAddress]
+
+    /// Takes the values as they are.
+    package init(cluster: ClusterID, authorities: [Certificate], agents: [AgentAddress]) {
+        (self.cluster, self.authorities, self.agents) = (cluster, authorities, agents)
+    }
+
+    /// Reads the cluster's name from its CA certificates; throws `RPCFailure` when none has one.
+    package init(authorities: [Certificate], agents: [AgentAddress]) throws {
+        guard let cluster = authorities.compactMap(\.authorityCluster).first else {
+            throw RPCFailure(.invalid, "this is not the CA certificate of a Godwit cluster; name its ca.crt")
+        }
+        self.init(cluster: cluster, authorities: authorities, agents: agents)
+    }
+
+    /// The credentials of a token's holder.
+    ///
+    /// Their certificate says `read`; the agent goes by the role that the cluster has registered.
+    package func credentials(for token: AccessToken) throws -> Credentials {
+        let identity: PeerIdentity =
+            token.user.map { .user(cluster: cluster, user: $0, right: .read) }
+            ?? .invitee(cluster: cluster, invitation: InvitationID(keyHash: token.key.hash))
+        return Credentials(identity: try token.key.bundle(as: identity, trusting: authorities), agents: agents)
+    }
+
+    /// Uses a link up, and returns the session with the text of its token.
+    package func openSession(link: AccessToken, software: String) async throws -> WireTokenReply {
+        let key = try TokenKey.random()
+        let request = WireSessionOpenRequest.with { $0.keyHash = key.hash }
+        let reply: WireTokenReply
+        do { reply = try await call(.sessionOpen, request, as: credentials(for: link), software: software) } catch let
+            failure as RPCFailure where failure.code == .forbidden || failure.code == .conflict
+        {
+            throw RPCFailure(.forbidden, "this link has been used or has expired; ask for a new one")
+        }
+        return try await confirmed(reply, key: key, software: software)
+    }
+
+    /// Calls one method on a connection of its own.
+    package func call<Request, Reply>(
+        _ method: Method<Request, Reply>,
+        _ request: Request,
+        as credentials: Credentials,
+        software: String
+    ) async throws -> Reply {
+        let client = try await ControlClient.connect(credentials, software: software)
+        do {
+            let reply = try await client.call(method, request)
+            await client.close()
+            return reply
+        } catch {
+            await client.close()
+            throw error
+        }
+    }
+
+    /// Adds the token's text to a reply, once the first agent that answers accepts the new key.
+    ///
+    /// A follower learns of it a moment after the leader has answered.
+    package func confirmed(_ reply: WireTokenReply, key: TokenKey, software: String) async throws -> WireTokenReply {
+        let token = AccessToken(key, registered: reply.token)
+        let credentials = try credentials(for: token)
+        for attempt in 0..<9 {
+            do {
+                try await ControlClient.connect(credentials, software: software).close()
+                break
+            } catch let failure as RPCFailure {
+                guard failure.code == .forbidden else { break }
+                try await Task.sleep(for: .milliseconds(10 << attempt))
+            }
+        }
+        var reply = reply
+        reply.secret = token.text
+        return reply
+    }
+}

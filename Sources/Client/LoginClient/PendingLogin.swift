@@ -1,0 +1,110 @@
+import ClusterModel
+package import ControlAPI
+package import ControlMessages
+import Methods
+import OpenID
+import SwiftProtobuf
+import TLS
+import Transport
+
+/// A login that waits for the person to confirm it at the provider.
+package struct PendingLogin: Sendable {
+    private enum Flow {
+        case code(redirect: String, verifier: String)
+        case device(OpenIDClient.DeviceRequest)
+    }
+
+    /// What the person opens in a browser.
+    package let address: String
+    /// Comes back with the browser, and names this login.
+    package let state: String
+    private let provider: WireLoginClient
+    private let client: OpenIDClient
+    private let key: TokenKey
+    private let flow: Flow
+
+    /// What the person enters or compares in the device flow; nil in the code flow.
+    package var userCode: String? { if case .device(let request) = flow { request.userCode } else { nil } }
+
+    /// Begins the code flow with the address that the browser comes back to, or without one the device flow.
+    ///
+    /// - Throws: `RPCFailure`.
+    package init(provider: WireLoginClient, redirect: String?) async throws {
+        (self.provider, key, state) = (provider, try TokenKey.random(), base64URL(try SecureRandom.bytes(24)))
+        let named = OpenIDProvider(
+            issuer: provider.issuer,
+            clientID: provider.clientID,
+            authorities: provider.caPem.isEmpty ? nil : provider.caPem
+        )
+        let client = try await Self.translating { try await OpenIDClient(named, scopes: provider.scopes) }
+        self.client = client
+        if let redirect {
+            let (verifier, state, nonce) = (base64URL(try SecureRandom.bytes(32)), state, key.hash)
+            flow = .code(redirect: redirect, verifier: verifier)
+            address = try await Self.translating {
+                try client.address(redirect: redirect, state: state, nonce: nonce, verifier: verifier)
+            }
+        } else {
+            guard provider.allowsDeviceFlow, client.hasDeviceFlow else {
+                throw RPCFailure(.unimplemented, "provider \(provider.name) has no device flow; log in with --browser")
+            }
+            let request = try await Self.translating { try await client.requestDeviceCode() }
+            (flow, address) = (.device(request), request.address)
+        }
+    }
+
+    /// Gets the ID token, has the cluster register the key, and returns that with the text of its token.
+    ///
+    /// `query` is what the browser came back with; the device flow waits for the person instead.
+    ///
+    /// - Throws: `RPCFailure`.
+    package func finish(
+        query: [String: String] = [:],
+        at cluster: ClusterEndpoint,
+        isSession: Bool,
+        software: String
+    ) async throws -> WireTokenReply {
+        precondition(!cluster.authorities.isEmpty, "an ID token goes only to an agent that was checked")
+        let tokens = try await Self.translating {
+            switch flow {
+            case .device(let request): return try await client.wait(for: request)
+            case .code(let redirect, let verifier):
+                guard query["state"] == state else {
+                    throw RPCFailure(.forbidden, "this answer belongs to another login; log in again")
+                }
+                return try await client.redeem(query, redirect: redirect, verifier: verifier)
+            }
+        }
+        let request = WireLoginRequest.with {
+            ($0.provider, $0.idToken, $0.isSession) = (provider.name, tokens.id, isSession)
+            if provider.usesUserinfo { $0.accessToken = tokens.access }
+        }
+        let reply = try await cluster.call(.login, request, as: cluster.visitor(key), software: software)
+        return try await cluster.confirmed(reply, key: key, software: software)
+    }
+
+    private static func translating<Result>(_ body: () async throws -> Result) async throws -> Result {
+        do { return try await body() } catch let error as OpenIDError {
+            throw RPCFailure(error.isTransient ? .unavailable : .forbidden, error.description)
+        }
+    }
+}
+
+extension ClusterEndpoint {
+    /// The cluster's providers and CAs; throws `RPCFailure` with code `forbidden` when it has no provider.
+    package func loginOptions(software: String) async throws -> WireLoginOptionsReply {
+        do {
+            return try await call(.loginOptions, .init(), as: visitor(.random()), software: software)
+        } catch let failure as RPCFailure where failure.reason.code == .keyUnknown {
+            throw RPCFailure(
+                .forbidden,
+                "cluster \(cluster) has no login provider; an administrator adds one with `godwit access login set`"
+            )
+        }
+    }
+
+    fileprivate func visitor(_ key: TokenKey) throws -> Credentials {
+        let identity = try key.bundle(as: .invitee(cluster: cluster, invitation: .login), trusting: authorities)
+        return Credentials(identity: identity, agents: agents)
+    }
+}

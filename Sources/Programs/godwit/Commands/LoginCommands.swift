@@ -1,0 +1,207 @@
+import ArgumentParser
+import ClusterModel
+import ControlAPI
+import ControlMessages
+import JobClient
+import Joining
+import LinuxSystem
+import LoginClient
+import Methods
+import Reports
+import SwiftProtobuf
+import TLS
+import Transport
+
+/// `godwit login`.
+struct LoginCommand: GodwitCommand {
+    static let configuration = CommandConfiguration.ofCommand(
+        commandName: "login",
+        abstract: "Log in at your site's identity provider.",
+        discussion: """
+            The first time, run the line that 'godwit access login show' gives your administrator; afterwards 'godwit \
+            login' is enough. With a display it opens a browser; without one it prints a code to confirm on another \
+            device. The login is stored as the current context.
+
+              godwit login --cluster lab --agent node1:7420 --ca-fingerprint 3f9a...
+            """
+    )
+
+    @Option(help: ArgumentHelp("The cluster's name, for the first login.", valueName: "name"))
+    var cluster: String?
+
+    @Option(
+        name: .customLong("agent"),
+        help: ArgumentHelp("An agent of the cluster; may be repeated.", valueName: "host:port")
+    )
+    var agents: [String] = []
+
+    @Option(
+        help: ArgumentHelp("The SHA-256 fingerprint of the cluster's CA, for the first login.", valueName: "digits")
+    )
+    var caFingerprint: String?
+
+    @Option(help: ArgumentHelp("The provider, if the cluster has several.", valueName: "name"))
+    var provider: String?
+
+    @Flag(help: "Confirm a code on another device.")
+    var device = false
+
+    @Flag(help: "Use a browser on this machine.")
+    var browser = false
+
+    @Flag(help: "Print the address instead of opening a browser.")
+    var noOpen = false
+
+    @Option(
+        name: .customLong("context"),
+        help: ArgumentHelp(
+            "The context to store it in. Default: the current one, or the cluster's name.",
+            valueName: "name"
+        )
+    )
+    var contextName: String?
+
+    private static var software: String { "godwit \(Godwit.version)" }
+
+    func validate() throws {
+        if device, browser { throw ValidationError("Give --device or --browser, not both") }
+        if (cluster == nil) != (caFingerprint == nil) || cluster != nil && agents.isEmpty {
+            throw ValidationError("A first login needs --cluster, --agent and --ca-fingerprint")
+        }
+        if let cluster, !isLabel(cluster) { throw ValidationError("A cluster's name has 1 to 63 of a-z, 0-9 and -") }
+    }
+
+    func run(in context: CommandContext) async throws -> ExitStatus {
+        let contexts = try context.contexts()
+        let name = contextName ?? cluster ?? contexts.current
+        do {
+            try Contexts.check(name: name)
+            let endpoint = try await endpoint(contexts, name)
+            try requireReplaceable(name, in: contexts, by: endpoint.cluster)
+            let offered = try await endpoint.loginOptions(software: Self.software)
+            let reply = try await logIn(at: try choose(among: offered.providers), for: endpoint, in: context)
+            let token = reply.token
+            let user = PeerIdentity.user(
+                cluster: endpoint.cluster,
+                user: UserID(rawValue: token.user),
+                right: UserRight(rawValue: token.role) ?? .read
+            )
+            // A checked agent has named them, so the next login works after the CA has been replaced.
+            let authorities = (try? readAuthorities(pem: Array(offered.caPem.utf8), place: "")) ?? endpoint.authorities
+            let identity = try AccessToken(reply.secret).key
+                .bundle(as: user, trusting: authorities, until: Timestamp(seconds: token.expiresUnixSeconds + 1))
+            try contexts.save(name, identity: identity, agents: endpoint.agents.map(\.description))
+            try context.output.send(
+                "you are user \(token.user) of cluster \(endpoint.cluster), with the role \(token.role), until "
+                    + "\(context.calendar.date(token.expiresUnixSeconds).text)\n"
+            )
+        } catch let failure as CommandFailure { throw failure } catch { throw CommandFailure(local: error) }
+        try context.announce(name)
+        return .success
+    }
+
+    private func endpoint(_ contexts: Contexts, _ name: String) async throws -> ClusterEndpoint {
+        let named = try agents.flatMap { $0.split(separator: ",") }.map { try AgentAddress($0, place: "--agent") }
+        if let cluster, let caFingerprint {
+            let unchecked = ClusterEndpoint(cluster: ClusterID(rawValue: cluster), authorities: [], agents: named)
+            let offered = try await unchecked.loginOptions(software: Self.software)
+            let wanted = caFingerprint.lowercased().filter { $0 != ":" }
+            let found = try readCertificates(pem: Array(offered.caPem.utf8)).filter { $0.fingerprintDigits == wanted }
+            guard !found.isEmpty else {
+                throw RPCFailure(
+                    .forbidden,
+                    "the agent's CA has another fingerprint; check the line that you were given"
+                )
+            }
+            return ClusterEndpoint(cluster: unchecked.cluster, authorities: found, agents: named)
+        }
+        let source = contexts.contains(name) ? name : contexts.current
+        guard contexts.contains(source) else {
+            throw RPCFailure(
+                .invalid,
+                "a first login needs --cluster, --agent and --ca-fingerprint; an administrator gets them from `godwit "
+                    + "access login show`"
+            )
+        }
+        let known = try Credentials.load(
+            identityPath: contexts.identityFile(of: source),
+            agents: agents.isEmpty ? contexts.agents(of: source) : agents,
+            environment: { _ in nil }
+        )
+        return try ClusterEndpoint(authorities: known.identity.authorities, agents: known.agents)
+    }
+
+    /// A login can be had again, and a certificate's key cannot.
+    private func requireReplaceable(_ name: String, in contexts: Contexts, by cluster: ClusterID) throws {
+        guard contexts.contains(name) else { return }
+        let present = try IdentityBundle.load(contexts.identityFile(of: name))
+        guard !present.certificate.isSelfIssued || present.identity.cluster != cluster else { return }
+        throw RPCFailure(
+            .conflict,
+            "the context \(name) holds the certificate of \(present.identity); name another with --context"
+        )
+    }
+
+    private func choose(among providers: [WireLoginClient]) throws -> WireLoginClient {
+        let fitting = providers.filter { $0.name == provider ?? $0.name }
+        guard fitting.count == 1 else {
+            throw RPCFailure(
+                .invalid,
+                "name one of these with --provider: \(providers.map(\.name).joined(separator: ", "))"
+            )
+        }
+        return fitting[0]
+    }
+
+    private func logIn(
+        at provider: WireLoginClient,
+        for endpoint: ClusterEndpoint,
+        in context: CommandContext
+    ) async throws -> WireTokenReply {
+        let hasDisplay = ["DISPLAY", "WAYLAND_DISPLAY"].contains { context.environment($0) ?? "" != "" }
+        if device || !browser && !hasDisplay {
+            do {
+                let login = try await PendingLogin(provider: provider, redirect: nil)
+                context.diagnostics.write(
+                    "Open this address on any device, and confirm the code \(oneLine(login.userCode ?? "")):\n\(oneLine(login.address))\n"
+                )
+                return try await login.finish(at: endpoint, isSession: false, software: Self.software)
+            } catch let failure as RPCFailure where failure.code == .unimplemented && !device {
+                // The provider has only the code flow.
+            }
+        }
+        let listener = try await RedirectListener(port: Int(provider.redirectPort))
+        let login = try await PendingLogin(provider: provider, redirect: listener.address)
+        context.diagnostics.write("Open this address in a browser on this machine:\n\(login.address)\n")
+        if !noOpen { ProcessRunner.openBrowser(login.address) }
+        let query = try await listener.query(state: login.state)
+        return try await login.finish(query: query, at: endpoint, isSession: false, software: Self.software)
+    }
+}
+
+/// `godwit logout`.
+struct LogoutCommand: GodwitCommand {
+    static let configuration = CommandConfiguration.ofCommand(
+        commandName: "logout",
+        abstract: "End your login before it expires.",
+        discussion: "Your tokens stay valid, and the context stays for the next 'godwit login'."
+    )
+
+    @OptionGroup(title: "Global options") var options: ClusterOptions
+
+    func run(in context: CommandContext) async throws -> ExitStatus {
+        let request = ConnectionRequest(agents: options.agents, identity: options.identity)
+        let certificate = try ControlConnection.credentials(for: request).identity.certificate
+        guard certificate.isSelfIssued else {
+            throw CommandFailure(.failure, "this identity is a certificate, not a login; 'godwit ca revoke' ends one")
+        }
+        let id = InvitationID(keyHash: certificate.keyHash).rawValue
+        do {
+            _ = try await options.withConnection(in: context) { try await $0.call(.tokenRevoke, .with { $0.id = id }) }
+        } catch let failure as CommandFailure where failure.status == .forbidden {
+            // It had ended before, or the agent closed the connection as it ended.
+        }
+        try context.output.send("you are logged out\n")
+        return .success
+    }
+}

@@ -1,0 +1,63 @@
+package import ClusterModel
+package import ControlMessages
+import FoundationEssentials
+import SwiftProtobuf
+package import TLS
+import Transport
+
+/// The secret of an API token, a session or a one-time link; `proto/users.proto` has the layout.
+package struct AccessToken: Sendable {
+    private static let prefix = "godwit_"
+
+    package let key: TokenKey
+    /// Whose it is; nil for a link.
+    ///
+    /// An agent refuses a token that names another user than its key's.
+    package let user: UserID?
+
+    /// Its name in lists; it is no secret.
+    package var id: String { InvitationID(keyHash: key.hash).rawValue }
+
+    /// What its holder keeps secret; it needs no escaping in URLs, headers and cookies.
+    package var text: String {
+        let wire = WireTokenSecret.with { ($0.secret, $0.user) = (Data(key.secret), user?.rawValue ?? "") }
+        return Self.prefix + TokenText.encode((try? wire.serializedBytes()) ?? [])
+    }
+
+    /// The token for a key that the cluster has registered.
+    package init(_ key: TokenKey, registered token: WireToken) {
+        (self.key, user) = (key, token.kind == "link" ? nil : UserID(rawValue: token.user))
+    }
+
+    /// Reads a token's text.
+    ///
+    /// - Throws: `RPCFailure` with code `forbidden`, which never quotes the text.
+    package init(_ text: String) throws {
+        guard text.utf8.count <= 256, text.hasPrefix(Self.prefix),
+            let bytes = TokenText.decode(text.dropFirst(Self.prefix.count)),
+            let wire = try? WireTokenSecret(serializedBytes: bytes), wire.secret.count == 32,
+            wire.user.isEmpty || isLabel(wire.user)
+        else {
+            throw RPCFailure(
+                .forbidden,
+                "the token is incomplete or damaged: one begins with \(Self.prefix), and comes from `godwit token create`"
+            )
+        }
+        (key, user) = (
+            try TokenKey(secret: [UInt8](wire.secret)), wire.user.isEmpty ? nil : UserID(rawValue: wire.user)
+        )
+    }
+
+    /// Draws a key, has `call` register it, and returns the reply with the token's text.
+    package static func create(
+        _ request: WireTokenCreateRequest,
+        call: (WireTokenCreateRequest) async throws -> WireTokenReply
+    ) async throws -> WireTokenReply {
+        let key = try TokenKey.random()
+        var request = request
+        request.keyHash = key.hash
+        var reply = try await call(request)
+        reply.secret = AccessToken(key, registered: reply.token).text
+        return reply
+    }
+}

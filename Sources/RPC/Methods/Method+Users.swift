@@ -1,0 +1,96 @@
+package import ControlMessages
+import TLS
+
+extension Method<WireTokenCreateRequest, WireTokenReply> {
+    /// Registers the key of a token or of a one-time link for the caller.
+    package static let tokenCreate = Self(
+        .tokenCreate,
+        place: .leader,
+        right: .user(.read),
+        on: .own,
+        since: 10,
+        repeated: { $0 }
+    )
+}
+
+extension Method<WireTokenListRequest, WireTokenListReply> {
+    /// The caller's tokens, links, sessions and logins; an administrator sees those of others.
+    package static let tokenList = Self(
+        .tokenList,
+        place: .leaderElseHere,
+        right: .user(.read),
+        on: .own,
+        repeated: { $0 }
+    )
+}
+
+extension Method<WireTokenRevokeRequest, WireTokenReply> {
+    /// Ends one of them, and those that were made with it.
+    package static let tokenRevoke = Self(.tokenRevoke, place: .leader, right: .user(.read), on: .own, since: 10)
+}
+
+extension Method<WireSessionOpenRequest, WireTokenReply> {
+    /// The holder of a link exchanges it for a session.
+    package static let sessionOpen = Self(
+        .sessionOpen,
+        place: .leader,
+        right: .newcomer,
+        on: .caller,
+        effect: .view,
+        since: 10
+    )
+}
+
+extension Method<WireLoginOptionsRequest, WireLoginOptionsReply> {
+    /// The providers at which people log in.
+    package static let loginOptions = Self(.loginOptions, place: .here, right: .newcomer, on: .caller)
+}
+
+extension Method<WireLoginRequest, WireTokenReply> {
+    /// Registers the caller's key for the person whom an ID token names.
+    package static let login = Self(
+        .login,
+        place: .leader,
+        right: .newcomer,
+        on: .caller,
+        effect: .view,
+        since: 10,
+        repeated: { $0 }
+    )
+}
+
+extension Method<WireAccessLoginRequest, WireAccessLoginReply> {
+    /// Adds, changes or removes a login provider or one of its group mappings.
+    package static let accessLogin = Self(.accessLogin, place: .leader, right: .user(.admin), since: 10)
+}
+
+extension Method<WireAccessLoginShowRequest, WireAccessLoginReply> {
+    /// The login providers with their group mappings.
+    package static let accessLoginShow = Self(
+        .accessLoginShow,
+        place: .leaderElseHere,
+        right: .user(.admin),
+        repeated: { $0 }
+    )
+}
+
+extension Method<WireUserListRequest, WireUserListReply> {
+    /// The users who have logged in, have a token, or are disabled.
+    package static let userList = Self(.userList, place: .leaderElseHere, right: .user(.admin), repeated: { $0 })
+}
+
+extension Method<WireUserShowRequest, WireUserReply> {
+    /// The caller; an administrator sees any user.
+    package static let userShow = Self(
+        .userShow,
+        place: .leaderElseHere,
+        right: .user(.read),
+        on: .own,
+        repeated: { $0 }
+    )
+}
+
+extension Method<WireUserDisableRequest, WireUserReply> {
+    /// Shuts a user out, or lets the user in again.
+    package static let userDisable = Self(.userDisable, place: .leader, right: .user(.admin), since: 10)
+}

@@ -1,0 +1,264 @@
+import JobModel
+
+// Tokens, logins, and what follows for accounts, Unix users and schedules.
+extension ClusterState {
+    mutating func accept(_ command: UserCommand) throws(Refusal) -> Acceptance {
+        // A command changes several tables, and a refusal by the last must leave the first as it was.
+        var changed = self
+        var acceptance = Acceptance()
+        try changed.carryOut(command, into: &acceptance)
+        self = changed
+        return acceptance
+    }
+
+    private mutating func carryOut(_ command: UserCommand, into acceptance: inout Acceptance) throws(Refusal) {
+        switch command {
+        case .createKey(let key):
+            guard try users.add(key) else { return }
+            let what = "Created \(key.kind) \(key.id) with the role \(key.role), valid until \(key.expires)."
+            auditLog.add(what, reason: Reason(.tokenChanged), by: key.user.rawValue, at: key.created)
+        case .revokeKey(let id, let user, let time):
+            guard let key = users.revoke(id) else { return }
+            let what = "Revoked \(key.kind) \(id) of user \(key.user)."
+            auditLog.add(what, reason: Reason(.tokenChanged), by: user.rawValue, at: time)
+        case .openSession(let link, let hash, let time):
+            let key = try users.openSession(link: link, keyHash: hash, at: time)
+            let what = "Opened session \(key.id) with link \(UserKey.id(of: link))."
+            auditLog.add(what, reason: Reason(.userLoggedIn), by: key.user.rawValue, at: time)
+        case .setLoginProvider(let provider, let user, let time):
+            try set(provider, by: user, at: time)
+            try reconcileAll(by: user, at: time, into: &acceptance)
+        case .removeLoginProvider(let name, let user, let time):
+            try users.removeProvider(name)
+            auditLog.add("Login provider \(name) is removed.", by: user.rawValue, at: time)
+            try reconcileAll(by: user, at: time, into: &acceptance)
+        case .logIn(let login): try logIn(login, into: &acceptance)
+        case .lapseMemberships(let time):
+            for name in users.lapsing(at: time) {
+                users[name]?.membership?.isLapsed = true
+                note("The membership of user \(name) has lapsed.", by: Self.leader, at: time)
+                try reconcile(name, by: Self.leader, at: time, into: &acceptance)
+            }
+        case .disableUser(let name, let isDisabled, let user, let time):
+            guard try set(name, isDisabled: isDisabled, by: user) else { return }
+            note("User \(name) is \(isDisabled ? "disabled" : "enabled").", by: user, at: time)
+            try reconcile(name, by: user, at: time, into: &acceptance)
+        case .finishSetup(let name, let result, let time):
+            guard users[name]?.membership?.setup == .pending else { return }
+            users[name]?.membership?.setup = result
+            let outcome = if case .submitted(let job) = result { "is job \(job)" } else { "was refused" }
+            note("The set-up job of user \(name) \(outcome).", by: Self.leader, at: time)
+        }
+    }
+
+    /// Deletes the keys that an accepted revocation ends.
+    mutating func endKeys(after command: TrustCommand) {
+        switch command {
+        case .distrust(let fingerprint, _, _): users.removeKeys(madeWith: .authority(fingerprint: fingerprint))
+        case .revoke(let revocation):
+            switch revocation.subject {
+            case .certificate(let serial, _): users.removeKeys(madeWith: UserKey.Origin(serial: serial))
+            case .identity(let uri): users.removeKeys { uri.hasSuffix("/user/\($0.user)") }
+            }
+        default: break
+        }
+    }
+
+    private static let leader = UserID(rawValue: "leader")
+
+    private mutating func note(_ what: String, by user: UserID, at time: Timestamp) {
+        auditLog.add(what, reason: Reason(.userChanged), by: user.rawValue, at: time)
+    }
+
+    // MARK: What administrators set
+
+    private mutating func set(_ provider: LoginProvider, by user: UserID, at time: Timestamp) throws(Refusal) {
+        let before = users.providers.first { $0.name == provider.name }?.mappings ?? []
+        try users.set(provider)
+        auditLog.add("Login provider \(provider.name) is set: issuer \(provider.issuer).", by: user.rawValue, at: time)
+        for mapping in provider.mappings where !before.contains(mapping) {
+            if let name = mapping.account, shares.account(name) == nil || name == ShareAccount.standard {
+                throw Refusal(
+                    .notFound,
+                    "There is no account '\(name.rawValue.prefix(70))' that can have members. Create one with "
+                        + "`godwit account set`."
+                )
+            }
+            let account = mapping.account.map { " and the account \($0)" } ?? ""
+            let what = "Group '\(mapping.group)' of \(provider.name) has the role \(mapping.role)\(account)."
+            auditLog.add(what, by: user.rawValue, at: time)
+        }
+        for mapping in before where provider.mappings(of: [mapping.group]).isEmpty {
+            auditLog.add("Group '\(mapping.group)' of \(provider.name) has no role.", by: user.rawValue, at: time)
+        }
+    }
+
+    /// Returns whether that is a change.
+    private mutating func set(_ name: UserID, isDisabled: Bool, by user: UserID) throws(Refusal) -> Bool {
+        guard isLabel(name.rawValue) else { throw Refusal(.invalid, "A user's name has 1 to 63 of a-z, 0-9 and -.") }
+        guard name != user || !isDisabled else {
+            throw Refusal(.conflict, "You cannot disable yourself. Ask another administrator.")
+        }
+        var record = users[name] ?? UserRecord(name: name)
+        guard record.isDisabled != isDisabled else { return false }
+        if users[name] == nil { try requireRoomForUser() }
+        record.isDisabled = isDisabled
+        users[name] = record
+        return true
+    }
+
+    private func requireRoomForUser() throws(Refusal) {
+        guard users.records.count >= UserTable.userLimit else { return }
+        throw Refusal(.exhausted, "The cluster has reached its limit of \(UserTable.userLimit) users.")
+    }
+
+    // MARK: Logins
+
+    private mutating func logIn(_ login: Login, into acceptance: inout Acceptance) throws(Refusal) {
+        guard let provider = users.provider(issuer: login.issuer) else {
+            throw Refusal(.conflict, "This provider has been removed. Ask an administrator.")
+        }
+        // A repeated request finds its key, also on another leader.
+        guard users.key(hash: login.keyHash, at: login.time) == nil else { return }
+        let known = users.user(issuer: login.issuer, subject: login.subject)
+        let role = provider.mappings(of: login.groups).map(\.role).max()
+        guard known != nil || role != nil else { return }
+        try users.spend(login)
+        var record = if let known { known } else { try createUser(login, provider) }
+        record.membership?.groups = login.groups
+        record.membership?.email = login.email
+        record.membership?.confirmed = login.time
+        record.membership?.isLapsed = false
+        if case .refused = record.membership?.setup { record.membership?.setup = .pending }
+        users[record.name] = record
+        try reconcile(record.name, by: Self.leader, at: login.time, into: &acceptance)
+        guard let role, !record.isDisabled else {
+            let why = record.isDisabled ? "the user is disabled" : "no group has a role"
+            return note("User \(record.name) was refused at login: \(why).", by: record.name, at: login.time)
+        }
+        let key = UserKey(
+            hash: login.keyHash,
+            kind: login.isSession ? .session : .login,
+            user: record.name,
+            role: role,
+            created: login.time,
+            expires: login.time + provider.loginLifetime
+        )
+        try users.add(key)
+        let origin = login.address.isEmpty ? "" : " from \(login.address)"
+        let what = "Logged in at \(provider.name)\(origin) with the role \(role), as \(key.kind) \(key.id)."
+        auditLog.add(what, reason: Reason(.userLoggedIn), by: record.name.rawValue, at: login.time)
+    }
+
+    private mutating func createUser(_ login: Login, _ provider: LoginProvider) throws(Refusal) -> UserRecord {
+        try requireRoomForUser()
+        guard let name = provider.userNames(for: login.name).first(where: { !isTaken($0, at: login.time) }) else {
+            throw Refusal(.exhausted, "No user name is free. Ask an administrator.")
+        }
+        var record = UserRecord(name: name)
+        record.membership = Membership(issuer: login.issuer, subject: login.subject, time: login.time)
+        if provider.setupJob != nil { record.membership?.setup = .pending }
+        note("User \(name) is created for subject '\(login.subject)' of \(provider.name).", by: name, at: login.time)
+        let mappings = provider.mappings(of: login.groups)
+        if let quota = mappings.compactMap(\.quota).first {
+            var account = shares.rules(of: AccountID(rawValue: name.rawValue))
+            let timeLimit = account.quota.longestRun
+            account.quota = quota
+            account.quota.longestRun = timeLimit
+            _ = try accept(ShareCommand.setAccountShare(account, by: Self.leader, time: login.time))
+        }
+        if let range = provider.unixUsers {
+            let uid = try unixID(for: login, in: range, claim: provider.uidClaim)
+            record.assignedUID = uid
+            let account = Account(uid: uid, gid: mappings.compactMap(\.unixGroup).first ?? uid)
+            _ = try access.apply(.setAccount(account, user: name, by: Self.leader, time: login.time), audit: &auditLog)
+        }
+        return record
+    }
+
+    /// Whether anything would come with a name: jobs, secrets, an account, a Unix user, paths or host names.
+    private func isTaken(_ name: UserID, at time: Timestamp) -> Bool {
+        users[name] != nil || knows(user: name, at: time) || access.account(of: name) != nil
+            || shares.accounts.contains { $0.name.rawValue == name.rawValue || $0.members.contains(name) }
+            || access.paths.contains { $0.user == name } || access.routeClaims.contains { $0.user == name }
+    }
+
+    private func unixID(for login: Login, in range: ClosedRange<UInt32>, claim: String?) throws(Refusal) -> UInt32 {
+        if let claim {
+            if let uid = login.uid, range.contains(uid) { return uid }
+            throw Refusal(
+                .invalid,
+                "The provider's claim '\(claim)' is missing or not within \(range.lowerBound)-\(range.upperBound). Ask "
+                    + "an administrator to check `godwit access login show`."
+            )
+        }
+        // Above all that were given out, since files of a user whose mapping was removed may still have that ID.
+        let given = access.accounts.values.map(\.uid) + users.records.values.compactMap(\.assignedUID)
+        let uid = given.filter(range.contains).max().map { $0 + 1 } ?? range.lowerBound
+        guard range.contains(uid) else {
+            throw Refusal(.exhausted, "No Unix user ID is free. Ask an administrator to widen --unix-users.")
+        }
+        return uid
+    }
+
+    // MARK: Consequences
+
+    private mutating func reconcileAll(
+        by actor: UserID,
+        at time: Timestamp,
+        into acceptance: inout Acceptance
+    ) throws(Refusal) {
+        for name in users.records.values.map(\.name).sorted() {
+            try reconcile(name, by: actor, at: time, into: &acceptance)
+        }
+    }
+
+    /// Brings a user's accounts, keys and schedules in line with the record.
+    private mutating func reconcile(
+        _ name: UserID,
+        by actor: UserID,
+        at time: Timestamp,
+        into acceptance: inout Acceptance
+    ) throws(Refusal) {
+        guard var record = users[name] else { return }
+        if let membership = record.membership {
+            let wanted = Set(users.mappings(of: membership).compactMap(\.account))
+            for account in wanted.union(membership.accounts).sorted() {
+                try set(name, isMember: wanted.contains(account), of: account, by: actor, at: time)
+            }
+            record.membership?.accounts = wanted.sorted()
+        }
+        let hasAccess = users.hasAccess(record)
+        let schedules: [JobID]
+        if hasAccess {
+            schedules = record.heldSchedules.filter { job($0)?.hold != nil }
+            record.heldSchedules = []
+        } else {
+            users.removeKeys { $0.user == name }
+            let recurring = Array(jobs(in: .scheduled)) + jobs(in: .functions)
+            schedules = recurring.filter { $0.submitter == name && $0.hold == nil }.map(\.id)
+            record.heldSchedules += schedules
+        }
+        users[name] = record
+        guard !schedules.isEmpty else { return }
+        let control = JobControl(hasAccess ? .release : .hold, by: actor, isAdministrator: true, time: time)
+        // A schedule that cannot be held must not keep its owner's access alive.
+        guard let steered = try? jobTable.apply(.steer(control, jobs: schedules), shares: shares, in: context) else {
+            return
+        }
+        acceptance.changed = Set(acceptance.changed + steered.changed).sorted()
+        acceptance.decisions += steered.decisions
+    }
+
+    private mutating func set(
+        _ user: UserID,
+        isMember: Bool,
+        of name: AccountID,
+        by actor: UserID,
+        at time: Timestamp
+    ) throws(Refusal) {
+        guard var account = shares.account(name), account.members.contains(user) != isMember else { return }
+        account.members = (account.members.filter { $0 != user } + (isMember ? [user] : [])).sorted()
+        _ = try accept(ShareCommand.setAccountShare(account, by: actor, time: time))
+    }
+}

@@ -1,0 +1,118 @@
+package import ClusterModel
+package import ShareRules
+import StateCore
+
+/// What the members of one group of a provider get.
+package struct GroupMapping: Sendable, Codable, Equatable {
+    /// Compared with whole values of the provider's claim.
+    package var group: String
+    package var role: UserRole
+    /// Members of the group are members of this account.
+    package var account: AccountID?
+    /// With one, the first login creates an account of the user's own.
+    package var quota: Quota?
+    /// The primary group of their Unix user; nil is the number of that user.
+    package var unixGroup: UInt32?
+
+    /// Grants only a role.
+    package init(group: String, role: UserRole) { (self.group, self.role) = (group, role) }
+}
+
+/// An OpenID Connect provider at which users log in.
+package struct LoginProvider: Sendable, Codable, Equatable {
+    /// The job that runs after a user's first login.
+    package struct SetupJob: Sendable, Codable, Equatable {
+        /// The job file.
+        package var text: String
+        /// The administrator as whom it is submitted.
+        package var owner: UserID
+
+        /// Takes the values as they are.
+        package init(text: String, owner: UserID) { (self.text, self.owner) = (text, owner) }
+    }
+
+    /// The last part of its users' names.
+    package var name: String
+    /// Compared exactly with the `iss` of ID tokens.
+    package var issuer: String
+    package var clientID: String
+    /// Asked for beside `openid`.
+    package var scopes = ["profile", "email"]
+    /// The CAs of its HTTPS certificate in PEM; nil trusts the system's.
+    package var authorities: String?
+    /// Whether ID tokens without a nonce are accepted, as the device flow gives them.
+    package var allowsDeviceFlow = true
+    /// The loopback port that the provider allows in a redirect address; 0 when it allows any.
+    package var redirectPort = 0
+    /// Whether groups are read from the userinfo endpoint instead of the ID token.
+    package var usesUserinfo = false
+    package var groupsClaim = "groups"
+    package var nameClaim = "preferred_username"
+    package var loginLifetime = Duration.seconds(12 * 3600)
+    /// How long after a user's last login the membership lapses.
+    package var membershipLifetime = Duration.seconds(30 * 86_400)
+    /// The IDs that new users get as Unix users; nil assigns none.
+    package var unixUsers: ClosedRange<UInt32>?
+    /// The claim that holds the ID, which must be among those; nil takes the next free one.
+    package var uidClaim: String?
+    package var setupJob: SetupJob?
+    /// In the order in which they were added; of several quotas or Unix groups the first counts.
+    package var mappings: [GroupMapping] = []
+
+    /// Lets nobody in until it has a mapping.
+    package init(name: String, issuer: String, clientID: String) {
+        (self.name, self.issuer, self.clientID) = (name, issuer, clientID)
+    }
+
+    /// The mappings that apply to a member of these groups.
+    package func mappings(of groups: [String]) -> [GroupMapping] {
+        // By bytes: Swift's texts are equal when Unicode finds them equivalent, and a provider's groups are not.
+        mappings.filter { mapping in groups.contains { $0.utf8.elementsEqual(mapping.group.utf8) } }
+    }
+
+    /// Names to try for a new user, in order, from what the provider calls the person.
+    package func userNames(for wanted: String) -> some Sequence<UserID> {
+        let words = wanted.lowercased().prefix { $0 != "@" }.split { !($0.isASCII && ($0.isLetter || $0.isNumber)) }
+        let base = words.joined(separator: "-").prefix(24).split(separator: "-").joined(separator: "-")
+        return (1...UserTable.userLimit).lazy.map { [name] number in
+            UserID(rawValue: "\(base.isEmpty ? "user" : base)\(number == 1 ? "" : String(number))-\(name)")
+        }
+    }
+
+    func check() throws(Refusal) {
+        try require(isLabel(name) && name.count <= 16, "The name of a provider has 1 to 16 of a-z, 0-9 and -.")
+        try require(!issuer.isEmpty && !clientID.isEmpty, "A provider needs --issuer and --client-id.")
+        let texts = [issuer, clientID, groupsClaim, nameClaim, uidClaim ?? "-"] + scopes + mappings.map(\.group)
+        try require(
+            texts.allSatisfy { (1...512).contains($0.utf8.count) && isPrintable($0) },
+            "An issuer, client ID, scope, claim or group has 1 to 512 bytes, and no control characters."
+        )
+        try require(scopes.count <= 32 && mappings.count <= 256, "A provider has at most 32 scopes and 256 mappings.")
+        try require((0...65535).contains(redirectPort), "The redirect port is 1 to 65535, or 0 for any.")
+        try require(
+            (authorities?.utf8.count ?? 0) <= 16 << 10 && (setupJob?.text.utf8.count ?? 0) <= 16 << 10,
+            "The CA file and the set-up job have at most 16 KiB each."
+        )
+        try require((.seconds(1) ... .seconds(7 * 86_400)).contains(loginLifetime), "A login lasts 1s to 7d.")
+        try require(
+            (.seconds(1)...UserKey.lifetimeLimit).contains(membershipLifetime),
+            "A membership lasts 1s to 366d."
+        )
+        let numbers = [unixUsers?.lowerBound, unixUsers?.upperBound].compactMap(\.self)
+        try require(
+            numbers.allSatisfy { (1000...UInt32(Int32.max)).contains($0) },
+            "The IDs of Unix users are 1000 to \(Int32.max)."
+        )
+        try require(uidClaim == nil || unixUsers != nil, "--uid-claim needs --unix-users, the IDs that it may name.")
+        try require(
+            mappings.compactMap(\.unixGroup).allSatisfy { (1...UInt32(Int32.max)).contains($0) },
+            "The ID of a Unix group is 1 to \(Int32.max)."
+        )
+    }
+}
+
+func require(_ holds: Bool, _ message: @autoclosure () -> String) throws(Refusal) {
+    guard holds else { throw Refusal(.invalid, message()) }
+}
+
+func isPrintable(_ text: String) -> Bool { !text.unicodeScalars.contains(where: \.isControl) }

@@ -1,0 +1,69 @@
+package import ClusterModel
+
+/// What a user may do; a role includes those before it.
+package enum UserRole: String, Sendable, Codable, CaseIterable, Comparable {
+    case read, submit, admin
+
+    package static func < (left: Self, right: Self) -> Bool {
+        allCases.firstIndex(of: left) ?? 0 < allCases.firstIndex(of: right) ?? 0
+    }
+}
+
+/// A public key whose holder acts as a user.
+package struct UserKey: Sendable, Codable, Equatable {
+    /// What a key is for.
+    package enum Kind: String, Sendable, Codable {
+        /// An API token.
+        case token
+        /// Gives no role; it can be exchanged once for a session.
+        case link
+        /// Of a browser.
+        case session
+        /// Of the command line.
+        case login
+    }
+
+    /// Something whose revocation ends a key.
+    package enum Origin: Sendable, Codable, Equatable {
+        /// By its serial number without leading zeros.
+        case certificate(serial: String)
+        case authority(fingerprint: String)
+        case token(id: String)
+
+        /// The certificate with a serial number in lower-case hexadecimal digits.
+        package init(serial: String) { self = .certificate(serial: String(serial.drop { $0 == "0" })) }
+    }
+
+    /// The longest that a token is valid.
+    package static let lifetimeLimit = Duration.seconds(366 * 86_400)
+    /// How long a link can be opened.
+    package static let linkLifetime = Duration.seconds(300)
+
+    /// SHA-256 of the public key, 64 hexadecimal digits.
+    package var hash: String
+    package var kind: Kind
+    /// What its owner uses it for; may be empty.
+    package var name = ""
+    package var user: UserID
+    package var role: UserRole
+    package var created: Timestamp
+    package var expires: Timestamp
+    /// Of a link: when its session ends.
+    package var sessionExpires: Timestamp?
+    /// The latest expiry of keys that are made with this one; nil after a login, whose tokens outlive it.
+    package var grantLimit: Timestamp?
+    /// What it was made with, directly or through other keys.
+    package var origins: [Origin] = []
+
+    /// Takes the values as they are; the table checks them.
+    package init(hash: String, kind: Kind, user: UserID, role: UserRole, created: Timestamp, expires: Timestamp) {
+        (self.hash, self.kind, self.user, self.role) = (hash, kind, user, role)
+        (self.created, self.expires) = (created, expires)
+    }
+
+    /// Its name in lists and in the audit log; it is no secret.
+    package var id: String { Self.id(of: hash) }
+
+    /// The ID of the key with a hash.
+    package static func id(of hash: String) -> String { InvitationID(keyHash: hash).rawValue }
+}

@@ -1,0 +1,49 @@
+package import ClusterModel
+
+/// A user who has logged in at a provider, or whom an administrator has disabled.
+package struct UserRecord: Sendable, Codable, Equatable {
+    package var name: UserID
+    /// Nil for a user who has only certificates.
+    package var membership: Membership?
+    /// Agents refuse the certificates of a disabled user too.
+    package var isDisabled = false
+    /// The ID of the Unix user that the first login assigned; nobody else gets it.
+    package var assignedUID: UInt32?
+    /// The schedules and functions that were held when the user lost access; they are released when it comes back.
+    package var heldSchedules: [JobID] = []
+
+    /// Has no membership.
+    package init(name: UserID) { self.name = name }
+}
+
+/// Who a user is at a provider.
+package struct Membership: Sendable, Codable, Equatable {
+    /// What became of the set-up job.
+    package enum Setup: Sendable, Codable, Equatable {
+        case pending
+        case submitted(JobID)
+        /// It is tried again at the next login.
+        case refused(String)
+    }
+
+    package var issuer: String
+    package var subject: String
+    /// For administrators to read; it identifies nobody.
+    package var email = ""
+    /// Those that had a mapping at the last login.
+    package var groups: [String] = []
+    /// The accounts that the user was added to because of them.
+    package var accounts: [AccountID] = []
+    package var created: Timestamp
+    /// The last login.
+    package var confirmed: Timestamp
+    /// Whether the leader has found the last login too long ago.
+    package var isLapsed = false
+    /// Nil when the provider had no set-up job at the first login.
+    package var setup: Setup?
+
+    /// That of a first login.
+    package init(issuer: String, subject: String, time: Timestamp) {
+        (self.issuer, self.subject, created, confirmed) = (issuer, subject, time, time)
+    }
+}

@@ -1,0 +1,98 @@
+import ClusterModel
+import ClusterState
+import ControlMessages
+import Logging
+import Methods
+import OpenID
+import Replication
+import SwiftProtobuf
+import TLS
+import Transport
+
+/// Turns an ID token into a registered key.
+struct LoginHandler: Sendable {
+    let store: UserStore
+    let verifier: IDTokenVerifier
+    let logger: Logger
+
+    var routes: [Route] { [Route(.loginOptions, options), Route(.login, logIn)] }
+
+    func options(_ request: WireLoginOptionsRequest, _ call: RPCCall) async throws -> WireLoginOptionsReply {
+        var reply = WireLoginOptionsReply()
+        reply.providers = await store.replica.users.providers.map(\.client)
+        reply.caPem = try store.authorities.map { try $0.pem }.joined()
+        return reply
+    }
+
+    func logIn(_ request: WireLoginRequest, _ call: RPCCall) async throws -> WireTokenReply {
+        guard let provider = await store.replica.users.providers.first(where: { $0.name == request.provider }) else {
+            throw RPCFailure(.notFound, "the cluster has no login provider of this name")
+        }
+        var login: Login
+        do {
+            let key = try store.certificate(of: call).own.keyHash
+            login = try await Self.read(request, of: provider, key: key, verifier: verifier, now: store.now())
+        } catch let error as OpenIDError {
+            logger.notice("login.refused", metadata: ["provider": "\(provider.name)", "reason": "\(error)"])
+            throw RPCFailure(error.isTransient ? .unavailable : .forbidden, error.description)
+        }
+        (login.address, login.time) = (call.request.address, store.now())
+        let known = await store.replica.users.user(issuer: login.issuer, subject: login.subject)
+        // A known user's loss of all groups is recorded, since it ends that user's tokens.
+        if !login.groups.isEmpty || known?.membership?.groups.isEmpty == false {
+            var trial = await store.replica.state
+            if let refusal = trial.apply(.user(.logIn(login))).refusal { throw refusal }
+            try await store.commit(.logIn(login))
+        }
+        if let known, known.isDisabled {
+            throw RPCFailure(.forbidden, "user \(known.name) is disabled; ask an administrator")
+        }
+        guard !login.groups.isEmpty else {
+            logger.notice("login.unmapped", metadata: ["provider": "\(provider.name)", "subject": "\(login.subject)"])
+            throw RPCFailure(
+                .forbidden,
+                "none of your groups in the claim '\(provider.groupsClaim)' has a role in this cluster; ask an "
+                    + "administrator, who maps groups with `godwit access login map`"
+            )
+        }
+        return try await store.reply(withKey: login.keyHash)
+    }
+
+    /// Checks the tokens of a request, and reads who the person is; `key` is the hash of the key that has signed it.
+    static func read(
+        _ request: WireLoginRequest,
+        of provider: LoginProvider,
+        key: String,
+        verifier: IDTokenVerifier,
+        now: Timestamp
+    ) async throws -> Login {
+        let token = try await verifier.verify(request.idToken, of: provider.openID, now: now)
+        let nonce = token.claims["nonce"]?.text ?? ""
+        guard nonce.isEmpty || nonce == key else {
+            throw RPCFailure(.forbidden, "the ID token was issued for another key; log in again")
+        }
+        guard !nonce.isEmpty || provider.allowsDeviceFlow else {
+            throw RPCFailure(.forbidden, "the device flow is turned off; log in with a browser")
+        }
+        let claims =
+            provider.usesUserinfo
+            ? try await verifier.userinfo(for: token, accessToken: request.accessToken, of: provider.openID)
+            : token.claims
+        func claim(_ name: String) -> Claims? { claims[name] ?? token.claims[name] }
+        var login = Login(
+            issuer: provider.issuer,
+            subject: token.subject,
+            tokenHash: token.hash,
+            tokenExpires: token.expires,
+            keyHash: key,
+            time: now
+        )
+        func short(_ text: String?) -> String { String(decoding: (text ?? "").utf8.prefix(254), as: UTF8.self) }
+        login.groups = provider.mappings(of: claim(provider.groupsClaim)?.texts ?? []).map(\.group)
+        login.email = escapingControls(short(claim("email")?.text))
+        login.name = short(claim(provider.nameClaim)?.text ?? claim("email")?.text)
+        login.uid = provider.uidClaim.flatMap(claim)?.number.flatMap(UInt32.init(exactly:))
+        login.isSession = request.isSession
+        return login
+    }
+}

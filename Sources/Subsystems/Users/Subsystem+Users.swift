@@ -1,0 +1,91 @@
+package import Certificates
+package import ClusterModel
+import ClusterState
+import ControlMessages
+package import Logging
+package import Methods
+import OpenID
+package import Replication
+package import SubsystemCore
+package import TLS
+import Transport
+
+extension Subsystem {
+    /// Manages tokens, logins and users; `jobs` has the routes that plan and submit set-up jobs.
+    package static func users(
+        on node: OwnNode,
+        replica: Replica,
+        signer: any Signer,
+        trust: TrustService?,
+        jobs: [Route],
+        logger: Logger,
+        now: @escaping @Sendable () -> Timestamp
+    ) -> Subsystem {
+        let store = UserStore(replica: replica, signer: signer, trust: trust, now: now)
+        let (verifier, setup) = (IDTokenVerifier(), SetupJobs(cluster: node.cluster, routes: jobs))
+        let routes = [
+            TokenHandler(store: store).routes,
+            LoginHandler(store: store, verifier: verifier, logger: logger).routes,
+            ProviderHandler(node: node, store: store, verifier: verifier, setup: setup).routes,
+            UserHandler(store: store).routes,
+        ]
+        return Subsystem(
+            "users",
+            routes: routes.flatMap(\.self),
+            services: [MembershipService(store: store, setup: setup, logger: logger)]
+        )
+    }
+}
+
+/// What the handlers share: the replicated state, and the check of signatures.
+struct UserStore: Sendable {
+    let replica: Replica
+    let signer: any Signer
+    let trust: TrustService?
+    let now: @Sendable () -> Timestamp
+
+    /// The root CAs that this agent trusts.
+    var authorities: [Certificate] { trust.map { $0.tls.bundle.authorities + $0.tls.furtherAuthorities } ?? [] }
+
+    /// Proposes a change, and returns when this agent's handshakes follow it.
+    func commit(_ command: UserCommand) async throws {
+        if let refusal = try await replica.propose(.user(command)).refusal { throw refusal }
+        await trust?.reconcile()
+    }
+
+    /// The certificate that the caller has signed the request with, and the CA that issued it.
+    func certificate(of call: RPCCall) throws -> (own: Certificate, authority: Certificate?) {
+        guard let signed = SignedRequest(call.request), (try? signed.signer(judgedBy: signer)) == call.peer,
+            let found = signed.signature.certificate(among: authorities)
+        else { throw RPCFailure(.forbidden, "this request must be signed with the caller's own key") }
+        return found
+    }
+
+    /// The reply with a key that was just registered.
+    func reply(withKey hash: String) async throws -> WireTokenReply {
+        guard let key = await replica.users.key(hash: hash, at: now()) else {
+            throw RPCFailure(.conflict, "the key has ended already; try again")
+        }
+        var reply = WireTokenReply()
+        reply.token = key.wire
+        return reply
+    }
+}
+
+extension RPCCall {
+    /// The user who calls, with the role of this request; a node is refused.
+    func requireUser() throws -> (name: UserID, role: UserRole) {
+        guard case .user(_, let name, let right) = peer, let role = UserRole(rawValue: right.rawValue) else {
+            throw RPCFailure(.forbidden, "\(peer) may not do this: it requires the identity of a user")
+        }
+        return (name, role)
+    }
+
+    /// The user whom a request names, by default the caller; only an administrator may name another.
+    func user(named name: String) throws -> UserID {
+        let caller = try requireUser().name
+        guard !name.isEmpty, name != caller.rawValue else { return caller }
+        try require(.admin)
+        return UserID(rawValue: name)
+    }
+}

@@ -1,0 +1,103 @@
+import ClusterModel
+import ClusterState
+import ControlMessages
+import Methods
+import Replication
+import SwiftProtobuf
+import TLS
+import Transport
+
+/// Creates, lists and revokes tokens and links, and opens sessions.
+struct TokenHandler: Sendable {
+    let store: UserStore
+
+    var routes: [Route] {
+        [Route(.tokenCreate, create), Route(.tokenList, list), Route(.tokenRevoke, revoke), Route(.sessionOpen, open)]
+    }
+
+    func create(_ request: WireTokenCreateRequest, _ call: RPCCall) async throws -> WireTokenReply {
+        let (caller, now) = (try call.requireUser(), store.now())
+        guard let role = request.role.isEmpty ? caller.role : UserRole(rawValue: request.role) else {
+            throw RPCFailure(.invalid, "the role of a token is read, submit or admin")
+        }
+        guard role <= caller.role else {
+            throw RPCFailure(.forbidden, "a token has at most its owner's role, which is \(caller.role)")
+        }
+        let maker = try await credential(of: call)
+        var key = UserKey(
+            hash: request.keyHash,
+            kind: request.isLink ? .link : .token,
+            user: caller.name,
+            role: role,
+            created: now,
+            expires: try Self.expiry(request, limit: request.isLink ? maker.expires : maker.grantLimit, now: now)
+        )
+        (key.name, key.origins, key.grantLimit) = (request.name, maker.origins, key.expires)
+        if request.isLink {
+            (key.sessionExpires, key.grantLimit) = (key.expires, maker.grantLimit)
+            key.expires = min(key.expires, now + UserKey.linkLifetime)
+        }
+        try await store.commit(.createKey(key))
+        return try await store.reply(withKey: key.hash)
+    }
+
+    /// What the caller's credential passes on to the keys that it makes.
+    private func credential(
+        of call: RPCCall
+    ) async throws -> (expires: Timestamp, grantLimit: Timestamp?, origins: [UserKey.Origin]) {
+        let (own, authority) = try store.certificate(of: call)
+        guard own.isSelfIssued else {
+            let issuer = authority.map { [UserKey.Origin.authority(fingerprint: $0.fingerprintDigits)] } ?? []
+            return (own.notAfter, own.notAfter, [UserKey.Origin(serial: own.serial)] + issuer)
+        }
+        guard let key = await store.replica.users.key(hash: own.keyHash, at: store.now()) else {
+            throw RPCServer.noLongerTrusted
+        }
+        return (key.expires, key.grantLimit, key.origins + (key.kind == .token ? [.token(id: key.id)] : []))
+    }
+
+    /// Without a lifetime, the usual one is shortened to the limit; one that is asked for is refused instead.
+    static func expiry(_ request: WireTokenCreateRequest, limit: Timestamp?, now: Timestamp) throws -> Timestamp {
+        guard request.lifetimeSeconds != 0 else {
+            let usual = now + .seconds(request.isLink ? 12 * 3600 : 30 * 86_400)
+            return min(usual, limit ?? usual)
+        }
+        guard (1...UserKey.lifetimeLimit.inSeconds).contains(request.lifetimeSeconds) else {
+            throw RPCFailure(.invalid, "a token is valid for 1s to 366d")
+        }
+        let wanted = now + .seconds(request.lifetimeSeconds)
+        guard let limit, wanted > limit else { return wanted }
+        throw RPCFailure(
+            .invalid,
+            "a token cannot outlive the credential that it is made with, which ends at \(limit); ask for less"
+        )
+    }
+
+    func list(_ request: WireTokenListRequest, _ call: RPCCall) async throws -> WireTokenListReply {
+        let user = try call.user(named: request.user)
+        if request.all { try call.require(.admin) }
+        let keys = await store.replica.users.keys(at: store.now()).filter { request.all || $0.user == user }
+        return .with { $0.tokens = keys.wire }
+    }
+
+    func revoke(_ request: WireTokenRevokeRequest, _ call: RPCCall) async throws -> WireTokenReply {
+        let caller = try call.requireUser()
+        guard let key = await store.replica.users.current(request.id), key.user == caller.name || caller.role == .admin
+        else { throw RPCFailure(.notFound, "no token has this ID; `godwit token list` shows yours") }
+        guard key.role <= caller.role else {
+            throw RPCFailure(.forbidden, "this token has the role \(key.role); revoking it requires that role")
+        }
+        try await store.commit(.revokeKey(id: key.id, by: caller.name, time: store.now()))
+        return .with { $0.token = key.wire }
+    }
+
+    func open(_ request: WireSessionOpenRequest, _ call: RPCCall) async throws -> WireTokenReply {
+        let link = try store.certificate(of: call).own.keyHash
+        // Strangers can come this far, and must not be able to fill the log.
+        guard await store.replica.users.key(hash: link, at: store.now())?.kind == .link else {
+            throw RPCFailure(.forbidden, "this link has been used or has expired; ask for a new one")
+        }
+        try await store.commit(.openSession(link: link, keyHash: request.keyHash, time: store.now()))
+        return try await store.reply(withKey: request.keyHash)
+    }
+}

@@ -1,0 +1,69 @@
+import FoundationEssentials
+
+/// A JSON value from a provider.
+package indirect enum Claims: Sendable, Decodable, Equatable {
+    case text(String)
+    case number(Double)
+    case list([Claims])
+    case object([String: Claims])
+    /// True, false or null; no claim that is read has such a value.
+    case other
+
+    package init(from decoder: any Decoder) throws {
+        let value = try decoder.singleValueContainer()
+        self =
+            (try? .text(value.decode(String.self))) ?? (try? .number(value.decode(Double.self)))
+            ?? (try? .list(value.decode([Claims].self))) ?? (try? .object(value.decode([String: Claims].self)))
+            ?? .other
+    }
+
+    /// Reads a JSON object; nil for anything else.
+    package init?(json: [UInt8]) {
+        // Decoding recurses, and a thread's stack is small.
+        guard Self.depth(of: json) <= 16,
+            let claims = try? JSONDecoder().decode([String: Claims].self, from: Data(json))
+        else { return nil }
+        self = .object(claims)
+    }
+
+    private static func depth(of json: [UInt8]) -> Int {
+        var (depth, deepest, isText, isEscaped) = (0, 0, false, false)
+        for byte in json {
+            switch Unicode.Scalar(byte) {
+            case _ where isEscaped: isEscaped = false
+            case "\\": isEscaped = isText
+            case "\"": isText.toggle()
+            case "[" where !isText, "{" where !isText: depth += 1
+            case "]" where !isText, "}" where !isText: depth -= 1
+            default: break
+            }
+            deepest = max(deepest, depth)
+        }
+        return deepest
+    }
+
+    /// The claim with a name, such as `wlcg.groups`, or else at a path, such as `realm_access.roles`.
+    package subscript(name: String) -> Claims? {
+        guard case .object(let members) = self else { return nil }
+        if let member = members[name] { return member }
+        for dot in name.indices where name[dot] == "." {
+            if let found = members[String(name[..<dot])]?[String(name[dot...].dropFirst())] { return found }
+        }
+        return nil
+    }
+
+    /// The text; nil for any other value.
+    package var text: String? { if case .text(let text) = self { text } else { nil } }
+
+    /// The number, also when it is written as a text; nil for any other value.
+    package var number: Double? {
+        let number: Double? = if case .number(let number) = self { number } else { text.flatMap { Double($0) } }
+        return number.flatMap { $0.isFinite ? $0 : nil }
+    }
+
+    /// The elements of a list, or this value alone.
+    var elements: [Claims] { if case .list(let elements) = self { elements } else { [self] } }
+
+    /// The texts of a list, or the one text.
+    package var texts: [String] { elements.compactMap(\.text) }
+}

@@ -1,0 +1,83 @@
+package import ClusterModel
+package import HTTPClient
+
+/// Checks ID tokens against the keys of their providers, and keeps those keys.
+package actor IDTokenVerifier {
+    private struct Published {
+        var metadata: Claims
+        var keys: [SigningKey]
+        var time: Timestamp
+    }
+
+    /// A key that the provider has withdrawn is accepted for so long at most.
+    private static let cacheLifetime = Duration.seconds(3600)
+
+    private let http: any HTTPClient
+    private let pause: Duration
+    private var published: [OpenIDProvider: Published] = [:]
+    private var fetches: [OpenIDProvider: Task<Result<Published, OpenIDError>, Never>] = [:]
+    private var lastFetch: [String: ContinuousClock.Instant] = [:]
+
+    /// `pause` is the least time between two fetches from one provider.
+    package init(http: any HTTPClient = OpenIDProvider.http, pause: Duration = .seconds(1)) {
+        (self.http, self.pause) = (http, pause)
+    }
+
+    /// Reads a token that the provider has issued for our client.
+    package func verify(
+        _ text: String,
+        of provider: OpenIDProvider,
+        now: Timestamp
+    ) async throws(OpenIDError) -> IDToken {
+        let token = try IDToken(text, of: provider, now: now)
+        if let known = published[provider], now - known.time < Self.cacheLifetime, token.isSigned(byOneOf: known.keys) {
+            return token
+        }
+        guard token.isSigned(byOneOf: try await fetch(provider, now: now).keys) else {
+            throw OpenIDError("the ID token is not signed with a key of \(provider.issuer)")
+        }
+        return token
+    }
+
+    /// Asks the provider what it knows of the person whom a verified token names.
+    package func userinfo(
+        for token: IDToken,
+        accessToken: String,
+        of provider: OpenIDProvider
+    ) async throws(OpenIDError) -> Claims {
+        let url = try provider.endpoint("userinfo_endpoint", in: published[provider]?.metadata ?? .other)
+        let claims = try await provider.get(url, bearer: accessToken, with: http)
+        guard claims["sub"]?.text?.utf8.elementsEqual(token.subject.utf8) == true else {
+            throw OpenIDError("the access token is of another person than the ID token")
+        }
+        return claims
+    }
+
+    /// Throws unless the provider answers and has a key that can be used.
+    package func probe(_ provider: OpenIDProvider, now: Timestamp) async throws(OpenIDError) {
+        guard try await fetch(provider, now: now).keys.isEmpty else { return }
+        throw OpenIDError("the provider \(provider.issuer) publishes no key for RS256 or ES256")
+    }
+
+    /// Callers who come while a fetch is under way share it.
+    private func fetch(_ provider: OpenIDProvider, now: Timestamp) async throws(OpenIDError) -> Published {
+        let task = fetches[provider] ?? Task(name: "openid.keys") { await download(provider, now: now) }
+        fetches[provider] = task
+        return try await task.value.get()
+    }
+
+    private func download(_ provider: OpenIDProvider, now: Timestamp) async -> Result<Published, OpenIDError> {
+        if let last = lastFetch[provider.issuer] { try? await Task.sleep(until: last + pause) }
+        defer { (fetches[provider], lastFetch[provider.issuer]) = (nil, .now) }
+        do {
+            let metadata = try await provider.discover(with: http)
+            let set = try await provider.get(provider.endpoint("jwks_uri", in: metadata), with: http)
+            let keys = (set["keys"]?.elements ?? []).prefix(64).compactMap(SigningKey.init)
+            let fresh = Published(metadata: metadata, keys: keys, time: now)
+            published[provider] = fresh
+            return .success(fresh)
+        } catch {
+            return .failure(error)
+        }
+    }
+}

@@ -1,0 +1,136 @@
+import ClusterModel
+import Digests
+package import HTTPClient
+
+/// Gets an ID token for a person, as a public client.
+package struct OpenIDClient: Sendable {
+    /// What a provider hands out.
+    package struct Tokens: Sendable {
+        /// Says who the person is.
+        package let id: String
+        /// For the userinfo endpoint; may be empty.
+        package let access: String
+    }
+
+    /// A login that the person confirms on another device (RFC 8628).
+    package struct DeviceRequest: Sendable {
+        /// Where the person goes.
+        package let address: String
+        /// What the person enters or compares there.
+        package let userCode: String
+        fileprivate let code: String
+        fileprivate let interval: Double
+        fileprivate let lifetime: Double
+    }
+
+    private let provider: OpenIDProvider
+    private let scope: String
+    private let metadata: Claims
+    private let http: any HTTPClient
+
+    /// Asks the provider for its addresses; `scopes` are requested beside `openid`.
+    package init(
+        _ provider: OpenIDProvider,
+        scopes: [String],
+        http: any HTTPClient = OpenIDProvider.http
+    ) async throws(OpenIDError) {
+        (self.provider, self.http, metadata) = (provider, http, try await provider.discover(with: http))
+        scope = (["openid"] + scopes.filter { $0 != "openid" }).joined(separator: " ")
+    }
+
+    // MARK: The code flow
+
+    /// The address that the person's browser opens; `verifier` is the secret of PKCE (RFC 7636).
+    package func address(redirect: String, state: String, nonce: String, verifier: String) throws -> String {
+        let endpoint = try provider.endpoint("authorization_endpoint", in: metadata)
+        let digest = try RunningDigest()
+        digest.update(Array(verifier.utf8))
+        let query = OpenIDProvider.encode([
+            ("response_type", "code"), ("client_id", provider.clientID), ("scope", scope), ("redirect_uri", redirect),
+            ("state", state), ("nonce", nonce), ("code_challenge", base64URL(digest.bytes())),
+            ("code_challenge_method", "S256"),
+        ])
+        return endpoint + (endpoint.contains("?") ? "&" : "?") + query
+    }
+
+    /// Exchanges the code with which the browser came back; the caller has compared `state`.
+    package func redeem(
+        _ query: [String: String],
+        redirect: String,
+        verifier: String
+    ) async throws(OpenIDError) -> Tokens {
+        // RFC 9207: a code of one provider must not be sent to another.
+        guard query["iss"] ?? provider.issuer == provider.issuer else {
+            throw OpenIDError("the answer comes from another provider than \(provider.issuer)")
+        }
+        guard let code = query["code"] else { throw Self.refusal(.object(query.mapValues(Claims.text))) }
+        return try Self.tokens(
+            in: await askForTokens([
+                ("grant_type", "authorization_code"), ("code", code), ("code_verifier", verifier),
+                ("redirect_uri", redirect),
+            ])
+        )
+    }
+
+    // MARK: The device flow
+
+    /// Whether the provider announces it.
+    package var hasDeviceFlow: Bool { metadata["device_authorization_endpoint"] != nil }
+
+    /// Begins a login on another device.
+    package func requestDeviceCode() async throws(OpenIDError) -> DeviceRequest {
+        let endpoint = try provider.endpoint("device_authorization_endpoint", in: metadata)
+        let answer = try await provider.post(endpoint, [("scope", scope)], with: http)
+        guard let code = answer["device_code"]?.text, let userCode = answer["user_code"]?.text,
+            let address = (answer["verification_uri_complete"] ?? answer["verification_uri"])?.text
+        else { throw Self.refusal(answer) }
+        return DeviceRequest(
+            address: address,
+            userCode: userCode,
+            code: code,
+            interval: min(max(answer["interval"]?.number ?? 5, 1), 60),
+            lifetime: min(answer["expires_in"]?.number ?? 600, 1800)
+        )
+    }
+
+    /// Polls until the person has confirmed or refused, or the code has expired.
+    package func wait(
+        for request: DeviceRequest,
+        sleep: (Duration) async throws -> Void = { try await Task.sleep(for: $0) }
+    ) async throws -> Tokens {
+        var (interval, waited) = (request.interval, 0.0)
+        let form = [("grant_type", "urn:ietf:params:oauth:grant-type:device_code"), ("device_code", request.code)]
+        while waited < request.lifetime {
+            try await sleep(.seconds(interval))
+            waited += interval
+            let answer: Claims
+            do { answer = try await askForTokens(form) } catch {
+                guard error.isTransient else { throw error }
+                continue
+            }
+            switch answer["error"]?.text {
+            case "authorization_pending": continue
+            case "slow_down": interval += 5
+            default: return try Self.tokens(in: answer)
+            }
+        }
+        throw OpenIDError("the code has expired before the login was confirmed; log in again")
+    }
+
+    private func askForTokens(_ form: [(String, String)]) async throws(OpenIDError) -> Claims {
+        try await provider.post(provider.endpoint("token_endpoint", in: metadata), form, with: http)
+    }
+
+    private static func tokens(in answer: Claims) throws(OpenIDError) -> Tokens {
+        guard let id = answer["id_token"]?.text else { throw refusal(answer) }
+        return Tokens(id: id, access: answer["access_token"]?.text ?? "")
+    }
+
+    private static func refusal(_ answer: Claims) -> OpenIDError {
+        let words = [answer["error"]?.text, answer["error_description"]?.text].compactMap(\.self)
+        guard !words.isEmpty else {
+            return OpenIDError("the provider gave no ID token; allow the scope openid for the client")
+        }
+        return OpenIDError("the provider refused the login (\(printable(words.joined(separator: ": "))))")
+    }
+}

@@ -1,0 +1,113 @@
+import ClusterModel
+package import HTTPClient
+
+/// Why a login failed.
+package struct OpenIDError: Error, Sendable, Equatable, CustomStringConvertible {
+    /// One line with the remedy; never a secret.
+    package var description: String
+    /// Whether the provider could not be asked, so that the same request may succeed later.
+    package var isTransient = false
+
+    init(_ description: String, isTransient: Bool = false) {
+        (self.description, self.isTransient) = (description, isTransient)
+    }
+}
+
+/// A provider as an administrator has named it.
+package struct OpenIDProvider: Sendable, Hashable {
+    /// Gives up after ten seconds, and reads at most 1 MiB.
+    package static let http: any HTTPClient = CurlClient(
+        timeLimit: .seconds(10),
+        answerLimitBytes: 1 << 20,
+        threadLimit: 8
+    )
+
+    let issuer: String
+    let clientID: String
+    /// In PEM; nil trusts the system's CAs.
+    private let authorities: String?
+
+    /// Takes the values as they are.
+    package init(issuer: String, clientID: String, authorities: String? = nil) {
+        (self.issuer, self.clientID, self.authorities) = (issuer, clientID, authorities)
+    }
+
+    /// Reads the provider's metadata (OpenID Connect Discovery, section 4).
+    package func discover(with http: any HTTPClient = http) async throws(OpenIDError) -> Claims {
+        guard let base = baseURL(issuer) else {
+            throw OpenIDError("the issuer must be a URL such as https://login.example.org/realms/lab")
+        }
+        let metadata = try await get(base + "/.well-known/openid-configuration", with: http)
+        guard metadata["issuer"]?.text == issuer else {
+            let named = printable(metadata["issuer"]?.text ?? "nothing")
+            throw OpenIDError("the provider at \(issuer) calls itself \(named); configure exactly that issuer")
+        }
+        return metadata
+    }
+
+    /// An address in the metadata.
+    func endpoint(_ name: String, in metadata: Claims) throws(OpenIDError) -> String {
+        guard let url = metadata[name]?.text else { throw OpenIDError("the provider \(issuer) announces no \(name)") }
+        try Self.requireSecure(url)
+        return url
+    }
+
+    func get(_ url: String, bearer: String? = nil, with http: any HTTPClient) async throws(OpenIDError) -> Claims {
+        let headers = bearer.map { ["Authorization": "Bearer \($0)"] } ?? [:]
+        let (status, body) = try await send(HTTPRequest("GET", url, headers: headers), with: http)
+        guard status == 200, let body else {
+            throw OpenIDError(
+                "\(url) answers with status \(status)\(status == 200 ? ", but not with JSON" : ""); check the provider",
+                isTransient: status >= 500 || status == 429
+            )
+        }
+        return body
+    }
+
+    /// Posts a form; errors of OAuth are in the body, whatever the status is.
+    func post(_ url: String, _ form: [(String, String)], with http: any HTTPClient) async throws(OpenIDError) -> Claims
+    {
+        let headers = ["Content-Type": "application/x-www-form-urlencoded"]
+        let request = HTTPRequest("POST", url, headers: headers, body: Self.encode(form + [("client_id", clientID)]))
+        let (status, body) = try await send(request, with: http)
+        guard let body, status < 500 else {
+            throw OpenIDError(
+                "\(url) answers with status \(status); check the client's settings at the provider",
+                isTransient: status >= 500
+            )
+        }
+        return body
+    }
+
+    static func encode(_ form: [(String, String)]) -> String {
+        form.map { "\($0)=\(percentEncoded($1))" }.joined(separator: "&")
+    }
+
+    private func send(_ request: HTTPRequest, with http: any HTTPClient) async throws(OpenIDError) -> (Int, Claims?) {
+        try Self.requireSecure(request.url)
+        var request = request
+        (request.caText, request.isDirect) = (authorities, Self.isLoopback(request.url))
+        request.headers["Accept"] = "application/json"
+        do {
+            let answer = try await http.send(request)
+            return (answer.status, Claims(json: answer.body))
+        } catch {
+            throw OpenIDError("the provider cannot be reached: \(error)", isTransient: error.kind == .uncertain)
+        }
+    }
+
+    private static func requireSecure(_ url: String) throws(OpenIDError) {
+        guard url.utf8.allSatisfy({ (33..<127).contains($0) }), url.hasPrefix("https://") || isLoopback(url) else {
+            throw OpenIDError("\(printable(url)) is not an https address; only the loopback may use http")
+        }
+    }
+
+    private static func isLoopback(_ url: String) -> Bool {
+        guard let scheme = ["http://", "https://"].first(where: url.hasPrefix) else { return false }
+        let authority = url.dropFirst(scheme.count).prefix { $0 != "/" }
+        return ["127.0.0.1", "localhost", "[::1]"].contains { host in
+            authority == host
+                || authority.hasPrefix(host + ":") && UInt16(authority.dropFirst(host.count + 1)) != nil
+        }
+    }
+}

@@ -1,0 +1,63 @@
+import COpenSSL
+import ClusterModel
+
+/// A provider's public key, from a JSON Web Key (RFC 7517).
+struct SigningKey: Sendable {
+    let id: String?
+    /// `RS256` or `ES256`.
+    let algorithm: String
+    /// SubjectPublicKeyInfo in DER.
+    private let info: [UInt8]
+
+    private static let rsa: [UInt8] = [6, 9, 0x2A, 0x86, 0x48, 0x86, 0xF7, 0x0D, 1, 1, 1, 5, 0]
+    private static let p256: [UInt8] = [
+        6, 7, 0x2A, 0x86, 0x48, 0xCE, 0x3D, 2, 1, 6, 8, 0x2A, 0x86, 0x48, 0xCE, 0x3D, 3, 1, 7,
+    ]
+
+    /// Nil for a key of another kind, for encryption, or of fewer than 2048 bits of RSA.
+    init?(_ key: Claims) {
+        func bytes(_ name: String) -> [UInt8] { key[name]?.text.flatMap { [UInt8](base64URL: $0) } ?? [] }
+        let (kind, content): ([UInt8], [UInt8])
+        switch key["kty"]?.text {
+        case "RSA" where (256...1025).contains(bytes("n").count) && (1...8).contains(bytes("e").count):
+            (algorithm, kind) = ("RS256", Self.rsa)
+            content = Self.der(0x30, Self.integer(bytes("n")) + Self.integer(bytes("e")))
+        case "EC" where key["crv"]?.text == "P-256" && bytes("x").count == 32 && bytes("y").count == 32:
+            (algorithm, kind, content) = ("ES256", Self.p256, [4] + bytes("x") + bytes("y"))
+        default: return nil
+        }
+        guard key["use"]?.text ?? "sig" == "sig", key["alg"]?.text ?? algorithm == algorithm else { return nil }
+        (id, info) = (key["kid"]?.text, Self.der(0x30, Self.der(0x30, kind) + Self.der(3, [0] + content)))
+    }
+
+    func verifies(_ signature: [UInt8], of message: [UInt8]) -> Bool {
+        var signature = signature
+        if algorithm == "ES256" {
+            // JOSE writes the two numbers one after the other, and libcrypto reads DER.
+            guard signature.count == 64 else { return false }
+            signature = Self.der(0x30, Self.integer(Array(signature[..<32])) + Self.integer(Array(signature[32...])))
+        }
+        let key = unsafe info.withUnsafeBufferPointer { bytes in
+            var place = bytes.baseAddress
+            return unsafe d2i_PUBKEY(nil, &place, bytes.count)
+        }
+        let context = unsafe EVP_MD_CTX_new()
+        defer {
+            unsafe EVP_MD_CTX_free(context)
+            unsafe EVP_PKEY_free(key)
+            ERR_clear_error()
+        }
+        return unsafe key != nil && context != nil && EVP_DigestVerifyInit(context, nil, EVP_sha256(), nil, key) == 1
+            && EVP_DigestVerify(context, signature, signature.count, message, message.count) == 1
+    }
+
+    private static func der(_ tag: UInt8, _ content: [UInt8]) -> [UInt8] {
+        let (high, low) = (UInt8(content.count >> 8), UInt8(content.count & 0xFF))
+        return [tag] + (high > 0 ? [0x82, high, low] : low > 127 ? [0x81, low] : [low]) + content
+    }
+
+    private static func integer(_ bytes: [UInt8]) -> [UInt8] {
+        let digits = Array(bytes.drop { $0 == 0 })
+        return der(2, (digits.first ?? 128) > 127 ? [0] + digits : digits)
+    }
+}
