@@ -53,10 +53,10 @@ struct Forwarding: SitesScenario {
         try await forward(5001, to: "apart:8001", sites)
         try await expectEchoes(on: [5000, 5000, 5001], run)
         sites.chapter("bytes come back whole from the node's network and from a container's own")
-        try await expectRefusal(of: "theirs:9000", saying: "no job 'theirs'", status: 1, sites)
+        try await expectRefusal(of: "theirs:9000", saying: "no job 'theirs'", status: 3, sites)
         try await forward(5002, to: "web:9000", sites)
         try await expectReset(of: EchoStream(to: "127.0.0.1", port: 5002), on: 5002, saying: "does not listen", run)
-        for (job, status, words) in [("web", Int32(0), "/ends opens"), ("theirs", 1, "no job 'theirs'")] {
+        for (job, status, words) in [("web", Int32(0), "/ends opens"), ("theirs", 3, "no job 'theirs'")] {
             let asked = try sites.cluster.words(asking: sites["west1"], identity: run.folder + "/ada.pem")
             let answer = try await run.godwit("job exec", asked + [job, "/ends", "open", "/ends"])
             try expectInTime(![5, 7].contains(answer.status), answer.text)

@@ -8,6 +8,7 @@ from cluster import Cluster, reachable
 from expectations import eventually, expect
 
 MARKER = "zq7marker"
+NOT_FOUND = 3
 
 
 def submit(cluster: Cluster, user: str, name: str, node: str = "north3", **keys: Any) -> str:
@@ -39,8 +40,8 @@ def expect_hidden(cluster: Cluster, job: str) -> None:
             said = cluster.godwit(*line.split(), "-o", "json", "--agent", node.address, user="bo")
             expect(MARKER not in said and job not in said, f"`godwit {line}` at {node.name} tells bo: {said}")
     for verb in ("show", "logs", "explain", "cancel", "checkpoint"):
-        hidden = cluster.godwit("job", verb, MARKER, user="bo", status=1)
-        missing = cluster.godwit("job", verb, "zq7absent", user="bo", status=1)
+        hidden = cluster.godwit("job", verb, MARKER, user="bo", status=NOT_FOUND)
+        missing = cluster.godwit("job", verb, "zq7absent", user="bo", status=NOT_FOUND)
         expect(hidden.replace(MARKER, "zq7absent") == missing, f"a hidden job answers differently: {hidden}")
 
 

@@ -3,7 +3,7 @@ import JobModel
 extension JobKey {
     static let program: [JobKey] = [
         JobKey("name", "1 to 63 of `a-z`, `0-9` and `-`")
-            .help("the job's name, unique among the jobs that have not ended")
+            .help("the job's name, unique among your jobs that have not ended")
             .custom(read: { $0.name($1) }, write: { $0.service == nil && $0.function == nil ? .text($0.name) : nil }),
         JobKey("kind", "`batch` or `iterative`", default: "from the objective")
             .help(

@@ -41,13 +41,15 @@ extension ImageRule {
 
     /// The error for an image that skopeo has rejected under this rule; nil when it failed for another reason.
     func rejection(of reference: String, in error: ContainerError) -> ContainerError? {
-        guard key != nil, let complaint = error.details, complaint.contains("Source image rejected"),
+        guard key != nil, let complaint = error.details, let mark = complaint.firstRange(of: "Source image rejected: "),
             !ImageCache.isUnanswered(error)
         else { return nil }
+        // After a colon comes a dump of the signature's fields.
+        let cause = complaint.suffix(from: mark.upperBound).split(separator: ": ").first?.prefix { !"\"\n".contains($0) }
         return ContainerError(
             .pathRefused,
             "The image rule for \(scope) requires a signature, and \(reference) has no valid one "
-                + "(\(lastSentence(of: complaint))).",
+                + "(\((cause ?? "").prefix(200))).",
             remedy: "Have the image signed with the rule's key, which `godwit access show -o json` prints.",
             details: complaint
         )
