@@ -45,12 +45,16 @@ extension ImageRule {
             !ImageCache.isUnanswered(error)
         else { return nil }
         // After a colon comes a dump of the signature's fields.
-        let cause = complaint.suffix(from: mark.upperBound).split(separator: ": ").first?.prefix { !"\"\n".contains($0) }
+        let cause = complaint.suffix(from: mark.upperBound).split(separator: ": ").first?.prefix {
+            !"\"\n".contains($0)
+        }
         return ContainerError(
             .pathRefused,
             "The image rule for \(scope) requires a signature, and \(reference) has no valid one "
                 + "(\((cause ?? "").prefix(200))).",
-            remedy: "Have the image signed with the rule's key, which `godwit access show -o json` prints.",
+            remedy: complaint.contains("sigstore disabled")
+                ? "Install a skopeo that supports sigstore on this node; that of Debian 12 does not."
+                : "Have the image signed with the rule's key, which `godwit access show -o json` prints.",
             details: complaint
         )
     }

@@ -23,7 +23,7 @@ struct AccessImageAdd: GodwitCommand {
             JSON: AccessReply.
 
               godwit access images add docker.io/library
-              godwit access images add registry.example.org/team --key cosign.pub
+              godwit access images add registry.example.org/team --key team.asc
             """
     )
 
