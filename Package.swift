@@ -200,7 +200,10 @@ let layers: [[Target]] = [
             module("Ingress", ["HAProxy", "Services"]),
             module("Records", ["Storage"]),
             module("Notifications", ["HTTPClient"]),
-            module("Files", ["AccessRules", "Placement", "Digests", "Containers", "HTTPClient", "Secrets", "Jobs"]),
+            module(
+                "Files",
+                ["AccessRules", "Placement", "Digests", "Containers", "HTTPClient", "Secrets", "Jobs", "Services"]
+            ),
             module("Functions"),
             module(
                 "Control",

@@ -53,7 +53,7 @@ struct MethodsTests {
         .checkpointExport, .checkpointImport, .checkpointRemove, .portOpen, .portConnect, .jobRestart, .jobTrigger,
         .jobExec, .serviceApply, .servicePlan, .serviceChange,
         .secretSet, .secretList, .secretRemove, .fileUpload, .imageFind,
-        .keptList, .keptFetch, .keptRetry, .keptDiscard,
+        .keptList, .keptFetch, .keptRetry, .keptDiscard, .functionResultList, .functionResultFetch,
     ])
 
     @Test(arguments: UserRight.allCases)

@@ -179,8 +179,10 @@ struct SignedActsTests {
             // SharesTests tries the acts on several jobs. The list of kept output leaves out that of other users.
             // ServiceRequestTests tries the services.
             let ofServices: [WireMethod] = [.serviceApply, .servicePlan, .serviceChange]
+            // The scenario FunctionCalls asks for the result of another user's call.
+            let ofResults: [WireMethod] = [.functionResultList, .functionResultFetch]
             let naming = methods.filter {
-                $0.scope == .ownJob && !ofServices.contains($0.number)
+                $0.scope == .ownJob && !ofResults.contains($0.number) && !ofServices.contains($0.number)
                     && ![.jobSubmit, .checkpointImport, .portOpen, .portConnect, .jobSteer, .keptList].contains(
                         $0.number
                     )

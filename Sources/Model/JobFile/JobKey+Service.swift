@@ -20,7 +20,7 @@ extension JobKey {
             .help("how many instances run; `everyNode` runs one on each node that meets the constraints")
             .setting(\.instances, ValueFormat(read: { $0.instances($1, $2) }, write: { $0.document })),
         JobKey("instances.min", "0 to 1000", default: "1")
-            .help("the minimum; with 0 an idle service sleeps, and a request on its route wakes it"),
+            .help("the minimum; with 0 an idle service sleeps, and a request on its route or a call wakes it"),
         JobKey("instances.max", "1 to 1000", default: "`min`, at least 1").help("the maximum"),
         JobKey("sleep.after", "duration, `1s` to `365d`", default: "`5m`")
             .help("with a minimum of 0, the idle time after which the last instance is checkpointed and stopped")

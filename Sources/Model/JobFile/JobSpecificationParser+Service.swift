@@ -266,14 +266,6 @@ extension JobSpecificationParser {
             "every update would time out; write less than progressTimeout"
         )
         guard !faultyKeys.contains("route") else { return }
-        if case .range(0, 1...) = service.instances {
-            report(
-                "instances",
-                "instances.min",
-                if: service.routes.isEmpty,
-                "only a request on a route wakes a service; add `route`, or write min: 1"
-            )
-        }
         switch service.target {
         case .latency:
             let hasHost = service.routes.contains { if case .http = $0 { true } else { false } }

@@ -24,8 +24,16 @@ package struct ServicePlanner: Sendable {
         let silent = doubtedSince.filter { now - $0.value >= Self.silenceLimit }.keys
         let nodes = ServiceNodes(state, doubted: doubted, silent: Set(silent), now: now)
         var commands: [ServiceCommand] = []
+        lazy var called = state.calledServices
         for var service in state.services {
-            let isLoadKnown = service.settings.routes.isEmpty || !nodes.hasSilentIngress
+            let hasRoutes = !service.settings.routes.isEmpty
+            // Nothing would wake a service that has neither a route nor a function.
+            if !hasRoutes, case .range(0, let maximum) = service.bounds, maximum > 0,
+                !called.contains(service.record.id)
+            {
+                service.status.scaledTo = .range(minimum: 1, maximum: maximum)
+            }
+            let isLoadKnown = !hasRoutes || !nodes.hasSilentIngress
             if !service.isRemoving,
                 let command = scaler.command(for: service, load: load, isLoadKnown: isLoadKnown, now: now)
             {

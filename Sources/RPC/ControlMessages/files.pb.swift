@@ -251,6 +251,9 @@ package nonisolated struct WireKeptOutputPiece: Sendable {
 
   package var data: Data = Data()
 
+  /// of a file
+  package var sizeBytes: UInt64 = 0
+
   package var unknownFields = SwiftProtobuf.UnknownStorage()
 
   package nonisolated enum Kind: SwiftProtobuf.Enum, Swift.CaseIterable {
@@ -324,6 +327,15 @@ package nonisolated struct WireKeptOutputOrder: Sendable {
   package var account: Data = Data()
 
   package var lineage: UInt64 = 0
+
+  /// STEP_LIST: also the results that are kept for callers of functions
+  package var withResults: Bool = false
+
+  /// METHOD_KEPT_READ: only this entry, as KeptOutputPiece names it
+  package var onlyPath: String = String()
+
+  /// METHOD_KEPT_READ: only the entries, without the content of files
+  package var withoutData: Bool = false
 
   package var unknownFields = SwiftProtobuf.UnknownStorage()
 
@@ -1003,7 +1015,7 @@ nonisolated extension WireKeptOutputReply: SwiftProtobuf.Message, SwiftProtobuf.
 
 nonisolated extension WireKeptOutputPiece: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
   package static let protoMessageName: String = _protobuf_package + ".KeptOutputPiece"
-  package static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}kind\0\u{1}path\0\u{1}mode\0\u{1}data\0")
+  package static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}kind\0\u{1}path\0\u{1}mode\0\u{1}data\0\u{3}size_bytes\0")
 
   package mutating func decodeMessage<D: SwiftProtobuf.Decoder>(decoder: inout D) throws {
     while let fieldNumber = try decoder.nextFieldNumber() {
@@ -1015,6 +1027,7 @@ nonisolated extension WireKeptOutputPiece: SwiftProtobuf.Message, SwiftProtobuf.
       case 2: try { try decoder.decodeSingularStringField(value: &self.path) }()
       case 3: try { try decoder.decodeSingularUInt32Field(value: &self.mode) }()
       case 4: try { try decoder.decodeSingularBytesField(value: &self.data) }()
+      case 5: try { try decoder.decodeSingularUInt64Field(value: &self.sizeBytes) }()
       default: break
       }
     }
@@ -1033,6 +1046,9 @@ nonisolated extension WireKeptOutputPiece: SwiftProtobuf.Message, SwiftProtobuf.
     if !self.data.isEmpty {
       try visitor.visitSingularBytesField(value: self.data, fieldNumber: 4)
     }
+    if self.sizeBytes != 0 {
+      try visitor.visitSingularUInt64Field(value: self.sizeBytes, fieldNumber: 5)
+    }
     try unknownFields.traverse(visitor: &visitor)
   }
 
@@ -1041,6 +1057,7 @@ nonisolated extension WireKeptOutputPiece: SwiftProtobuf.Message, SwiftProtobuf.
     if lhs.path != rhs.path {return false}
     if lhs.mode != rhs.mode {return false}
     if lhs.data != rhs.data {return false}
+    if lhs.sizeBytes != rhs.sizeBytes {return false}
     if lhs.unknownFields != rhs.unknownFields {return false}
     return true
   }
@@ -1052,7 +1069,7 @@ nonisolated extension WireKeptOutputPiece.Kind: SwiftProtobuf._ProtoNameProvidin
 
 nonisolated extension WireKeptOutputOrder: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
   package static let protoMessageName: String = _protobuf_package + ".KeptOutputOrder"
-  package static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}step\0\u{1}id\0\u{1}user\0\u{1}folder\0\u{1}subfolders\0\u{1}account\0\u{1}lineage\0")
+  package static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}step\0\u{1}id\0\u{1}user\0\u{1}folder\0\u{1}subfolders\0\u{1}account\0\u{1}lineage\0\u{3}with_results\0\u{3}only_path\0\u{3}without_data\0")
 
   package mutating func decodeMessage<D: SwiftProtobuf.Decoder>(decoder: inout D) throws {
     while let fieldNumber = try decoder.nextFieldNumber() {
@@ -1067,6 +1084,9 @@ nonisolated extension WireKeptOutputOrder: SwiftProtobuf.Message, SwiftProtobuf.
       case 5: try { try decoder.decodeRepeatedStringField(value: &self.subfolders) }()
       case 6: try { try decoder.decodeSingularBytesField(value: &self.account) }()
       case 7: try { try decoder.decodeSingularFixed64Field(value: &self.lineage) }()
+      case 8: try { try decoder.decodeSingularBoolField(value: &self.withResults) }()
+      case 9: try { try decoder.decodeSingularStringField(value: &self.onlyPath) }()
+      case 10: try { try decoder.decodeSingularBoolField(value: &self.withoutData) }()
       default: break
       }
     }
@@ -1094,6 +1114,15 @@ nonisolated extension WireKeptOutputOrder: SwiftProtobuf.Message, SwiftProtobuf.
     if self.lineage != 0 {
       try visitor.visitSingularFixed64Field(value: self.lineage, fieldNumber: 7)
     }
+    if self.withResults != false {
+      try visitor.visitSingularBoolField(value: self.withResults, fieldNumber: 8)
+    }
+    if !self.onlyPath.isEmpty {
+      try visitor.visitSingularStringField(value: self.onlyPath, fieldNumber: 9)
+    }
+    if self.withoutData != false {
+      try visitor.visitSingularBoolField(value: self.withoutData, fieldNumber: 10)
+    }
     try unknownFields.traverse(visitor: &visitor)
   }
 
@@ -1105,6 +1134,9 @@ nonisolated extension WireKeptOutputOrder: SwiftProtobuf.Message, SwiftProtobuf.
     if lhs.subfolders != rhs.subfolders {return false}
     if lhs.account != rhs.account {return false}
     if lhs.lineage != rhs.lineage {return false}
+    if lhs.withResults != rhs.withResults {return false}
+    if lhs.onlyPath != rhs.onlyPath {return false}
+    if lhs.withoutData != rhs.withoutData {return false}
     if lhs.unknownFields != rhs.unknownFields {return false}
     return true
   }

@@ -120,3 +120,29 @@ extension Method<WireKeptOutputOrder, WireKeptOutputPiece> {
         isEndless: { _ in true }
     )
 }
+
+extension Method<WireFunctionResultRequest, WireFunctionResultListReply> {
+    /// The files that a direct call of a function has produced.
+    package static let functionResultList = Self(
+        .functionResultList,
+        place: .leader,
+        right: .user(.submit),
+        on: .ownJob,
+        effect: .view,
+        since: 10,
+        repeated: { $0 }
+    )
+}
+
+extension Method<WireFunctionResultRequest, WireFunctionResultPiece> {
+    /// The content of one of them.
+    package static let functionResultFetch = Self(
+        .functionResultFetch,
+        place: .leader,
+        right: .user(.submit),
+        on: .ownJob,
+        flow: .replies,
+        since: 10,
+        isEndless: { _ in true }
+    )
+}

@@ -18,3 +18,15 @@ extension ClusterState {
         service.status.versions.first { $0.number == version }.flatMap { job($0.template) }
     }
 }
+
+extension ClusterState {
+    /// The service that a warm function, or a call of one, posts its files to.
+    package func service(calledBy job: JobRecord) -> ServiceView? {
+        let owner = job.submitter
+        return job.specification.function?.service.flatMap { holder(ofName: $0, for: owner) }
+            .flatMap { $0.submitter == owner ? jobTable.view($0) : nil }
+    }
+
+    /// The services that warm functions name.
+    package var calledServices: Set<JobID> { Set(jobs(in: .functions).compactMap { service(calledBy: $0)?.record.id }) }
+}

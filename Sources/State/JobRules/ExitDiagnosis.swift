@@ -47,7 +47,8 @@ package struct ExitDiagnosis: Sendable, Equatable {
             sentence = "It was ended by \(Self.name(ofSignal: number))\(Self.meaning(ofSignal: number, logs))."
         case .notStarted(let reason):
             let text = reason.isEmpty ? "no reason is known" : reason
-            sentence = "It could not be started: \(text)" + (text.hasSuffix(".") ? "" : ".")
+            let lead = specification.isWarm ? "It got no result" : "It could not be started"
+            sentence = "\(lead): \(text)" + (text.hasSuffix(".") ? "" : ".")
         case .fenced:
             sentence =
                 "Its node had lost contact with the cluster for longer than `cluster.partitionTimeout` and ended it, so that it "

@@ -158,7 +158,8 @@ extension JobChange {
         } else if record.totalIterations > 1 {
             enter(.starting, "Iteration \(record.completedIterations + 1) of \(record.totalIterations) is starting.")
         } else {
-            enter(.starting, "Its container is being created.")
+            let isWarm = record.specification.isWarm
+            enter(.starting, isWarm ? "Its service is working on it." : "Its container is being created.")
         }
     }
 
@@ -252,6 +253,9 @@ extension JobChange {
                 restartInstance(after: exit, ran: ran, cause: cause)
             } else if let event = stoppedAtTimeLimit(exit) {
                 finish(event)
+            } else if exit.isSuccess, let keptOutput, record.call != nil {
+                // The result of a call is not kept when it cannot be stored.
+                retry(exit, ran: ran, because: keptOutput)
             } else if exit.isSuccess, let keptOutput {
                 // No retry: the work is done, and those that wait for it would not find its result.
                 finish(.outputNotStored(keptOutput))
@@ -303,10 +307,12 @@ extension JobChange {
         nextIncarnation()
     }
 
-    private mutating func retry(_ exit: ContainerExit, ran: Duration?) {
+    private mutating func retry(_ exit: ContainerExit, ran: Duration?, because cause: String? = nil) {
         trigger = trigger ?? exit.reason(on: record.node)
-        let diagnosis = ExitDiagnosis(exit, of: record)
-        if case .notStarted = exit, keepsWaitingRestores, record.firstStarted != nil {
+        var diagnosis = ExitDiagnosis(exit, of: record)
+        if let cause { diagnosis.sentence = cause }
+        // A call counts a failed start as an attempt, so that it does not hold up other files for minutes.
+        if case .notStarted = exit, keepsWaitingRestores, record.firstStarted != nil, record.call == nil {
             return waitToStartAgain(diagnosis.sentence)
         }
         let retries = record.specification.retries

@@ -60,7 +60,7 @@ extension FileService {
         // Two nodes have it while it is moved.
         for kept in try await named(by: request, replies.call).outputs where sent.insert(kept.id).inserted {
             guard kept.node != node.rawValue else {
-                try await failing { try await host?.keptOutputs.send(kept.id, replies.send) }
+                try await failing { try await host?.keptOutputs.send(.with { $0.id = kept.id }, replies.send) }
                 continue
             }
             try await link.stream(.keptRead, .with { $0.id = kept.id }, from: NodeID(rawValue: kept.node)) {
@@ -221,7 +221,7 @@ extension FileService {
 
     func readKept(_ order: WireKeptOutputOrder, _ replies: Replies<WireKeptOutputPiece>) async throws {
         try await requireVoter(replies.call)
-        try await failing { try await host?.keptOutputs.send(order.id, replies.send) }
+        try await failing { try await host?.keptOutputs.send(order, replies.send) }
     }
 
     private func requireVoter(_ call: RPCCall) async throws {
@@ -242,7 +242,7 @@ extension FileService {
         guard let host else { return reply }
         switch order.step {
         case .list:
-            for id in host.keptOutputs.ids {
+            for id in host.keptOutputs.ids + (order.withResults ? host.keptOutputs.resultIDs : []) {
                 var kept = try host.keptOutputs.description(of: id)
                 if kept.user.isEmpty, let job = try await replica.job(JobID(rawValue: kept.job)) {
                     (kept.name, kept.user) = (job.specification.name, job.submitter.rawValue)

@@ -55,8 +55,9 @@ extension FileService: JobSupplier {
             }
             environment.append(.init(name: name, value: text))
         }
-        // Before hours of work, whose result it could not store.
-        if let output = job.specification.files.output, case .storage(let bucket) = output.destination {
+        // Before hours of work, whose result it could not store. A call is too short for two more requests.
+        if job.call == nil, let output = job.specification.files.output, case .storage(let bucket) = output.destination
+        {
             let (name, place) = (output.login ?? "", bucket.appending(job.outputSubfolders.joined(separator: "/")))
             do {
                 try await ObjectStorage(secret: values[name] ?? [], named: name).probe(
@@ -72,8 +73,9 @@ extension FileService: JobSupplier {
                 )
             }
         }
-        let variables = Dictionary(environment.map { ($0.name, $0.value) }) { $1 }
         var files: [ContainerFile] = []
+        if job.call != nil { (files, environment) = try await supplies(ofCall: job, environment: environment) }
+        let variables = Dictionary(environment.map { ($0.name, $0.value) }) { $1 }
         for input in try await inputs(of: job, where: { _ in true }) {
             files.append(try await file(input, of: job, variables))
         }
@@ -138,7 +140,7 @@ extension FileService: JobSupplier {
         return (try await secrets.specification(of: job).files.inputs ?? []).filter(isWanted)
     }
 
-    private func secret(_ name: String, of job: JobRecord) async throws -> [UInt8] {
+    func secret(_ name: String, of job: JobRecord) async throws -> [UInt8] {
         try await secrets.secrets([name], of: job)[name] ?? []
     }
 
@@ -198,7 +200,7 @@ extension FileService: JobSupplier {
     }
 
     /// Tells a job how far one of its files has come, and names that in what goes wrong.
-    private func bringing<Value>(
+    func bringing<Value>(
         _ what: String,
         to job: JobRecord,
         _ body: (Progress) async throws -> Value

@@ -11,6 +11,7 @@ import HTTPClient
 package import Replication
 package import Secrets
 import ServiceLifecycle
+package import Services
 import Synchronization
 import Transport
 
@@ -23,9 +24,16 @@ package final class FileService: Service {
     let store: FileStore
     /// Nil where containers are not real.
     let host: SystemContainerHost?
+    let caller: ServiceCaller
     let now: @Sendable () -> Timestamp
     /// A day is for terabytes; what stalls ends sooner.
     let http: any HTTPClient = CurlClient(timeLimit: .seconds(86400), answerLimitBytes: 1 << 20)
+    /// With threads of its own, so that slow warm calls hold up no download.
+    let serviceHTTP: any HTTPClient = CurlClient(
+        timeLimit: .seconds(86400),
+        answerLimitBytes: 1 << 20,
+        threadLimit: 256
+    )
     let registries = RegistryProbe()
     let persistence = Persistence()
     let logger: Logger
@@ -39,11 +47,12 @@ package final class FileService: Service {
         secrets: SecretKeeper,
         store: FileStore,
         host: SystemContainerHost?,
+        caller: ServiceCaller,
         logger: Logger,
         now: @escaping @Sendable () -> Timestamp
     ) {
         (self.node, self.replica, self.link, self.secrets, self.store) = (node, replica, link, secrets, store)
-        (self.host, self.logger, self.now) = (host, logger, now)
+        (self.host, self.caller, self.logger, self.now) = (host, caller, logger, now)
     }
 
     /// Has a voter keep all uploads that live jobs need, and every node its store within bounds.
@@ -64,6 +73,7 @@ package final class FileService: Service {
                     }
                     store.collect(keeping: Set(needed), now: now())
                 }
+                await collectCalls()
                 nextCollection = .now + .seconds(600)
             }
         }
@@ -116,7 +126,8 @@ extension Subsystem {
                 Route(.imageOffer, service.offer), Route(.keptList, service.listKept),
                 Route(streaming: .keptFetch, service.fetchKept), Route(.keptRetry, service.retryKept),
                 Route(.keptDiscard, service.discardKept), Route(.keptOrder, service.answer),
-                Route(streaming: .keptRead, service.readKept),
+                Route(streaming: .keptRead, service.readKept), Route(.functionResultList, service.listResult),
+                Route(streaming: .functionResultFetch, service.fetchResult),
             ],
             services: [service],
             problems: {

@@ -72,7 +72,16 @@ package final class FileStore: Sendable {
         return PartWriter(try OwnedDescriptor(opening: entry.part, flags), size: entry.partSize, store: self)
     }
 
-    func requireRoom(for byteCount: Int64) throws {
+    /// Opens a new file on the store's disk.
+    func writer(toFile path: String) throws -> PartWriter {
+        try FileSystem.createFolder(folder, mode: 0o700)
+        try FileSystem.removeAll(path)
+        return PartWriter(try FileSystem.create(path, mode: 0o644), size: 0, store: self)
+    }
+
+    /// `other` is a folder to look at instead of the store's, which exists only once it has had a file.
+    func requireRoom(for byteCount: Int64, in other: String? = nil) throws {
+        let folder = other ?? folder
         let free = try FileSystem.space(at: folder).available
         guard byteCount > (free - reserve).rawValue else { return }
         throw FileProblem(

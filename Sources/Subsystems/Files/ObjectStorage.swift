@@ -187,7 +187,7 @@ struct ObjectStorage: Sendable {
         return Data(digest.bytes()).base64EncodedString()
     }
 
-    private static func source(
+    static func source(
         _ path: String,
         _ part: Range<Int64>
     ) throws -> (byteCount: Int64, read: @Sendable (Int) -> [UInt8]?) {

@@ -35,6 +35,7 @@ package struct ServiceReporter: Service {
     private let directory: PeerDirectory
     private let link: any PeerLink
     private let proxy: (any ProxyTrafficSource)?
+    private let caller: ServiceCaller
     private let usage: @Sendable () async -> [JobID: InstanceUsage]?
     private let logger: Logger
 
@@ -46,11 +47,13 @@ package struct ServiceReporter: Service {
         directory: PeerDirectory,
         link: any PeerLink,
         proxy: (any ProxyTrafficSource)?,
+        caller: ServiceCaller,
         logger: Logger,
         usage: @escaping @Sendable () async -> [JobID: InstanceUsage]?
     ) {
         (self.node, self.loads, self.hub, self.directory) = (node, loads, hub, directory)
         (self.link, self.proxy, self.logger, self.usage) = (link, proxy, logger, usage)
+        self.caller = caller
     }
 
     package func run() async {
@@ -66,6 +69,7 @@ package struct ServiceReporter: Service {
                         if changed.contains(where: { state.job($0)?.instance != nil }) { wake.yield() }
                     }
                 }
+                tasks.addTask(name: "services.calls") { for await _ in caller.news.stream { wake.yield() } }
                 guard let proxy else { return }
                 tasks.addTask(name: "services.proxy") { for await _ in proxy.news { wake.yield() } }
             }
@@ -81,6 +85,9 @@ package struct ServiceReporter: Service {
             timer?.cancel()
             var report = ServiceReport()
             report.proxy = await traffic()
+            if let calls = caller.takeTraffic() {
+                report.proxy = (report.proxy ?? [:]).merging(calls) { $0.adding($1) }
+            }
             let used = await usage()
             let moment = ContinuousClock.now
             (report.usage, report.period) = (used ?? [:], moment - last)
@@ -138,7 +145,7 @@ package struct ServiceReporter: Service {
         }
     }
 
-    /// Takes the reports of other nodes, as far as they concern the caller's own instances and proxy.
+    /// Takes the reports of other nodes, as far as they concern the caller's own instances, proxy and calls.
     var route: Route {
         Route(.serviceReport) { request, call in
             let caller = try call.request.callingNode()
@@ -147,7 +154,10 @@ package struct ServiceReporter: Service {
             }
             let state = await loads.replica.state
             report.usage = report.usage.filter { state.job($0.key)?.node == caller }
-            if state.node(caller)?.isIngress != true { report.proxy = nil }
+            if let traffic = report.proxy, state.node(caller)?.isIngress != true {
+                let called = state.calledServices
+                report.proxy = traffic.filter { called.contains($0.key) }
+            }
             try await loads.receive(report, from: caller)
             return WireServiceReportReply()
         }

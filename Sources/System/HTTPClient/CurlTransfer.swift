@@ -48,8 +48,8 @@ final class CurlTransfer {
             (CURLOPT_MAXREDIRS, 10), (CURLOPT_SSL_VERIFYPEER, 1),
             (CURLOPT_SSL_VERIFYHOST, 2), (CURLOPT_CONNECTTIMEOUT_MS, 15_000),
             (CURLOPT_TIMEOUT_MS, Int(time.nanoseconds / 1_000_000)),
-            // A long transfer has a long time, and ends when nothing has moved for a minute.
-            (CURLOPT_LOW_SPEED_LIMIT, 1), (CURLOPT_LOW_SPEED_TIME, 60),
+            // A long transfer has a long time, and ends when nothing has moved for a while.
+            (CURLOPT_LOW_SPEED_LIMIT, 1), (CURLOPT_LOW_SPEED_TIME, Int(request.silenceLimit.inSeconds)),
         ]
         var texts: [(CURLoption, String?)] = [
             (CURLOPT_PROTOCOLS_STR, "http,https"), (CURLOPT_URL, request.url), (CURLOPT_CUSTOMREQUEST, request.method),

@@ -59,6 +59,8 @@ package struct HTTPRequest: Sendable {
     package var login: String?
     /// Whether up to ten redirects are followed, none of them from https to http.
     package var followsRedirects = false
+    /// How long a transfer may stand still before it is given up.
+    package var silenceLimit = Duration.seconds(60)
     /// In place of `body`: so many bytes, which `read` gives in pieces of at most the size asked for; nil gives up.
     package var source: (byteCount: Int64, read: @Sendable (Int) -> [UInt8]?)?
     /// Takes the body of a success piece by piece, which is then neither kept nor bounded; false gives up.

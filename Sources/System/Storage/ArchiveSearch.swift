@@ -51,7 +51,9 @@ package struct ArchiveSearch: Sendable {
     package var array: JobID?
     /// Whether numbered children, such as the runs of a schedule, are left out.
     package var omitsChildren = false
-    /// A summary must contain one byte string of each list, or be empty. This narrows a search without decoding.
+    /// A summary must contain one byte string of each list, or be empty.
+    ///
+    /// This narrows a search without decoding.
     package var fragments: [[Data]] = []
 
     /// Selects all jobs that are no tasks.

@@ -2,7 +2,7 @@
 package struct ServiceReport: Sendable, Codable, Equatable {
     /// The time that the counts cover.
     package var period = Duration.zero
-    /// What the node's proxy has seen, by service; nil on a node without ingress.
+    /// What the node's proxy and its calls of warm functions have seen, by service; nil if it has neither.
     package var proxy: [JobID: ProxyTraffic]?
     /// What the node's own instances use, by instance.
     package var usage: [JobID: InstanceUsage] = [:]

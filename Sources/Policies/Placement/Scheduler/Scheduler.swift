@@ -230,6 +230,7 @@ extension JobRecord {
     /// Whether it waits for vCPUs of its own: tasks do, and jobs without a deadline that have any terms or
     /// require their CPUs; an instance of a service shares them, like a job with a deadline, unless it requires them.
     var holdsCPU: Bool {
+        guard !specification.isWarm else { return false }
         guard instance == nil else { return specification.requiredCPUs != nil }
         return isTask || specification.array != nil
             || specification.objective == nil

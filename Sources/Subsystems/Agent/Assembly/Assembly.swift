@@ -50,7 +50,8 @@ struct Assembly: Sendable {
             bytesPerSecond: settings.rates.migrations.rawValue,
             facts: dependencies.migrationFacts
         )
-        let files = parts.files()
+        let caller = ServiceCaller(replica: base.replica, hub: base.hub)
+        let files = parts.files(caller)
         dependencies.systemHost?.connect(files)
         fence = await parts.fence()
         keeper = parts.keeper()
@@ -75,6 +76,7 @@ struct Assembly: Sendable {
             directory: base.directory,
             link: dependencies.link,
             proxy: ingress,
+            caller: caller,
             logger: base.logger,
             usage: { [controller] in await controller.takeInstanceUsage() }
         )

@@ -14,6 +14,7 @@ import Peers
 import Replication
 import Scaling
 import Secrets
+import Services
 import Sites
 import TLS
 import Telemetry
@@ -59,7 +60,7 @@ struct Parts: Sendable {
         )
     }
 
-    func files() -> FileService {
+    func files(_ caller: ServiceCaller) -> FileService {
         FileService(
             node: base.node,
             replica: base.replica,
@@ -67,6 +68,7 @@ struct Parts: Sendable {
             secrets: secrets,
             store: dependencies.fileStore,
             host: dependencies.systemHost,
+            caller: caller,
             logger: base.logger,
             now: base.now
         )

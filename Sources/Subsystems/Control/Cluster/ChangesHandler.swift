@@ -21,7 +21,9 @@ struct ChangesHandler: Sendable {
     /// Of more changed jobs, none is named.
     private static let jobLimit = 200
 
-    /// What a page shows besides jobs. Copies share their storage, so what has not changed is compared at once.
+    /// What a page shows besides jobs.
+    ///
+    /// Copies share their storage, so what has not changed is compared at once.
     private struct Shown {
         var nodes: [NodeRecord]
         var leader: RaftMemberID?

@@ -15,7 +15,7 @@ struct OutputHook: JobHook {
         in runner: JobRunner
     ) async -> [Command] {
         let (state, node, host, now) = (await runner.newestState, runner.node, runner.host, runner.now)
-        guard let record = state.job(key.job), let output = record.specification.files.output,
+        guard let record = state.job(key.job), let output = record.specification.files.output, record.call == nil,
             record.incarnation == key.incarnation, record.node == node, record.endsForGood(with: exit)
         else { return [] }
         let place =

@@ -14,6 +14,10 @@ package protocol JobSupplier: Sendable {
     func sharedFiles(of job: JobID) async throws -> [ContainerFile]
     /// Puts the files of a folder into storage, and gives the links among them, which that cannot hold.
     func store(_ folder: String, at place: StoragePlace, for job: JobID) async throws -> [String]
+    /// Stores the content of a folder as the result of a call, or keeps it for the caller.
+    func storeResult(_ folder: String, of call: JobID) async throws
+    /// Posts the inputs of a warm call to its service, and stores the answers as its result.
+    func callService(for call: JobID) async throws
 }
 
 /// Of a host that is no part of an agent: it has no secrets and no other nodes.
@@ -32,4 +36,8 @@ struct NoSupplier: JobSupplier {
     func sharedFiles(of job: JobID) async throws -> [ContainerFile] { throw lack }
 
     func store(_ folder: String, at place: StoragePlace, for job: JobID) async throws -> [String] { throw lack }
+
+    func storeResult(_ folder: String, of call: JobID) async throws { throw lack }
+
+    func callService(for call: JobID) async throws { throw lack }
 }

@@ -11,17 +11,31 @@ package import Transport
 
 /// The output that could not be stored and stays on this node: a folder for each container, and beside it a JSON file
 /// that describes it, since the output may outlast the job's record.
+///
+/// The results that are kept for callers of functions have the same form, in a folder of their own.
 package struct KeptOutputs: Sendable {
+    /// How long the result of a direct call is kept.
+    package static let resultRetention = Duration.seconds(86400)
+    private static let resultPrefix = "result."
     private static let pieceBytes = 256 << 10
 
     private let stateFolder: String
     private var root: String { stateFolder + "/kept-output" }
+    private var resultsRoot: String { stateFolder + "/results" }
 
     /// Those of an agent.
     package init(stateFolder: String) { self.stateFolder = stateFolder }
 
-    /// Their identifiers, sorted.
-    package var ids: [String] {
+    /// Their identifiers, sorted, without those of results.
+    package var ids: [String] { ids(in: root) }
+
+    /// The identifiers of the results of calls.
+    package var resultIDs: [String] { ids(in: resultsRoot) }
+
+    /// The identifier of a call's result.
+    package static func id(ofResultOf call: JobID) -> String { resultPrefix + call.rawValue }
+
+    private func ids(in root: String) -> [String] {
         guard FileSystem.exists(root) else { return [] }
         return ((try? FileSystem.list(root)) ?? []).filter { !$0.hasSuffix(".json") && OutputFolders.isPlain($0) }
     }
@@ -31,7 +45,7 @@ package struct KeptOutputs: Sendable {
         guard OutputFolders.isPlain(id), !id.hasSuffix(".json") else {
             throw RPCFailure(.invalid, "this is not an ID of kept output; `godwit output list` shows them")
         }
-        return "\(root)/\(id)"
+        return "\(id.hasPrefix(Self.resultPrefix) ? resultsRoot : root)/\(id)"
     }
 
     /// Describes one; for what release 0.4.0 kept, only as far as its folder tells.
@@ -53,10 +67,33 @@ package struct KeptOutputs: Sendable {
         var kept = description
         (kept.sizeBytes, kept.node) = (Self.size(of: source), "")
         let path = try folder(of: kept.id)
-        try FileSystem.createFolder(root, mode: 0o700)
+        try FileSystem.createFolder(FileSystem.parent(of: path), mode: 0o700)
         // On a full disk the output itself matters more.
         try? FileSystem.writeAtomically(kept.jsonString(), to: path + ".json", mode: 0o600)
         try FileSystem.move(source, to: path)
+    }
+
+    /// Moves a folder of the state folder here as the result of a call, in place of an earlier attempt's.
+    package func keep(_ source: String, asResultOf call: JobID, at time: Timestamp) async throws {
+        let id = Self.id(ofResultOf: call)
+        if FileSystem.status(source)?.kind != .folder {
+            // An agent before this one may have moved it.
+            if try FileSystem.exists(folder(of: id)) { return }
+            try FileSystem.removeAll(source)
+            try FileSystem.createFolder(source, mode: 0o700)
+        }
+        try await tryOnThread {
+            try FileSystem.removeAll(folder(of: id))
+            try keep(source, as: .with { ($0.id, $0.job, $0.keptUnixSeconds) = (id, call.rawValue, time.seconds) })
+        }
+    }
+
+    /// Deletes the results that are older than ``resultRetention``.
+    package func expireResults(now: Timestamp) async {
+        for id in resultIDs where !Task.isCancelled {
+            let kept = Timestamp(seconds: (try? description(of: id))?.keptUnixSeconds ?? 0)
+            if now - kept > Self.resultRetention { try? await discard(id) }
+        }
     }
 
     /// Deletes one; one that is gone is no error.
@@ -74,19 +111,21 @@ package struct KeptOutputs: Sendable {
     // MARK: Transfer
 
     /// Hands out one as a folder that has its identifier for a name.
-    package func send(_ id: String, _ emit: (WireKeptOutputPiece) async throws -> Void) async throws {
-        let path = try folder(of: id)
-        for entry in try await tryOnThread({ try FileSystem.tree(at: path) }) {
+    package func send(_ order: WireKeptOutputOrder, _ emit: (WireKeptOutputPiece) async throws -> Void) async throws {
+        let (id, path) = (order.id, try folder(of: order.id))
+        guard FileSystem.exists(path) else { throw RPCFailure(.notFound, "the output \(id) is not kept here") }
+        for entry in try await tryOnThread({ try FileSystem.tree(at: path) })
+        where order.onlyPath.isEmpty || order.onlyPath == id + entry.path {
             var piece = WireKeptOutputPiece.with { ($0.path, $0.mode) = (id + entry.path, entry.status.mode) }
             switch entry.status.kind {
             case .other: continue
             case .folder: piece.kind = .folder
             case .symbolicLink:
                 (piece.kind, piece.data) = (.link, Data((FileSystem.linkTarget(path + entry.path) ?? "").utf8))
-            case .file: piece.kind = .file
+            case .file: (piece.kind, piece.sizeBytes) = (.file, UInt64(clamping: entry.status.size.rawValue))
             }
             try await emit(piece)
-            guard piece.kind == .file else { continue }
+            guard piece.kind == .file, !order.withoutData else { continue }
             let file = try OwnedDescriptor(opening: path + entry.path, O_RDONLY | O_NOFOLLOW)
             while case let bytes = try file.read(upTo: Self.pieceBytes), !bytes.isEmpty {
                 try await emit(.with { $0.data = Data(bytes) })
@@ -96,8 +135,9 @@ package struct KeptOutputs: Sendable {
 
     /// Moves all that a node keeps to this one.
     package func takeAll(from node: NodeID, through link: any PeerLink) async throws {
+        let order = WireKeptOutputOrder.with { $0.withResults = true }
         // A reply holds only the oldest.
-        while case let outputs = try await link.call(.keptOrder, .init(), on: node).outputs, !outputs.isEmpty {
+        while case let outputs = try await link.call(.keptOrder, order, on: node).outputs, !outputs.isEmpty {
             for kept in outputs { try await take(kept, from: node, through: link) }
         }
     }

@@ -47,6 +47,7 @@ extension JobRunner {
     }
 
     func start(_ record: JobRecord, _ key: ContainerKey) {
+        if record.specification.isWarm { return callService(record, key) }
         operate(.start) { [self] in
             let began = ContinuousClock.now
             await controller.decideForStart()

@@ -52,11 +52,12 @@ extension ContainerRuntime {
     /// Copies the content of a folder of the agent's into one of the user's; nil only makes that one.
     ///
     /// The folder above `path` must be there: on a node that lacks a shared one, the output would stay unseen. `names`
-    /// are folders below it.
+    /// are folders below it. With `hidesNames`, an error names nothing below `path`.
     package func deliver(
         _ source: String?,
         to path: String,
         below names: [String] = [],
+        hidesNames: Bool = false,
         under securityContext: SecurityContext?
     ) async throws {
         let pathGuard = pathGuard(securityContext)
@@ -96,12 +97,44 @@ extension ContainerRuntime {
                 // The agent's copy goes next.
                 try account.withRights { for folder in folders { try FileSystem.synchronizeFolder(of: folder + "/x") } }
             } catch let error as SystemError {
+                let place = hidesNames ? "a file in \(path)" : error.path.replacing(held, with: path)
                 throw ContainerError(
                     .pathRefused,
-                    "The account \(account) cannot \(error.operation) \(error.path.replacing(held, with: path)): \(error.reason).",
+                    "The account \(account) cannot \(error.operation) \(place): \(error.reason).",
                     remedy: "Fix that, or name another folder in `output`."
                 )
             }
+        }
+    }
+
+    /// Copies a file below a folder of the user's to the agent's `target`; no error has the file's name.
+    ///
+    /// Links below `folder` are refused: whoever may put files there may not choose what the owner reads.
+    package func copyIn(
+        _ name: String,
+        from folder: String,
+        to target: String,
+        under securityContext: SecurityContext?
+    ) async throws {
+        let pathGuard = pathGuard(securityContext)
+        try await tryOnThread {
+            func refusal(_ reason: String) -> ContainerError {
+                ContainerError(.pathRefused, "It cannot be read from \(folder): \(reason).", remedy: "")
+            }
+            guard let root = try pathGuard.open(folder, for: .mount(isWritten: false)), let real = root.realPath else {
+                throw refusal("this node has no such folder; name nodes that have it in `constraints`")
+            }
+            do {
+                let copy = try FileSystem.create(target, mode: 0o644)
+                try (securityContext?.account ?? Account(uid: 0, gid: 0)).withRights {
+                    let file = try HeldFile("\(root.path)/\(name)")
+                    defer { withExtendedLifetime((root, file)) {} }
+                    guard file.status?.kind == .file, file.realPath == "\(real == "/" ? "" : real)/\(name)" else {
+                        throw refusal("it is not a regular file, or its path has a link")
+                    }
+                    try OwnedDescriptor(opening: file.path, O_RDONLY).copy(to: copy, path: target)
+                }
+            } catch let error as SystemError { throw refusal(error.reason) }
         }
     }
 

@@ -35,6 +35,11 @@ struct LayerWriter: Sendable {
         try await tryOnThread {
             for file in files {
                 do { try put(file) } catch let error as SystemError {
+                    // The name of a call's input may be a patient's.
+                    guard !file.target.hasPrefix(FunctionCall.inputFolder + "/") else {
+                        let reason = "An input cannot be put into the container: \(error.reason)."
+                        throw ContainerError(.settingInvalid, reason, remedy: "")
+                    }
                     throw ContainerError(error, while: "putting \(file.target) into the container")
                 }
             }

@@ -1,0 +1,209 @@
+import ClusterState
+import Containers
+import HTTPClient
+package import JobModel
+import Jobs
+import LinuxSystem
+import Replication
+import Secrets
+import Services
+import Synchronization
+
+// The inputs and results of functions' calls. Their names may be those of patients, so no message has one.
+extension FileService {
+    /// An input that is on this node.
+    private struct LocalInput {
+        let name: String
+        let path: String
+    }
+
+    private static let extensions = [
+        "application/json": "json", "text/plain": "txt", "text/csv": "csv", "text/html": "html", "image/png": "png",
+        "image/jpeg": "jpg", "application/pdf": "pdf", "application/zip": "zip", "application/dicom": "dcm",
+        "application/xml": "xml", "audio/wav": "wav",
+    ]
+
+    private var callHost: SystemContainerHost {
+        get throws {
+            guard let host else { throw FileProblem("node \(node) runs no containers") }
+            return host
+        }
+    }
+
+    /// The inputs and the output folder of a call's container, and `environment` with the variables that name them.
+    func supplies(
+        ofCall job: JobRecord,
+        environment: [JobSpecification.EnvironmentVariable]
+    ) async throws -> ([ContainerFile], [JobSpecification.EnvironmentVariable]) {
+        let inputs = try await inputs(of: job, secrets.specification(of: job))
+        let files = inputs.map { ContainerFile(.copy(of: $0.path), at: "\(FunctionCall.inputFolder)/\($0.name)") }
+        var variables = [JobSpecification.EnvironmentVariable(name: "TMP_OUTPUT_DIR", value: FunctionCall.outputFolder)]
+        if let first = files.first {
+            let isBatch = job.specification.function?.batchFiles ?? 1 > 1
+            variables.append(.init(name: "INPUT_FILE_PATH", value: isBatch ? FunctionCall.inputFolder : first.target))
+        }
+        let others = environment.filter { variable in !variables.contains { $0.name == variable.name } }
+        return (files + [ContainerFile(.folder, at: FunctionCall.outputFolder)], others + variables)
+    }
+
+    /// Fetches a call's inputs into its folder; `specification` has their names.
+    private func inputs(of job: JobRecord, _ specification: JobSpecification) async throws -> [LocalInput] {
+        let (host, trigger) = (try callHost, specification.files.trigger)
+        let folder = "\(host.callsFolder)/\(job.id)"
+        await host.discardInputs(of: job.id)
+        try FileSystem.createFolder(folder, mode: 0o700)
+        var inputs: [LocalInput] = []
+        for (number, input) in zip(1..., specification.files.call?.inputs ?? []) {
+            let local = try await bringing("input \(number)", to: job) { progress in
+                guard FunctionCall.Input.isName(input.name) else {
+                    throw FileProblem("its name is not a relative path")
+                }
+                if let digest = input.digest {
+                    return LocalInput(name: input.name, path: try await copy(digest, of: job, progress).content)
+                }
+                guard let trigger else { throw FileProblem("it was not uploaded, and the call has no trigger") }
+                guard let source = trigger.folder else {
+                    return try await download(input.name, from: trigger, into: folder, for: job, progress)
+                }
+                let (path, context) = ("\(folder)/\(number)", await replica.state.securityContext(of: job))
+                try store.requireRoom(for: input.size.rawValue, in: folder)
+                try await host.copyInput(input.name, from: source, to: path, under: context)
+                return LocalInput(name: input.name, path: path)
+            }
+            inputs.append(local)
+        }
+        return inputs
+    }
+
+    /// Not into the node's cache: each object is needed once, and should not outlast its call there.
+    private func download(
+        _ name: String,
+        from trigger: FunctionTrigger,
+        into folder: String,
+        for job: JobRecord,
+        _ progress: Progress
+    ) async throws -> LocalInput {
+        let login = if let name = trigger.login { try await secret(name, of: job) } else { [UInt8]?.none }
+        var (request, fileName) = (
+            HTTPRequest("GET", "\(trigger.source)/studies/\(percentEncoded(name))/archive"), name
+        )
+        if case .storage(let place) = trigger.source {
+            request = try ObjectStorage(secret: login ?? [], named: trigger.login ?? "").request(
+                "GET",
+                place.appending(name)
+            )
+        } else {
+            request.login = login.map { String(decoding: $0.prefix { $0 != 10 && $0 != 13 }, as: UTF8.self) }
+            fileName += ".zip"
+        }
+        let scratch = FileStore(folder: folder, limit: .zero)
+        let download = Download(store: scratch, http: http, persistence: persistence)
+        let digest = try await download.fetch(name, for: job.submitter, expecting: nil, progress) { request }
+        return LocalInput(name: fileName, path: scratch.entry(digest, of: job.submitter).content)
+    }
+
+    package func storeResult(_ folder: String, of id: JobID) async throws {
+        let job = try await record(id)
+        // Only a destination needs the names of the inputs.
+        let hasOutput = job.specification.files.output != nil
+        try await storeResult(folder, of: job, hasOutput ? secrets.specification(of: job) : job.specification)
+    }
+
+    private func storeResult(_ folder: String, of job: JobRecord, _ specification: JobSpecification) async throws {
+        let (host, below) = (try callHost, specification.resultFolder)
+        do {
+            guard let output = specification.files.output else {
+                return try await host.keptOutputs.keep(folder, asResultOf: job.id, at: now())
+            }
+            // The program has removed or replaced its output folder.
+            guard FileSystem.status(folder)?.kind == .folder else { return }
+            switch output.destination {
+            case .folder(let path):
+                let (names, state) = (below.utf8.split(separator: UInt8(ascii: "/")), await replica.state)
+                try await host.deliverResult(
+                    folder,
+                    to: path,
+                    below: names.map { String(decoding: $0, as: UTF8.self) },
+                    under: state.securityContext(of: job)
+                )
+            case .storage(let place): _ = try await store(folder, at: place.appending(below), for: job.id)
+            }
+        } catch let error as SystemError {
+            throw FileProblem("cannot \(error.operation) a file of it: \(error.reason)")
+        }
+    }
+
+    // MARK: Warm calls
+
+    package func callService(for id: JobID) async throws {
+        let job = try await record(id)
+        let specification = try await secrets.specification(of: job)
+        guard let function = specification.function else { return }
+        let inputs = try await inputs(of: job, specification)
+        let folder = "\(try callHost.callsFolder)/\(id)/result"
+        try FileSystem.createFolder(folder, mode: 0o700)
+        let names = Set(function.parameters.map(\.name))
+        let query = specification.environment.filter { names.contains($0.name) }
+            .map { "\(percentEncoded($0.name))=\(percentEncoded($0.value))" }.joined(separator: "&")
+        let path = function.servicePath + (query.isEmpty ? "" : function.servicePath.contains("?") ? "&" : "?") + query
+        for (number, input) in zip(1..., inputs.isEmpty ? [nil] : inputs as [LocalInput?]) {
+            let part = "\(folder).part"
+            let type = try await post(input, to: path, for: job, answerAt: part)
+            var name = inputs.count > 1 ? "result-\(number)" : "result"
+            // All calls store into one folder then, so the names must differ.
+            if function.results == .flat, specification.files.output != nil, let input { name = input.name }
+            do throws(SystemError) {
+                let target = "\(folder)/\(name).\(Self.extensions[type] ?? "bin")"
+                try FileSystem.createFolder(FileSystem.parent(of: target))
+                try FileSystem.move(part, to: target)
+            } catch { throw FileProblem("the answer to input \(number) cannot be saved: \(error.reason)") }
+        }
+        try await storeResult(folder, of: job, specification)
+    }
+
+    /// Returns the media type of the answer.
+    private func post(
+        _ input: LocalInput?,
+        to path: String,
+        for job: JobRecord,
+        answerAt part: String
+    ) async throws -> String {
+        let type = Shared("")
+        let status = try await caller.send(job.id) { [self] endpoint in
+            var request = HTTPRequest("POST", "http://\(endpoint)\(path)", body: input == nil ? "" : nil)
+            // Without `Expect`, for which a simple server would let libcurl wait a second.
+            request.headers = ["Content-Type": "application/octet-stream", "Expect": "", "Godwit-Call": "\(job.id)"]
+            (request.isDirect, request.silenceLimit) = (true, .seconds(86400))
+            if let input {
+                request.headers["Godwit-File-Name"] = percentEncoded(input.name)
+                let size = FileSystem.status(input.path)?.size.rawValue ?? 0
+                request.source = try ObjectStorage.source(input.path, 0..<size)
+            }
+            let (writer, failure) = (try store.writer(toFile: part), Shared<(any Error)?>(nil))
+            request.sink = { _, bytes in
+                do { try writer.append(bytes) } catch { failure.value.withLock { $0 = error } }
+                return failure.value.withLock { $0 == nil }
+            }
+            let answer: HTTPAnswer
+            do { answer = try await serviceHTTP.send(request) } catch { throw failure.value.withLock { $0 } ?? error }
+            let mediaType = answer.headers["content-type"]?.prefix { $0 != ";" && $0 != " " }.lowercased()
+            type.value.withLock { $0 = mediaType ?? "" }
+            return answer.status
+        }
+        guard (200..<300).contains(status) else {
+            let name = job.specification.function?.service ?? ""
+            throw FileProblem("service '\(name)' answered with status \(status); see `godwit service logs \(name)`")
+        }
+        return type.value.withLock { $0 }
+    }
+
+    /// Deletes old results, and the inputs that an agent left behind when it ended.
+    func collectCalls() async {
+        guard let host else { return }
+        await host.keptOutputs.expireResults(now: now())
+        for call in ((try? FileSystem.list(host.callsFolder)) ?? []).map(JobID.init(rawValue:))
+        where await replica.state.job(call)?.needsSupplies(on: node) != true {
+            await host.discardInputs(of: call)
+        }
+    }
+}

@@ -1,0 +1,108 @@
+import ClusterState
+import ControlMessages
+import JobModel
+import Jobs
+import LinuxSystem
+import Methods
+import Peers
+import Replication
+import SwiftProtobuf
+import Synchronization
+import TLS
+import Transport
+
+// The results of direct calls. Users ask the leader, which checks them and reads from the node that keeps the result.
+extension FileService {
+    /// A list fits into a frame.
+    private static let resultListBytes = 900 << 10
+
+    func listResult(_ request: WireFunctionResultRequest, _ call: RPCCall) async throws -> WireFunctionResultListReply {
+        let job = try await completedCall(request.call, call)
+        let prefix = KeptOutputs.id(ofResultOf: job.id).utf8.count + 1
+        let list = Shared((reply: WireFunctionResultListReply(), bytes: 0))
+        try await readResult(of: job, .with { $0.withoutData = true }) { piece in
+            guard piece.kind == .file else { return }
+            let path = String(decoding: piece.path.utf8.dropFirst(prefix), as: UTF8.self)
+            try list.value.withLock { list in
+                list.bytes += path.utf8.count + 20
+                guard list.bytes <= Self.resultListBytes else {
+                    throw RPCFailure(.conflict, "the call has too many result files; let the function pack them")
+                }
+                list.reply.files.append(.with { ($0.path, $0.sizeBytes) = (path, piece.sizeBytes) })
+            }
+        }
+        var reply = list.value.withLock(\.reply)
+        reply.files.sort { $0.path < $1.path }
+        return reply
+    }
+
+    func fetchResult(_ request: WireFunctionResultRequest, _ replies: Replies<WireFunctionResultPiece>) async throws {
+        let job = try await completedCall(request.call, replies.call)
+        let order = WireKeptOutputOrder.with { $0.onlyPath = "\(KeptOutputs.id(ofResultOf: job.id))/\(request.path)" }
+        let isFound = Shared(false)
+        try await readResult(of: job, order) { piece in
+            if piece.kind == .file { isFound.value.withLock { $0 = true } }
+            if piece.kind == .more { try await replies.send(.with { $0.data = piece.data }) }
+        }
+        guard isFound.value.withLock({ $0 }) else {
+            throw RPCFailure(.notFound, "the result of \(job.specification.name) has no such file")
+        }
+    }
+
+    /// A call that the caller may not see is answered as a missing one.
+    private func completedCall(_ reference: String, _ call: RPCCall) async throws -> JobRecord {
+        var found = try await replica.job(JobID(rawValue: reference))
+        if found == nil { found = try? await replica.resolve(reference) }
+        let user = UserID(rawValue: call.peer.commonName)
+        guard let job = found, job.isCall(visibleTo: user) || job.call != nil && call.peer.right == .admin else {
+            throw RPCFailure(
+                .notFound,
+                "there is no call '\(reference.prefix(200))'; use the ID that the call returned"
+            )
+        }
+        let name = job.specification.name
+        guard job.state == .completed else {
+            throw RPCFailure(.conflict, "\(name) is \(job.state.rawValue), and only a completed call has a result")
+        }
+        if let output = job.specification.files.output {
+            throw RPCFailure(.conflict, "\(name) was started by its trigger; its result is in \(output.destination)")
+        }
+        return job
+    }
+
+    /// Asks the call's node, and then the voters: one of them has taken over the results of a machine that has gone.
+    private func readResult(
+        of job: JobRecord,
+        _ selection: WireKeptOutputOrder,
+        _ emit: @escaping @Sendable (WireKeptOutputPiece) async throws -> Void
+    ) async throws {
+        var order = selection
+        order.id = KeptOutputs.id(ofResultOf: job.id)
+        let (others, hasBegun) = (await neighbours(), Shared(false))
+        let holders = others.filter { $0.name == job.node } + others.filter { $0.votes && $0.name != job.node }
+        let pass: @Sendable (WireKeptOutputPiece) async throws -> Void = { piece in
+            hasBegun.value.withLock { $0 = true }
+            try await emit(piece)
+        }
+        if let kept = host?.keptOutputs, try FileSystem.exists(kept.folder(of: order.id)) {
+            return try await failing { try await kept.send(order, pass) }
+        }
+        var isAway = await job.node.flatMap(replica.state.node)?.state == .lost
+        for holder in holders {
+            do { return try await link.stream(.keptRead, order, from: holder.name, receive: pass) } catch let failure
+                as RPCFailure
+                where !hasBegun.value.withLock({ $0 })
+            {
+                if holder.name == job.node, failure.code != .notFound { isAway = true }
+            }
+        }
+        let name = job.specification.name
+        guard !isAway else {
+            throw RPCFailure(.unavailable, "the node with the result of \(name) does not answer; try again later")
+        }
+        throw RPCFailure(
+            .notFound,
+            "the result of \(name) is gone; results are kept for \(KeptOutputs.resultRetention.text), so call it again"
+        )
+    }
+}

@@ -1,0 +1,38 @@
+import ClusterState
+import JobModel
+import ResourceSamples
+
+/// Stores the result of a function's call that has succeeded; if that fails, the attempt has failed.
+struct CallHook: JobHook {
+    func exited(
+        _ key: ContainerKey,
+        with exit: ContainerExit,
+        lastSample: CgroupSample?,
+        in runner: JobRunner
+    ) async -> [Command] {
+        guard exit.isSuccess, let host = runner.host as? any CallHost,
+            let record = await runner.newestState.job(key.job),
+            record.call != nil, record.incarnation == key.incarnation, record.node == runner.node,
+            record.state.mayHaveContainer, record.state != .stopping
+        else { return [] }
+        let storing = Task(name: "call.result") { try await host.storeResult(of: key, for: record) }
+        runner.container?.abandonOutput = { storing.cancel() }
+        do {
+            try await withTaskCancellationHandler(
+                operation: { try await storing.value },
+                onCancel: { storing.cancel() }
+            )
+            return []
+        } catch {
+            let reason = error is CancellationError ? "it was cancelled meanwhile" : "\(error)"
+            let sentence = "Its result was not stored: \(reason)\(reason.hasSuffix(".") ? "" : ".")"
+            return [
+                .flow(.keepOutput(job: key.job, incarnation: key.incarnation, sentence: sentence, time: runner.now()))
+            ]
+        }
+    }
+
+    func cleanup(_ key: ContainerKey, in runner: JobRunner) async {
+        await (runner.host as? any CallHost)?.discardInputs(of: key.job)
+    }
+}

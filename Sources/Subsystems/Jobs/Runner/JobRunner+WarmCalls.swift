@@ -1,0 +1,46 @@
+import ClusterState
+import JobModel
+
+extension JobRunner {
+    /// The time limit of a warm call that has none.
+    private static let warmCallLimit = Duration.seconds(3600)
+
+    private struct WarmCallFailure: Error, CustomStringConvertible {
+        let description: String
+    }
+
+    /// Runs a call of a warm function, which has no container.
+    ///
+    /// It stays `starting` until its start and end are reported together. So nothing tries to checkpoint or migrate it,
+    /// and an agent that is restarted meanwhile posts it again.
+    func callService(_ record: JobRecord, _ key: ContainerKey) {
+        operate(.start) { [self] in
+            let (began, limit) = (now(), record.specification.terms.longestRun ?? Self.warmCallLimit)
+            let host = host as? any CallHost
+            let calling = Task(name: "call.warm") {
+                guard let host else { throw WarmCallFailure(description: "this node cannot call services") }
+                try await host.callService(for: record)
+            }
+            let timer = Task(name: "call.warm.limit") {
+                try await Task.sleep(for: limit)
+                calling.cancel()
+            }
+            await offerGivingUp { _ in calling.cancel() }
+            let outcome = await calling.result
+            timer.cancel()
+            var commands: [Command] = [.job(.started(job: job, incarnation: key.incarnation, time: began))]
+            var exit = ContainerExit.exited(code: 0)
+            if case .failure(let error) = outcome {
+                let isLate = (try? await timer.value) != nil
+                let reason = calling.isCancelled ? "it was being stopped" : "\(error)"
+                commands = []
+                exit = .notStarted(reason: isLate ? "there was none within \(limit.text); raise `timeLimit`" : reason)
+            }
+            commands.append(
+                .job(.exited(job: job, incarnation: key.incarnation, exit: exit, consumed: nil, time: now()))
+            )
+            await report(commands)
+            await host?.discardInputs(of: job)
+        }
+    }
+}

@@ -1,0 +1,167 @@
+import ClusterState
+package import JobModel
+package import Replication
+import Synchronization
+
+/// Sends this node's calls of warm functions to instances, and counts them as a proxy counts its requests.
+///
+/// So a call wakes a sleeping service, keeps it awake, and is part of the load that it is scaled by.
+package final class ServiceCaller: Sendable {
+    /// Why a call has reached no instance.
+    package struct Unreachable: Error, CustomStringConvertible {
+        /// With the remedy, and without a full stop.
+        package let description: String
+    }
+
+    /// Instances that may go away under one request.
+    private static let attemptLimit = 3
+
+    private let replica: Replica
+    private let hub: ChangeHub
+    /// Nil while there is nothing to report.
+    private let traffic = Mutex<[JobID: ProxyTraffic]?>(nil)
+    /// Yields when a report should not wait.
+    let news = AsyncStream<Void>.makeStream(bufferingPolicy: .bufferingNewest(1))
+
+    package init(replica: Replica, hub: ChangeHub) { (self.replica, self.hub) = (replica, hub) }
+
+    /// Runs `request` with `ADDRESS:PORT` of a ready instance of a call's service, and returns the HTTP status.
+    ///
+    /// It waits for an instance, and takes another if that one stops meanwhile.
+    package func send(
+        _ call: JobID,
+        _ request: @escaping @Sendable (String) async throws -> Int
+    ) async throws -> Int {
+        for _ in 0..<Self.attemptLimit {
+            let (service, instance, endpoint) = try await readyInstance(for: call)
+            let began = ContinuousClock.now
+            var status: Int?
+            note(service) { $0.servers[instance, default: .init()].inFlight += 1 }
+            defer { noteEnd(status: status, after: began.duration(to: .now), on: instance, of: service) }
+            do {
+                status = try await whileRunning(instance) { try await request(endpoint) }
+            } catch {
+                // The end of an instance breaks its connections a moment before the state has it.
+                try await Task.sleep(for: .milliseconds(250))
+                let record = await replica.state.job(instance)
+                if record?.isServing == true { throw error }
+            }
+            if let status { return status }
+        }
+        throw Unreachable(description: "\(Self.attemptLimit) instances of its service stopped while they worked on it")
+    }
+
+    /// The ready instance with the fewest requests of this node.
+    private func readyInstance(for call: JobID) async throws -> (service: JobID, instance: JobID, endpoint: String) {
+        let began = ContinuousClock.now
+        var awaited: JobID?
+        defer { if let awaited { note(awaited) { $0.waiting -= 1 } } }
+        while true {
+            let state = await replica.state
+            guard let job = state.job(call) else { throw CancellationError() }
+            let name = job.specification.function?.service ?? ""
+            guard let service = state.service(calledBy: job), service.settings.port != nil, !service.isRemoving else {
+                throw Unreachable(description: "\(job.submitter) has no service '\(name)' with a port; apply it first")
+            }
+            let id = service.record.id
+            let servers = traffic.withLock { $0?[id]?.servers } ?? [:]
+            let ready = service.instances.filter { $0.isServing && $0.state != .stopping }.shuffled()
+            if let best = ready.min(by: { servers[$0.id]?.inFlight ?? 0 < servers[$1.id]?.inFlight ?? 0 }),
+                let address = best.address?.address, let port = best.specification.service?.port
+            {
+                return (id, best.id, "\(address):\(port)")
+            }
+            let (waited, limit) = (began.duration(to: .now), service.settings.update.progressTimeout)
+            guard waited < limit else {
+                throw Unreachable(
+                    description:
+                        "service '\(name)' was not ready within \(limit.text); see `godwit service show \(name)`"
+                )
+            }
+            if awaited != id {
+                if let awaited { note(awaited) { $0.waiting -= 1 } }
+                awaited = id
+                note(id) { $0.waiting += 1 }
+                news.continuation.yield()
+            }
+            try await Task.sleep(for: .milliseconds(waited < .seconds(3) ? 5 : 100))
+        }
+    }
+
+    /// Nil if the instance loses its container first; nothing would answer at its address for a long time.
+    private func whileRunning(
+        _ instance: JobID,
+        _ body: @escaping @Sendable () async throws -> Int
+    ) async throws -> Int? {
+        let subscription = hub.subscribe()
+        defer { subscription.end() }
+        subscription.wake()
+        return try await withThrowingTaskGroup(of: Int?.self) { group in
+            defer { group.cancelAll() }
+            group.addTask(name: "call.request") { try await body() }
+            group.addTask(name: "call.instance") { [replica] in
+                for await _ in subscription.changes {
+                    _ = subscription.take()
+                    if await replica.state.job(instance)?.state.mayHaveContainer != true { return nil }
+                }
+                throw CancellationError()
+            }
+            return try await group.next() ?? nil
+        }
+    }
+
+    private func noteEnd(status: Int?, after time: Duration, on instance: JobID, of service: JobID) {
+        note(service) { traffic in
+            var server = traffic.servers[instance] ?? .init()
+            (server.inFlight, server.requests) = (server.inFlight - 1, server.requests + 1)
+            if status ?? 500 >= 500 { server.errors += 1 }
+            traffic.servers[instance] = server
+            traffic.latencies[Int((time.inSeconds * 1000).rounded(.up)), default: 0] += 1
+        }
+    }
+
+    private func note(_ service: JobID, _ change: (inout ProxyTraffic) -> Void) {
+        let wasQuiet = traffic.withLock { traffic in
+            var all = traffic ?? [:]
+            defer { traffic = all }
+            change(&all[service, default: ProxyTraffic()])
+            return traffic?.isEmpty ?? true
+        }
+        if wasQuiet { news.continuation.yield() }
+    }
+
+    /// The counts since the last call and the gauges of now; empty once after the last request, and then nil.
+    func takeTraffic() -> [JobID: ProxyTraffic]? {
+        traffic.withLock { traffic in
+            let taken = traffic
+            traffic = taken?.isEmpty == false ? taken?.compactMapValues(\.gauges) : nil
+            return taken
+        }
+    }
+}
+
+extension ProxyTraffic {
+    /// Without the counts; nil if no request is in flight or waits.
+    fileprivate var gauges: Self? {
+        var gauges = Self()
+        gauges.waiting = waiting
+        for (instance, server) in servers where server.inFlight > 0 {
+            gauges.servers[instance, default: Server()].inFlight = server.inFlight
+        }
+        return gauges == Self() ? nil : gauges
+    }
+
+    /// The proxy's traffic together with that of calls.
+    func adding(_ calls: Self) -> Self {
+        var sum = self
+        sum.waiting += calls.waiting
+        sum.latencies.merge(calls.latencies, uniquingKeysWith: +)
+        sum.servers.merge(calls.servers) { proxied, called in
+            var server = proxied
+            server.inFlight += called.inFlight
+            (server.requests, server.errors) = (server.requests + called.requests, server.errors + called.errors)
+            return server
+        }
+        return sum
+    }
+}
