@@ -89,6 +89,7 @@ let layers: [[Target]] = [
             module("Elasticity", ["MachineRules", "Queueing"]),
             module("Placement", ["JobModel", "ClusterState", "QoS", "Queueing", "Elasticity"]),
             module("ServicePlanning", ["JobModel", "ClusterState", "Placement"]),
+            module("FunctionPlanning", ["JobModel", "ClusterState"]),
         ]
     ),
     pureLayer(
@@ -204,13 +205,13 @@ let layers: [[Target]] = [
                 "Files",
                 ["AccessRules", "Placement", "Digests", "Containers", "HTTPClient", "Secrets", "Jobs", "Services"]
             ),
-            module("Functions"),
+            module("Functions", ["FunctionPlanning", "Secrets"]),
             module(
                 "Control",
                 [
                     "JobFile", "ResourceSamples", "Checkpointing", "Queueing", "Placement", "ServicePlanning", "SWIM",
                     "YAML", "Storage", "Containers", "ImageStore", "GPU", "Gossip", "Secrets", "Copies", "Jobs",
-                    "Cluster", "Certificates", "Records",
+                    "Cluster", "Certificates", "Records", "Functions",
                 ]
             ),
             module(
@@ -219,7 +220,7 @@ let layers: [[Target]] = [
                     "ResourceSamples", "QoS", "Placement", "YAML", "Storage", "Tunnels", "Containers", "ImageStore",
                     "HAProxy", "Providers", "GPU", "Joining", "HTTPServer", "Gossip", "Secrets", "Sites", "Network",
                     "Copies", "Jobs", "Cluster", "Certificates", "Users", "Ports", "Scaling", "Monitoring", "Services",
-                    "Ingress", "Records", "Notifications", "Files", "Control", unixSignals,
+                    "Ingress", "Records", "Notifications", "Files", "Functions", "Control", unixSignals,
                 ]
             ),
         ]

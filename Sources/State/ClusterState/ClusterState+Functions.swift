@@ -13,6 +13,11 @@ extension ClusterState {
     /// The calls that failed and were neither replaced nor discarded, oldest first.
     package func callsForRetry(of function: JobID) -> [JobRecord] { jobTable.callsForRetry(of: function) }
 
+    /// Whether so many calls of a function's trigger have failed that it takes no new files.
+    package func isStalled(_ function: JobRecord) -> Bool {
+        count(of: .failedCalls(of: function.id)) >= FunctionStatus.failureLimit
+    }
+
     /// Refuses a function whose results would reach its own trigger.
     package func requireNoLoop(through function: JobSpecification, of owner: UserID) throws(Refusal) {
         try jobTable.requireNoLoop(through: function, of: owner)

@@ -24,6 +24,7 @@ extension Subsystem {
         gossip: GossipService? = nil,
         link: (any PeerLink)? = nil,
         services: ServiceSources = ServiceSources(),
+        functions: FunctionSources? = nil,
         metrics: AgentMetrics,
         now: @escaping @Sendable () -> Timestamp
     ) -> Subsystem {
@@ -59,7 +60,8 @@ extension Subsystem {
         )
         return Subsystem(
             "submissions",
-            routes: submit.routes + restart.routes + ServiceHandler(jobs: submit, sources: services).routes,
+            routes: submit.routes + restart.routes + ServiceHandler(jobs: submit, sources: services).routes
+                + (functions.map { FunctionHandler(jobs: submit, sources: $0).routes } ?? []),
             controllers: [ScheduleController()]
         )
     }

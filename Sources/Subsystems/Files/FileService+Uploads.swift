@@ -1,4 +1,4 @@
-import JobModel
+package import JobModel
 import ClusterState
 import Containers
 import ControlMessages
@@ -43,6 +43,11 @@ extension FileService {
             }
         }
         try await replies.send(.with { ($0.offsetBytes, $0.isComplete) = (request.sizeBytes, true) })
+    }
+
+    /// Stores a user's upload as another user's too, and returns its size; nil if this node lacks it.
+    package func shareUpload(_ digest: String, of user: UserID, with other: UserID) async throws -> ByteCount? {
+        try await failing { try await store.share(digest, of: user, with: other) }
     }
 
     // MARK: Giving

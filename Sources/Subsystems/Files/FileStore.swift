@@ -114,6 +114,17 @@ package final class FileStore: Sendable {
         }
     }
 
+    /// Links a user's content into another user's entry, and returns its size; nil if the first user has none.
+    func share(_ digest: String, of user: UserID, with other: UserID) async throws -> ByteCount? {
+        let (source, target) = (entry(digest, of: user), entry(digest, of: other))
+        guard let size = FileSystem.status(source.content)?.size else { return nil }
+        try await holding(target) {
+            guard !target.hasContent, unsafe link(source.content, target.content) != 0 else { return }
+            throw SystemError.last("make a link", target.content)
+        }
+        return size
+    }
+
     // MARK: Forms of a content
 
     /// A copy that can be run: links to one file have one mode.

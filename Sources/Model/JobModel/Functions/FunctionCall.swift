@@ -2,7 +2,7 @@
 package struct FunctionCall: Sendable, Codable, Equatable {
     /// One of them.
     package struct Input: Sendable, Codable, Equatable {
-        /// A relative path, or Orthanc's ID of a study. It is one of the job's private parts, so a record lacks it.
+        /// A relative path, or Orthanc's ID of a study; a record lacks it, as one of the job's private parts.
         package var name: String
         /// 0 where it is not known.
         package var size: ByteCount
@@ -37,7 +37,7 @@ package struct FunctionCall: Sendable, Codable, Equatable {
 }
 
 extension JobSpecification {
-    /// The path below `output.to` for the results of a call; empty for none. It needs the decrypted private parts.
+    /// The path below `output.to` for the results of a call, once its private parts are decrypted; may be empty.
     package var resultFolder: String { function?.results == .flat ? "" : files.call?.inputs.first?.name ?? "" }
 
     /// The job of one call of this function.
@@ -56,5 +56,21 @@ extension JobSpecification {
         job.function?.description = ""
         job.function?.parameters = parameters.map { FunctionParameter(name: $0.name) }
         return job
+    }
+
+    /// The job that repeats an earlier call, whose private parts are decrypted, with this version of the function.
+    package func call(repeating earlier: JobSpecification) -> JobSpecification {
+        // The trigger's calls take the present defaults.
+        let given = earlier.files.call?.caller == nil ? [] : earlier.parameterValues
+        let allowed = given.filter { value in
+            function?.parameters.first { $0.name == value.name }?.expectation(unmetBy: value.value) == nil
+        }
+        let values = Dictionary(allowed.map { ($0.name, $0.value) }) { $1 }
+        return call(earlier.files.call ?? FunctionCall(inputs: []), parameters: values)
+    }
+
+    /// The environment variables of a call that hold its parameters.
+    package var parameterValues: [EnvironmentVariable] {
+        environment.filter { variable in function?.parameters.contains { $0.name == variable.name } == true }
     }
 }

@@ -3,10 +3,12 @@ import Monitoring
 import SubsystemCore
 import Certificates
 import Cluster
+import ClusterState
 import JobModel
 import Control
 import Copies
 import Files
+import Functions
 import Gossip
 import Jobs
 import Network
@@ -80,6 +82,10 @@ struct Assembly: Sendable {
             logger: base.logger,
             usage: { [controller] in await controller.takeInstanceUsage() }
         )
+        let functions = FunctionService(
+            FunctionDependencies(replica: base.replica, secrets: parts.secrets, source: NoTriggers(), now: base.now),
+            hub: base.hub
+        )
         let listed: [Subsystem?] = [
             // Before placement, which then finds a woken instance in the same pass.
             .services(loads: serviceLoads, reporter: serviceReporter),
@@ -87,6 +93,7 @@ struct Assembly: Sendable {
             .migrations(endpoint: endpoint),
             .secrets(parts.secrets, store: base.store, logger: base.logger, now: base.now),
             .files(files),
+            .functions(functions),
             .copies(keeper: keeper, sender: parts.sender()),
             .siteSettings(cluster),
             .cluster(cluster, departure: departure, voters: settings.voters, keys: base.keys, refusals: base.refusals),
@@ -129,7 +136,17 @@ struct Assembly: Sendable {
         problems = AgentProblems(node: settings.facts, replica: base.replica, controller: controller) {
             await others.problems()
         }
-        let control = parts.control(controller, leadership, gossip, departure, keeper, problems, serviceSources)
+        let functionSources = FunctionSources(triggers: functions, shareUpload: files.shareUpload)
+        let control = parts.control(
+            controller,
+            leadership,
+            gossip,
+            departure,
+            keeper,
+            problems,
+            serviceSources,
+            functionSources
+        )
         subsystems = others + control + [parts.users(trust, jobs: control.flatMap(\.routes))]
 
         leader = LeaderLoop(
@@ -185,4 +202,9 @@ struct Assembly: Sendable {
 
     /// Everything that runs, in the order of starting; the leader stops before what it decides for.
     var services: [any Service] { subsystems.flatMap(\.services) + [leader] }
+}
+
+private struct NoTriggers: TriggerSource {
+    func list(_ function: JobRecord, page: ([SourceObject]) -> Void) async throws -> ListingSummary { ListingSummary() }
+    func watch(_ function: JobRecord, hint: @escaping @Sendable () -> Void) async {}
 }

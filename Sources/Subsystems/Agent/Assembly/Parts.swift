@@ -312,7 +312,8 @@ struct Parts: Sendable {
         _ departure: DepartureService,
         _ keeper: CopyKeeper,
         _ problems: AgentProblems,
-        _ services: ServiceSources
+        _ services: ServiceSources,
+        _ functions: FunctionSources
     ) -> [Subsystem] {
         let (node, replica, now) = (settings.facts, base.replica, base.now)
         let lookup = JobLookup(replica: replica, hub: base.hub)
@@ -351,6 +352,7 @@ struct Parts: Sendable {
                 gossip: gossip,
                 link: dependencies.link,
                 services: services,
+                functions: functions,
                 metrics: base.metrics,
                 now: now
             ),

@@ -61,9 +61,11 @@ extension NodeHandler {
 extension ClusterState {
     /// The jobs that users see as queued.
     var queuedJobCount: Int {
-        let running = jobs(in: .begunParents).count { $0.service == nil && $0.shownState == .running }
-        // The records of a service and of its versions never run.
+        let running = jobs(in: .begunParents).count {
+            $0.service == nil && $0.function == nil && $0.shownState == .running
+        }
+        // The records of a function, a service and its versions never run.
         let ofServices = jobs(in: .services).reduce(0) { $0 + 1 + ($1.service?.versions.count ?? 0) }
-        return jobCount(in: .queued) - running - ofServices
+        return jobCount(in: .queued) - running - ofServices - count(of: .functions)
     }
 }

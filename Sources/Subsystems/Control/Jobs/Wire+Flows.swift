@@ -13,6 +13,10 @@ extension JobRecord {
             // Clients know a record without a container by its counts.
             if instance == nil { summary.counts = .init() }
         }
+        if let function {
+            (summary.kind, summary.state) = ("function", shownState.rawValue)
+            summary.counts.done = UInt32(clamping: function.completed)
+        }
         guard let counts else { return }
         summary.counts = .with {
             ($0.done, $0.failed) = (UInt32(clamping: counts.done), UInt32(clamping: counts.failed))
@@ -26,7 +30,8 @@ extension JobRecord {
 
     /// To users a parent runs from the start of its first child, as long as one is left.
     var shownState: JobState {
-        state == .queued && (service != nil || firstStarted != nil && counts?.left ?? 0 > 0) ? .running : state
+        state == .queued && (service != nil || function != nil || firstStarted != nil && counts?.left ?? 0 > 0)
+            ? .running : state
     }
 
     /// Whether it only holds a version of a service, which `service history` lists.

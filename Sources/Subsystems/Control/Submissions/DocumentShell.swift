@@ -44,6 +44,9 @@ struct DocumentShell: Sendable {
         if let service = work.jobs.first(where: { $0.service != nil }) {
             throw RPCFailure(.invalid, "'\(service.name)' is a service; use `godwit service apply`")
         }
+        if let function = work.jobs.first(where: { $0.function != nil }) {
+            throw RPCFailure(.invalid, "'\(function.name)' is a function; use `godwit function apply`")
+        }
         return work
     }
 
@@ -51,12 +54,27 @@ struct DocumentShell: Sendable {
     func service(_ document: WireDocument) throws -> JobSpecification {
         let work = try read(document)
         guard let service = work.jobs.first, service.service != nil else {
+            guard work.jobs.first?.function == nil else {
+                throw RPCFailure(.invalid, "the file describes a function; use `godwit function apply`")
+            }
             throw RPCFailure(
                 .invalid,
                 "the file describes a job; use `godwit job submit`, or write `service` instead of `name`"
             )
         }
         return service
+    }
+
+    /// Reads a function, with what is attached to the document.
+    func function(_ document: WireDocument) throws -> JobSpecification {
+        let job = try read(document).jobs.first
+        if let job, job.function != nil { return job }
+        throw RPCFailure(
+            .invalid,
+            job?.service == nil
+                ? "the file describes a job; use `godwit job submit`, or write `function` instead of `name`"
+                : "the file describes a service; use `godwit service apply`"
+        )
     }
 
     private func read(_ document: WireDocument) throws -> Work {

@@ -27,6 +27,10 @@ struct RestartHandler: Sendable {
         let named = if let range { range.parent } else { try await lookup.ownJob(request.job, call) }
         let (record, index) = try await lookup.arrayOrItself(named)
         try record.requireNoService("restarted as a job")
+        guard record.specification.function == nil else {
+            let remedy = record.call == nil ? "apply its file again" : "use `godwit function retry` or `call`"
+            throw RPCFailure(.conflict, "'\(record.specification.name)' is a function or a call of one; \(remedy)")
+        }
         if record.isTemplate { throw record.templateRefusal }
         if let range { _ = try record.positions(ofTasks: range.indices) }
         let name = record.specification.name

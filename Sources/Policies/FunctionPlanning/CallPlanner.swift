@@ -1,0 +1,94 @@
+package import ClusterState
+package import JobModel
+
+/// Chooses the next calls of one function.
+package struct CallPlanner: Sendable {
+    /// A call that is to be made.
+    package enum Step: Sendable, Equatable {
+        /// For these objects; its deadline counts from `arrived`.
+        case call([Listing.Item], arrived: Timestamp)
+        /// In place of this failed one.
+        case retry(JobRecord)
+    }
+
+    /// The most calls of one plan, so that other changes of the state do not wait long.
+    private static let stepLimit = 64
+
+    /// When a batch that is not full is due; nil when none waits.
+    package private(set) var deadline: Timestamp?
+    private var backlog: ArraySlice<Listing.Item> = []
+    /// Objects that the last listing found and did not keep.
+    private var overflow = 0
+    /// Bounds the wait of a batch when the source's clock is ahead.
+    private var batchBegan: Timestamp?
+
+    /// Knows no object.
+    package init() {}
+
+    /// How many objects are known to need a call.
+    package var pending: Int { backlog.count + overflow }
+
+    /// Replaces the backlog by that of a complete listing.
+    package mutating func receive(_ listing: Listing) {
+        backlog = listing.oldest[...]
+        overflow = listing.overflow
+    }
+
+    /// Whether a listing now could lead to calls sooner than one at the trigger's interval.
+    package func wantsListing(for settings: FunctionSettings, hasEvent: Bool) -> Bool {
+        let isLow = backlog.count < min(2 * settings.atOnce * settings.batchFiles, Listing.limit / 2)
+        return isLow && hasEvent || overflow > 0 && backlog.count < settings.batchFiles
+    }
+
+    /// The calls that the function has room for.
+    package mutating func steps(for function: JobRecord, in state: ClusterState, now: Timestamp) -> [Step] {
+        let handled = state.handledObjects(of: function.id)
+        backlog = backlog.drop { handled.contains($0.key) }
+        deadline = nil
+        guard let settings = function.specification.function, let status = function.function, function.mayBeget else {
+            return []
+        }
+        let live = state.jobs(in: .children(of: function.id)).filter { $0.caller == nil }
+        var busy = Set(live.flatMap { $0.call?.names ?? [] })
+        let room = min(2 * settings.atOnce - live.count, Self.stepLimit)
+        var steps: [Step] = []
+        for failed in state.jobs(in: .dueCalls(of: function.id)) {
+            guard steps.count < room else { break }
+            guard busy.isDisjoint(with: failed.call?.names ?? []) else { continue }
+            busy.formUnion(failed.call?.names ?? [])
+            steps.append(.retry(failed))
+        }
+        guard !state.isStalled(function) else { return steps }
+        var rest = backlog
+        while steps.count < room {
+            var batch: [Listing.Item] = []
+            while batch.count < settings.batchFiles, let item = rest.popFirst() {
+                if !handled.contains(item.key), busy.insert(item.nameHash).inserted { batch.append(item) }
+            }
+            guard let first = batch.first else { break }
+            let arrived = min(max(first.object.arrived, status.triggerSince), now)
+            if batch.count < settings.batchFiles {
+                // The next listing fills it.
+                guard overflow == 0 else { break }
+                let due = min(arrived, batchBegan ?? now) + settings.batchWait
+                guard due <= now else {
+                    (deadline, batchBegan) = (due, batchBegan ?? now)
+                    break
+                }
+            }
+            batchBegan = nil
+            steps.append(.call(batch, arrived: arrived))
+        }
+        return steps
+    }
+}
+
+extension CallPlanner.Step {
+    /// What the state machine checks the call against.
+    package var origin: FunctionCommand.Origin {
+        switch self {
+        case .call(let items, _): .trigger(objects: items.map(\.key), names: items.map(\.nameHash))
+        case .retry(let failed): .retry(of: failed.id)
+        }
+    }
+}

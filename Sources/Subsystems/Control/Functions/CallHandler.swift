@@ -1,0 +1,219 @@
+import ClusterState
+import ControlMessages
+import JobModel
+import Methods
+import Peers
+import Replication
+import SwiftProtobuf
+import TLS
+import Transport
+
+/// Makes direct calls of functions, and shows calls to their callers and owners.
+struct CallHandler: Sendable {
+    private static let waitLimit = 60.0
+    /// Leaves room in a reply for its other fields.
+    private static let listLimitBytes = 900 << 10
+
+    let jobs: SubmitHandler
+    let shareUpload: FunctionSources.Share
+    private var replica: Replica { jobs.replica }
+
+    var routes: [Route] {
+        [Route(.functionCall, create), Route(.functionCallList, list), Route(.functionCallShow, show)]
+    }
+
+    // MARK: Calling
+
+    func create(_ request: WireFunctionCallRequest, _ call: RPCCall) async throws -> WireFunctionCallReply {
+        guard request.idempotencyKey.utf8.count <= 64 else {
+            throw RPCFailure(.invalid, "an idempotency key has at most 64 characters")
+        }
+        let function = try await replica.state.function(request.function, for: call)
+        var generator = SystemRandomNumberGenerator()
+        let id = JobID.random(using: &generator)
+        let given = request.idempotencyKey.isEmpty ? id.rawValue : request.idempotencyKey
+        let key = JobTable.callKey(given, of: call.user, in: function.id)
+        if let known = try await replica.job(submittedBy: function.submitter, withKey: key) {
+            try await requireRepetition(request, of: known, function)
+            return try await reply(about: known, after: request.waitSeconds, to: call)
+        }
+        try Self.check(request, against: function.specification)
+        let inputs = try await inputs(request.inputs, of: function, by: call.user)
+        let specification = try await jobs.secrets.unsealed(function)
+            .call(FunctionCall(inputs: inputs, caller: call.user), parameters: request.parameters)
+        let submission = Submission(
+            id: id,
+            specification: specification,
+            submitter: function.submitter,
+            time: jobs.now(),
+            idempotencyKey: key
+        )
+        let sealed = try await jobs.secrets.sealed(submission)
+        _ = try await replica.commit(.function(.callFunction(function: function.id, call: sealed)))
+        guard let record = try await replica.job(submittedBy: function.submitter, withKey: key) else {
+            throw RPCFailure(.unavailable, "the call was not recorded; try again")
+        }
+        return try await reply(about: record, after: request.waitSeconds, to: call)
+    }
+
+    /// Refuses a known idempotency key with other files or parameters.
+    private func requireRepetition(
+        _ request: WireFunctionCallRequest,
+        of known: JobRecord,
+        _ function: JobRecord
+    ) async throws {
+        let digests = request.inputs.map { function.specification.sample($0.sample)?.digest ?? $0.sha256 }
+        let values = known.hasLostEnvironment ? [] : try await jobs.secrets.unsealed(known).parameterValues
+        let isSame = values.allSatisfy { request.parameters[$0.name] ?? $0.value == $0.value }
+        guard !isSame || known.specification.files.call?.inputs.map(\.digest) != digests else { return }
+        throw RPCFailure(
+            .conflict,
+            "this idempotency key was used for call \(known.specification.name) with other files or parameters; use a "
+                + "new key for a new call"
+        )
+    }
+
+    private static func check(_ request: WireFunctionCallRequest, against function: JobSpecification) throws {
+        let settings = function.function ?? FunctionSettings()
+        func failure(_ message: String) -> RPCFailure { RPCFailure(.invalid, "function '\(function.name)' \(message)") }
+        let (count, most) = (request.inputs.count, settings.input == .none ? 0 : settings.batchFiles)
+        guard count > 0 || settings.input != .required else { throw failure("needs a file") }
+        guard count <= most else {
+            throw failure("takes \(most == 0 ? "no file" : most == 1 ? "one file" : "at most \(most) files") in a call")
+        }
+        let names = settings.parameters.map(\.name)
+        if let unknown = request.parameters.keys.filter({ !names.contains($0) }).min() {
+            let known = names.isEmpty ? "none" : names.joined(separator: ", ")
+            throw failure("has no parameter \(quoted(unknown)); it has \(known)")
+        }
+        for parameter in settings.parameters {
+            guard let value = request.parameters[parameter.name] ?? parameter.defaultValue else {
+                throw failure("needs a value for the parameter \(parameter.name)")
+            }
+            if let expected = parameter.expectation(unmetBy: value) {
+                throw failure("needs \(expected) for the parameter \(parameter.name)")
+            }
+        }
+    }
+
+    private func inputs(
+        _ given: [WireFunctionCallRequest.Input],
+        of function: JobRecord,
+        by caller: UserID
+    ) async throws -> [FunctionCall.Input] {
+        var (inputs, names) = ([FunctionCall.Input](), Set<String>())
+        for (position, input) in given.enumerated() {
+            let sample = function.specification.sample(input.sample)
+            guard sample != nil || input.sample.isEmpty else {
+                let samples = (function.specification.files.samples ?? []).map(\.target).joined(separator: ", ")
+                throw RPCFailure(
+                    .invalid,
+                    "the function has no such sample; it has \(samples.isEmpty ? "none" : samples)"
+                )
+            }
+            let (name, digest) = (sample?.target ?? input.name, sample?.digest ?? input.sha256)
+            // The name is not quoted: it may be a patient's.
+            guard FunctionCall.Input.isName(name), !name.utf8.contains(UInt8(ascii: "/")), names.insert(name).inserted,
+                JobFiles.isDigest(digest)
+            else {
+                throw RPCFailure(
+                    .invalid,
+                    "input \(position + 1) needs a SHA-256, and a file name of its own without a folder, of at most 255 bytes"
+                )
+            }
+            // Nodes fetch the files of a job as its submitter's.
+            let size = try await shareUpload(digest, sample == nil ? caller : function.submitter, function.submitter)
+            guard size != nil || sample != nil else {
+                throw RPCFailure(
+                    .conflict,
+                    "the leader does not have input \(position + 1); upload it, and call again",
+                    reason: Reason(.uploadMissing)
+                )
+            }
+            inputs.append(FunctionCall.Input(name: name, size: size ?? .zero, digest: digest))
+        }
+        return inputs
+    }
+
+    // MARK: Reading
+
+    func show(_ request: WireFunctionCallShowRequest, _ call: RPCCall) async throws -> WireFunctionCallReply {
+        var id = JobID(rawValue: request.call)
+        if let (name, index) = splitIndex(request.call) {
+            id = try await replica.state.function(name, for: call).id.child(index)
+        }
+        guard let record = try await replica.job(id), Self.shows(record, to: call) else {
+            throw RPCFailure(
+                .notFound,
+                "there is no call \(quoted(request.call)); `godwit function show NAME` lists the calls of a function"
+            )
+        }
+        return try await reply(about: record, after: request.waitSeconds, to: call)
+    }
+
+    func list(_ request: WireFunctionCallListRequest, _ call: RPCCall) async throws -> WireFunctionCallListReply {
+        let state = await replica.state
+        let id = try state.function(request.function, for: call).id
+        let all =
+            request.onlyFailed
+            ? state.callsForRetry(of: id)
+            : Array(state.jobs(in: .children(of: id))) + state.jobs(in: .endedCalls(of: id))
+        let shown = all.filter { Self.shows($0, to: call) }
+        var (reply, byteCount, decrypts) = (WireFunctionCallListReply(), 0, true)
+        reply.total = UInt32(shown.count)
+        let newest = shown.indices.sorted { shown[$0].index ?? 0 > shown[$1].index ?? 0 }
+        for position in newest.prefix(request.limit == 0 ? 100 : min(Int(request.limit), 1000)) {
+            var opened: JobSpecification?
+            // Without a leader each attempt would take its whole timeout.
+            do { if decrypts { opened = try await open(shown[position], for: call) } } catch { decrypts = false }
+            let wire = shown[position].wireCall(for: call, opened: opened)
+            byteCount += 300 + (wire.inputs + [wire.message, wire.output]).map(\.utf8.count).reduce(0, +)
+            guard byteCount < Self.listLimitBytes else { break }
+            reply.calls.append(wire)
+        }
+        return reply
+    }
+
+    private static func shows(_ record: JobRecord, to call: RPCCall) -> Bool {
+        record.call != nil && call.manages(record) || record.isCall(visibleTo: call.user)
+    }
+
+    /// The specification with the names of its files; nil for a user who may not see them, and for an archived call.
+    private func open(_ record: JobRecord, for call: RPCCall) async throws -> JobSpecification? {
+        guard record.caller == call.user || JobSecrets.showsSecrets(of: record, to: call.peer), !record.hasLostParts
+        else { return nil }
+        return try await jobs.secrets.unsealed(record)
+    }
+
+    /// Waits until the call has ended or the time has passed.
+    private func reply(
+        about record: JobRecord,
+        after seconds: Double,
+        to call: RPCCall
+    ) async throws -> WireFunctionCallReply {
+        if seconds > 0, !record.state.isFinal {
+            await withTaskGroup { group in
+                group.addTask(name: "call.wait") {
+                    _ = try? await jobs.submitter.lookup.wait(for: record.id) { $0.state.isFinal }
+                }
+                group.addTask(name: "call.timeout") {
+                    try? await Task.sleep(for: .seconds(min(seconds, Self.waitLimit)))
+                }
+                await group.next()
+                group.cancelAll()
+            }
+        }
+        let newest = try await replica.job(record.id) ?? record
+        let wire = newest.wireCall(for: call, opened: try? await open(newest, for: call))
+        return .with { $0.call = wire }
+    }
+}
+
+extension JobSpecification {
+    fileprivate func sample(_ name: String) -> InputFile? { files.samples?.first { $0.target == name } }
+}
+
+extension Reason.Code {
+    /// The leader lacks a file of a call, as after a change of leader between the upload and the call.
+    fileprivate static let uploadMissing = Self(rawValue: "uploadMissing")
+}

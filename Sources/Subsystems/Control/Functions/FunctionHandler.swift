@@ -1,0 +1,179 @@
+import ClusterState
+import ControlMessages
+package import Functions
+package import JobModel
+import Methods
+import Peers
+import Replication
+import SwiftProtobuf
+import TLS
+import Transport
+
+/// What requests about functions need from other subsystems.
+package struct FunctionSources: Sendable {
+    /// Stores a user's upload as another user's too, and returns its size; nil if this node lacks it.
+    package typealias Share = @Sendable (_ digest: String, _ user: UserID, _ other: UserID) async throws -> ByteCount?
+
+    let triggers: FunctionService
+    let shareUpload: Share
+
+    package init(triggers: FunctionService, shareUpload: @escaping Share) {
+        (self.triggers, self.shareUpload) = (triggers, shareUpload)
+    }
+}
+
+/// Answers `godwit function`, apart from calls; a file passes the same checks as that of a job.
+struct FunctionHandler: Sendable {
+    let jobs: SubmitHandler
+    let sources: FunctionSources
+    private var replica: Replica { jobs.replica }
+
+    var routes: [Route] {
+        [
+            Route(.functionApply, apply), Route(.functionList, list), Route(.functionShow, show),
+            Route(.functionChange, change), Route(.functionNotify, notify),
+        ] + CallHandler(jobs: jobs, shareUpload: sources.shareUpload).routes
+    }
+
+    // MARK: Applying
+
+    func apply(_ request: WireFunctionApplyRequest, _ call: RPCCall) async throws -> WireFunctionApplyReply {
+        let written = try DocumentShell().function(request.document)
+        let (specification, account) = try await jobs.checks.admit(written, .submission, call)
+        if let folder = specification.files.samples?.first(where: \.unpacks) {
+            throw RPCFailure(.invalid, "the sample \(quoted(folder.target)) is a folder; name files in `samples`")
+        }
+        let state = await replica.state
+        try state.requireNoLoop(through: specification, of: call.user)
+        let existing = state.function(named: written.name, of: call.user)
+        var reply = WireFunctionApplyReply()
+        reply.warnings = await warnings(about: specification, of: call.user, state)
+        if let existing, existing.request == nil, existing.account == account,
+            try await jobs.secrets.unsealed(existing) == specification
+        {
+            (reply.function, reply.change) = (await wire(existing, for: call, state), "unchanged")
+            return reply
+        }
+        var submission = jobs.submitter.submission(of: specification, by: call.user)
+        submission.account = account
+        submission.admission = AdmissionSummary(verdict: .bestEffort, reason: "A function; each of its calls is a job.")
+        if !request.allowInfeasible, !specification.isWarm,
+            let (cause, message) = await jobs.obstacle(to: [submission], searches: true)
+        {
+            throw RPCFailure.infeasible(nil, cause: Reason(cause), message)
+        }
+        submission = try await jobs.secrets.sealed(submission)
+        var skipped: HandledObjects?
+        if let trigger = specification.files.trigger, trigger.source != existing?.specification.files.trigger?.source {
+            skipped = try await survey(trigger, of: submission, isForced: request.allowInfeasible, into: &reply)
+        }
+        _ = try await replica.commit(.function(.applyFunction(submission, skipped: skipped)))
+        let after = await replica.state
+        reply.function = await wire(try after.function(written.name, for: call), for: call, after)
+        reply.change = existing == nil ? "created" : "updated"
+        return reply
+    }
+
+    /// Lists a new source, which proves that it can be read, and returns the existing files if they are to be skipped.
+    ///
+    /// That is done before the answer, so that every file which arrives after it counts as new.
+    private func survey(
+        _ trigger: FunctionTrigger,
+        of submission: Submission,
+        isForced: Bool,
+        into reply: inout WireFunctionApplyReply
+    ) async throws -> HandledObjects? {
+        do {
+            let (count, objects) = try await sources.triggers.survey(JobRecord(submission))
+            (reply.existingFiles, reply.skipsExisting) = (UInt64(count), trigger.existing == .skip)
+            return reply.skipsExisting ? objects : nil
+        } catch {
+            try Task.checkCancellation()
+            let problem = "\(trigger.source) cannot be listed: \(error)"
+            guard trigger.existing == .process else {
+                throw RPCFailure(.conflict, "nothing was applied, because `existing: skip` needs a listing. \(problem)")
+            }
+            guard isForced else {
+                throw RPCFailure.infeasible(
+                    nil,
+                    cause: Reason(.missingPath),
+                    problem + (problem.last == "." ? "" : ".")
+                )
+            }
+            reply.warnings.append(problem)
+            return nil
+        }
+    }
+
+    private func warnings(about function: JobSpecification, of owner: UserID, _ state: ClusterState) async -> [String] {
+        guard let name = function.function?.service else {
+            return [await jobs.sizeWarning(Work(jobs: [function]))].filter { !$0.isEmpty }
+        }
+        let exists = state.jobs(in: .services).contains { $0.submitter == owner && $0.specification.name == name }
+        return exists
+            ? [] : ["you have no service '\(name)'; calls cannot complete until `godwit service apply` creates it"]
+    }
+
+    // MARK: Reading
+
+    func list(_ request: WireFunctionListRequest, _ call: RPCCall) async throws -> WireFunctionListReply {
+        let state = await replica.state
+        var reply = WireFunctionListReply()
+        for function in state.functions(for: call) { reply.functions.append(await wire(function, for: call, state)) }
+        reply.functions.sort { ($0.name, $0.user) < ($1.name, $1.user) }
+        return reply
+    }
+
+    func show(_ request: WireFunctionShowRequest, _ call: RPCCall) async throws -> WireFunctionReply {
+        let state = await replica.state
+        let function = await wire(try state.function(request.function, for: call), for: call, state)
+        return .with { $0.function = function }
+    }
+
+    private func wire(_ function: JobRecord, for call: RPCCall, _ state: ClusterState) async -> WireFunction {
+        function.wireFunction(for: call, report: await sources.triggers.report(of: function.id), in: state)
+    }
+
+    // MARK: Changing
+
+    func notify(_ request: WireFunctionNotifyRequest, _ call: RPCCall) async throws -> WireFunctionNotifyReply {
+        await sources.triggers.hint(try await replica.state.managedFunction(request.function, for: call).id)
+        return WireFunctionNotifyReply()
+    }
+
+    func change(_ request: WireFunctionChangeRequest, _ call: RPCCall) async throws -> WireFunctionReply {
+        let before = await replica.state
+        let function = try before.managedFunction(request.function, for: call)
+        let (id, time) = (function.id, jobs.now())
+        func control(_ verb: JobControl.Verb) -> Command {
+            let control = JobControl(verb, by: call.user, isAdministrator: call.peer.right == .admin, time: time)
+            return .steer(.steer(control, jobs: [id]))
+        }
+        var reply = WireFunctionReply()
+        switch request.action {
+        case "pause": _ = try await replica.commit(control(.hold))
+        case "resume":
+            // `job pause` freezes the running calls as well.
+            _ = try await replica.commit(each: (function.isPaused ? [control(.resume)] : []) + [control(.release)])
+        case "remove":
+            _ = try await replica.commit(.job(.requestCancel(job: id, grace: nil, by: call.user, time: time)))
+        case "retry", "discard":
+            let calls = request.calls.map { name in
+                (Int(name) ?? splitIndex(name)?.index).map { id.child($0) } ?? JobID(rawValue: name)
+            }
+            let command = FunctionCommand.settleCalls(
+                function: id,
+                calls: calls.isEmpty ? nil : calls,
+                retries: request.action == "retry",
+                by: call.user,
+                time: time
+            )
+            _ = try await replica.commit(.function(command))
+            reply.callCount = UInt32(calls.isEmpty ? before.callsForRetry(of: id).count : Set(calls).count)
+        default: throw RPCFailure(.invalid, "the action is one of pause, resume, retry, discard and remove")
+        }
+        let after = await replica.state
+        reply.function = await wire(after.job(id) ?? function, for: call, after)
+        return reply
+    }
+}

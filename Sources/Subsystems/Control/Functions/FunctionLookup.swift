@@ -1,0 +1,49 @@
+import ClusterState
+import JobModel
+import TLS
+import Transport
+
+// Which functions a request may see; a hidden one answers as a missing one.
+extension ClusterState {
+    /// Those that the user owns or may call; all for an administrator.
+    func functions(for call: RPCCall) -> [JobRecord] {
+        guard call.peer.node == nil else { return [] }
+        return jobs(in: .functions).filter { call.manages($0) || mayCall($0, as: call.user) }
+    }
+
+    /// Finds one by its ID, by `OWNER/NAME` or by its name; the user's own comes first.
+    func function(_ reference: String, for call: RPCCall) throws -> JobRecord {
+        let visible = functions(for: call)
+        let found = visible.filter {
+            [$0.id.rawValue, $0.specification.name, "\($0.submitter)/\($0.specification.name)"].contains(reference)
+        }
+        if let function = found.count == 1 ? found.first : found.first(where: { $0.submitter == call.user }) {
+            return function
+        }
+        guard found.isEmpty else {
+            let names = found.prefix(5).map { "\($0.submitter)/\(reference)" }.joined(separator: ", ")
+            throw RPCFailure(.conflict, "several users have a function '\(reference)'; write one of \(names)")
+        }
+        let closest = closestText(to: reference, among: visible.map(\.specification.name))
+        let remedy = closest.map { "did you mean '\($0)'?" } ?? "`godwit function list` shows those that you may use"
+        throw RPCFailure(.notFound, "there is no function \(quoted(reference)); \(remedy)")
+    }
+
+    /// The same, and refuses a user who may only call it.
+    func managedFunction(_ reference: String, for call: RPCCall) throws -> JobRecord {
+        let function = try function(reference, for: call)
+        guard call.manages(function) else {
+            throw RPCFailure(
+                .forbidden,
+                "function '\(function.specification.name)' belongs to \(function.submitter); ask its owner or an "
+                    + "administrator"
+            )
+        }
+        return function
+    }
+}
+
+extension RPCCall {
+    /// Whether it comes from an administrator, or from the owner of a function or a call.
+    func manages(_ job: JobRecord) -> Bool { peer.node == nil && (peer.right == .admin || user == job.submitter) }
+}

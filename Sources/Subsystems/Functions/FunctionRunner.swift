@@ -1,0 +1,160 @@
+package import JobModel
+import ClusterState
+import FunctionPlanning
+import Raft
+import Replication
+import Secrets
+
+/// What the leader knows of a function's trigger.
+package struct TriggerReport: Sendable, Equatable {
+    /// The last listing that succeeded.
+    package var lastListing: Timestamp?
+    package var lastEvent: Timestamp?
+    /// Why the newest listing failed.
+    package var listingError: String?
+    /// Why the newest attempt to make calls failed.
+    package var callError: String?
+    /// Objects that need a call and have none.
+    package var backlog = 0
+    /// What the last listing left out.
+    package var summary = ListingSummary()
+}
+
+/// Makes the calls of one version of one function, during one term of this leader.
+actor FunctionRunner {
+    /// The wait after a failure, unless the trigger's interval is shorter.
+    private static let failurePause = Duration.seconds(2)
+
+    private(set) var report = TriggerReport()
+    private let id: JobID
+    private let term: Term
+    private let dependencies: FunctionDependencies
+    private let listings = Wakeup()
+    /// Woken when the function or one of its calls has changed.
+    nonisolated let calls = Wakeup()
+    private var planner = CallPlanner()
+    /// Whether an event has arrived since the last listing began.
+    private var hasEvent = false
+    private var isListing = false
+
+    init(of function: JobID, in term: Term, _ dependencies: FunctionDependencies) {
+        (id, self.term, self.dependencies) = (function, term, dependencies)
+    }
+
+    /// Returns when the task is cancelled.
+    func run(_ function: JobRecord) async {
+        let events = AsyncStream<Void>.makeStream(bufferingPolicy: .bufferingNewest(1))
+        await withDiscardingTaskGroup { group in
+            group.addTask(name: "function.calls") { await self.calls.run { await self.makeCalls() } }
+            guard let trigger = function.specification.files.trigger else { return }
+            group.addTask(name: "function.list") { await self.listings.run { await self.list(function, trigger) } }
+            group.addTask(name: "function.events") { for await _ in events.stream { await self.hint() } }
+            group.addTask(name: "function.watch") { [dependencies] in
+                repeat {
+                    await dependencies.source.watch(function) { events.continuation.yield() }
+                } while (try? await Task.sleep(for: max(trigger.interval, Self.failurePause))) != nil
+            }
+        }
+    }
+
+    /// Takes note that the source may have something new.
+    func hint() {
+        (hasEvent, report.lastEvent) = (true, dependencies.now())
+        calls.wake()
+    }
+
+    // MARK: Listing
+
+    private func list(_ function: JobRecord, _ trigger: FunctionTrigger) async -> Duration {
+        (hasEvent, isListing) = (false, true)
+        let (began, before) = (ContinuousClock.now, report.listingError)
+        do {
+            let (listing, summary) = try await dependencies.listing(of: function, trigger)
+            planner.receive(listing)
+            (report.summary, report.lastListing, report.listingError) = (summary, dependencies.now(), nil)
+            report.summary.skipped += listing.skipped
+            calls.wake()
+        } catch {
+            guard !Task.isCancelled else { return .zero }
+            report.listingError = String("\(error)".prefix(500))
+        }
+        let (duration, hasFailed) = (began.duration(to: .now), report.listingError != nil)
+        if hasFailed != (before != nil) { await note(report.listingError, of: trigger) }
+        // However many events arrive, listing takes at most half of the time; without events, a tenth.
+        try? await Task.sleep(for: hasFailed ? min(trigger.interval, Self.failurePause) : min(duration, .seconds(10)))
+        isListing = false
+        calls.wake()
+        let regular = max(trigger.interval, duration * 9)
+        return hasFailed ? trigger.interval : min(regular, report.summary.settlesIn ?? regular)
+    }
+
+    /// Adds the beginning or the end of an outage to the function's history.
+    private func note(_ error: String?, of trigger: FunctionTrigger) async {
+        let event =
+            error.map {
+                JobEvent(.warned, reason: Reason(.triggerFailing), "\(trigger.source) cannot be listed: \($0)")
+            } ?? JobEvent(.started, code: "triggerRecovered", "\(trigger.source) can be listed again.")
+        let decision = event.decision(for: id, at: dependencies.now())
+        _ = try? await dependencies.replica.propose(.job(.note([decision])), in: term)
+    }
+
+    // MARK: Calling
+
+    private func makeCalls() async -> Duration? {
+        let (state, now) = (await dependencies.replica.state, dependencies.now())
+        guard let function = state.job(id), let settings = function.specification.function else { return nil }
+        let steps = planner.steps(for: function, in: state, now: now)
+        report.backlog = planner.pending
+        // While a source is down, only events and the interval cause listings.
+        let isWanted = planner.wantsListing(for: settings, hasEvent: hasEvent)
+        if isWanted, !isListing, hasEvent || report.listingError == nil { listings.wake() }
+        do {
+            if !steps.isEmpty { try await propose(steps, of: function, now: now) }
+            report.callError = nil
+        } catch {
+            report.callError = String("\(error)".prefix(500))
+            return Self.failurePause
+        }
+        return steps.isEmpty ? planner.deadline.map { $0 - now } : .zero
+    }
+
+    private func propose(_ steps: [CallPlanner.Step], of function: JobRecord, now: Timestamp) async throws {
+        let secrets = dependencies.secrets
+        let template = try await secrets.specification(of: function)
+        var (commands, generator) = ([Command](), SystemRandomNumberGenerator())
+        for step in steps {
+            var submission = Submission(
+                id: .random(using: &generator),
+                specification: template,
+                submitter: function.submitter,
+                time: now
+            )
+            switch step {
+            case .call(let items, let arrived):
+                let inputs = items.map { FunctionCall.Input(name: $0.object.name, size: $0.object.size) }
+                (submission.specification, submission.time) = (template.call(FunctionCall(inputs: inputs)), arrived)
+            case .retry(let failed):
+                submission.specification = template.call(repeating: try await secrets.specification(of: failed))
+            }
+            let (call, version) = (try await secrets.sealed(submission), function.function?.version ?? 0)
+            commands.append(
+                .function(.addCall(function: id, version: version, call: call, origin: step.origin, time: now))
+            )
+        }
+        let refusals = try await dependencies.replica.propose(commands, in: term).compactMap(\.refusal)
+        if let refusal = refusals.first(where: { $0.code != .stale }) { throw refusal }
+    }
+}
+
+extension FunctionDependencies {
+    /// Lists away from the runner's actor, which makes calls meanwhile.
+    @concurrent
+    fileprivate func listing(
+        of function: JobRecord,
+        _ trigger: FunctionTrigger
+    ) async throws -> (Listing, ListingSummary) {
+        var listing = Listing(of: trigger, handled: await replica.state.handledObjects(of: function.id))
+        let summary = try await source.list(function) { listing.add($0) }
+        return (listing, summary)
+    }
+}

@@ -1,0 +1,163 @@
+package import ClusterState
+package import JobModel
+package import Replication
+package import Secrets
+package import SubsystemCore
+import Raft
+import ServiceLifecycle
+
+/// What functions need from the rest of the agent.
+package struct FunctionDependencies: Sendable {
+    let replica: Replica
+    let secrets: SecretKeeper
+    let source: any TriggerSource
+    let now: @Sendable () -> Timestamp
+
+    package init(
+        replica: Replica,
+        secrets: SecretKeeper,
+        source: any TriggerSource,
+        now: @escaping @Sendable () -> Timestamp
+    ) {
+        (self.replica, self.secrets, self.source, self.now) = (replica, secrets, source, now)
+    }
+}
+
+/// Keeps one runner for each function while this agent leads.
+package actor FunctionService: Service {
+    private struct Slot {
+        let runner: FunctionRunner
+        let version: Int
+        let task: Task<Void, Never>
+    }
+
+    /// The most fingerprints of existing files that go into the entry which creates a trigger.
+    private static let skippedLimit = 10_000
+
+    private let dependencies: FunctionDependencies
+    private let hub: ChangeHub
+    private let passes = Wakeup()
+    private var slots: [JobID: Slot] = [:]
+    private var term: Term?
+
+    package init(_ dependencies: FunctionDependencies, hub: ChangeHub) {
+        (self.dependencies, self.hub) = (dependencies, hub)
+    }
+
+    package nonisolated func run() async throws {
+        await cancelWhenGracefulShutdown { [self] in
+            async let reconciling: Void = passes.run {
+                await self.reconcile()
+                return nil
+            }
+            await hub.follow("functions", changed: { await self.note($0) }) {
+                await self.followLeadership()
+                try? await self.dependencies.replica.idleBackoff.wait(.milliseconds(500), minding: .cluster)
+            }
+            await reconciling
+        }
+        await stopRunners()
+    }
+
+    /// What this leader knows of a function's trigger; nil on other agents.
+    package func report(of function: JobID) async -> TriggerReport? { await slots[function]?.runner.report }
+
+    /// Has a function's source listed soon.
+    package func hint(_ function: JobID) async { await slots[function]?.runner.hint() }
+
+    /// Lists the source of a function that is being applied: how many objects its suffixes select, and all as handled.
+    @concurrent
+    package nonisolated func survey(_ function: JobRecord) async throws -> (count: Int, objects: HandledObjects) {
+        var (count, objects, trigger) = (0, HandledObjects(), function.specification.files.trigger)
+        _ = try await dependencies.source.list(function) { page in
+            count += page.count { trigger?.selects($0.name) == true }
+            for object in page { objects.insert(HandledObjects.Key(object), limit: Self.skippedLimit) }
+        }
+        return (count, objects)
+    }
+
+    private func followLeadership() async {
+        if await dependencies.replica.leadingTerm != term { passes.wake() }
+    }
+
+    private func note(_ changed: [JobID]) async {
+        guard await dependencies.replica.leadingTerm != nil else { return }
+        let state = await dependencies.replica.state
+        guard state.count(of: .functions) > 0 || !slots.isEmpty else { return }
+        for id in changed {
+            let job = state.job(id)
+            // Only an end makes room, or frees the name of a file.
+            if job?.state.isFinal == true, let parent = job?.parent { slots[parent]?.runner.calls.wake() }
+            if slots[id]?.version != job.flatMap(Self.version) { passes.wake() }
+            slots[id]?.runner.calls.wake()
+        }
+    }
+
+    /// The version of a function that needs a runner; nil for any other record.
+    private static func version(of job: JobRecord) -> Int? {
+        job.state.isFinal || job.request != nil ? nil : job.function?.version
+    }
+
+    private func reconcile() async {
+        let (leading, state) = (await dependencies.replica.leadingTerm, await dependencies.replica.state)
+        for (id, slot) in slots where leading != term || state.job(id).flatMap(Self.version) != slot.version {
+            slot.task.cancel()
+            slots[id] = nil
+        }
+        term = leading
+        guard let leading else { return }
+        for function in state.jobs(in: .functions) where slots[function.id] == nil {
+            guard let version = Self.version(of: function) else { continue }
+            let runner = FunctionRunner(of: function.id, in: leading, dependencies)
+            let task = Task(name: "function") { await runner.run(function) }
+            slots[function.id] = Slot(runner: runner, version: version, task: task)
+        }
+    }
+
+    private func stopRunners() {
+        for slot in slots.values { slot.task.cancel() }
+        slots = [:]
+    }
+
+    fileprivate func problems() async -> [Problem] {
+        let state = await dependencies.replica.state
+        var problems: [Problem] = []
+        for function in state.jobs(in: .functions) {
+            guard let report = await report(of: function.id) else { continue }
+            problems += [state.problem(of: function, report)].compactMap(\.self)
+        }
+        return problems
+    }
+}
+
+extension ClusterState {
+    /// What keeps a function from taking new files; nil when nothing does.
+    package func problem(of function: JobRecord, _ report: TriggerReport?) -> Problem? {
+        let name = function.specification.name
+        if isStalled(function) {
+            return Problem(
+                Reason(.functionStalled, job: function.id),
+                message: "Function '\(name)' takes no new files, because \(FunctionStatus.failureLimit) of its calls "
+                    + "have failed. Fix the cause and run `godwit function retry \(name)`, or add --discard."
+            )
+        }
+        let cause =
+            report?.listingError.map { "cannot list its source: \($0)" }
+            ?? report?.callError.map { "cannot make calls: \($0)" }
+        return cause.map { Problem(Reason(.triggerFailing, job: function.id), message: "Function '\(name)' \($0)") }
+    }
+}
+
+extension Reason.Code {
+    /// A function's source cannot be listed, or its calls cannot be made.
+    static let triggerFailing = Self(rawValue: "triggerFailing")
+    /// So many calls of a function have failed that it takes no new files.
+    static let functionStalled = Self(rawValue: "functionStalled")
+}
+
+extension Subsystem {
+    /// Makes the calls of functions' triggers.
+    package static func functions(_ service: FunctionService) -> Subsystem {
+        Subsystem("functions", services: [service], problems: { await service.problems() })
+    }
+}
