@@ -5,7 +5,8 @@ import time
 from typing import Any
 
 from cluster import Cluster, reachable
-from expectations import eventually, expect
+from expectations import eventually, expect, note
+from private_routes import WebClient, web_server
 
 MARKER = "zq7marker"
 NOT_FOUND = 3
@@ -49,7 +50,9 @@ def users(cluster: Cluster) -> None:
     """A new cluster is private."""
     expect("privacy" in cluster.ask("access", "show")["closedGates"], "privacy is relaxed")
     identity = cluster.folder / "bo.pem"
-    cluster.godwit("ca", "issue", "--folder", cluster.folder / "ca", "--user", "bo", "--role", "submit", "--out", identity)
+    cluster.godwit(
+        "ca", "issue", "--folder", cluster.folder / "ca", "--user", "bo", "--role", "submit", "--out", identity
+    )
     cluster.godwit("access", "paths", "add", cluster.root)
     for user in ("ada", "bo"):
         cluster.godwit("access", "unix-users", "set", user, "0:0", "--allow-root")
@@ -83,6 +86,32 @@ def sharing(cluster: Cluster) -> None:
     eventually("the end of sharing", lambda: expect_hidden(cluster, job) is None)
 
 
+def http_routes(cluster: Cluster) -> None:
+    """No HTTP route gives bo a byte of the marker that he has not sent himself."""
+    job = submit(cluster, "ada", f"{MARKER}-job", env={"VERSION": MARKER}, labels={MARKER: MARKER})
+    service = cluster.service(f"{MARKER}-service")
+    document = {key: value for key, value in service.document.items() if key != "route"}
+    cluster.godwit("service", "apply", "-", text=json.dumps(document), user="ada")
+    cluster.godwit("secret", "set", f"{MARKER}-secret", text=MARKER, user="ada")
+    cluster.godwit("token", "create", f"{MARKER}-token", user="ada")
+    cluster.godwit("access", "rate", 100000)
+    await_running(cluster, job)
+    with web_server(cluster) as port:
+        ada, bo = (WebClient(port, cluster.godwit("token", "create", user=user).strip()) for user in ("ada", "bo"))
+        expect(MARKER in ada.send("GET", "/jobs"), "the owner does not see the marker either")
+        references, count = ["north3", "ada", f"{MARKER}-job", service.name, job], 0
+        for position, reference in enumerate(references):
+            for verb, target in bo.requests(reference):
+                answer = bo.send(verb, target)
+                expect(not answer.startswith("401"), f"{verb} {target} does not take the token: {answer}")
+                for sent in references[2 : position + 1]:
+                    answer = answer.replace(sent, "")
+                expect(MARKER not in answer and job not in answer, f"{verb} {target} tells bo: {answer}")
+                count += 1
+        note(f"{count} requests")
+    expect(shown(cluster, "ada", job)["state"] == "running", "bo has disturbed the job")
+
+
 def request_rate(cluster: Cluster) -> None:
     """A user over the rate is slowed down, and is not refused."""
     cluster.godwit("access", "rate", 1)
@@ -107,4 +136,4 @@ def new_leader(cluster: Cluster) -> None:
     expect_hidden(cluster, job)
 
 
-CHECKS = [reachable, users, same_names, sharing, request_rate, new_leader]
+CHECKS = [reachable, users, same_names, sharing, http_routes, request_rate, new_leader]
