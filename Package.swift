@@ -131,9 +131,9 @@ let layers: [[Target]] = [
             ),
             module("ImageStore", ["Checkpointing", "COpenSSL", "CLZ4", "LinuxSystem", "Digests"]),
             module("HAProxy", ["LinuxSystem"]),
-            module("HTTPClient", ["CCurl", "LinuxSystem"]),
+            module("HTTPClient", ["CCurl", "CExpat", "LinuxSystem"]),
             module("OpenID", ["COpenSSL", "Digests", "HTTPClient"]),
-            module("Providers", ["CExpat", "LinuxSystem", "HTTPClient"]),
+            module("Providers", ["LinuxSystem", "HTTPClient"]),
             module("GPU", ["ResourceSamples", "CNVML", "LinuxSystem"]),
         ]
     ),
@@ -207,6 +207,10 @@ let layers: [[Target]] = [
             ),
             module("Functions", ["FunctionPlanning", "Secrets"]),
             module(
+                "Triggers",
+                ["AccessRules", "Placement", "Storage", "HTTPClient", "Secrets", "Jobs", "Files", "Functions"]
+            ),
+            module(
                 "Control",
                 [
                     "JobFile", "ResourceSamples", "Checkpointing", "Queueing", "Placement", "ServicePlanning", "SWIM",
@@ -220,7 +224,7 @@ let layers: [[Target]] = [
                     "ResourceSamples", "QoS", "Placement", "YAML", "Storage", "Tunnels", "Containers", "ImageStore",
                     "HAProxy", "Providers", "GPU", "Joining", "HTTPServer", "Gossip", "Secrets", "Sites", "Network",
                     "Copies", "Jobs", "Cluster", "Certificates", "Users", "Ports", "Scaling", "Monitoring", "Services",
-                    "Ingress", "Records", "Notifications", "Files", "Functions", "Control", unixSignals,
+                    "Ingress", "Records", "Notifications", "Files", "Functions", "Triggers", "Control", unixSignals,
                 ]
             ),
         ]

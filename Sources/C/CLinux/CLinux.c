@@ -395,6 +395,12 @@ int godwit_close_gate(int descriptor) {
     return fcntl(descriptor, F_SETLEASE, F_WRLCK);
 }
 
+int godwit_has_writer(int descriptor) {
+    if (fcntl(descriptor, F_SETSIG, SIGURG) != 0) return -1;
+    if (fcntl(descriptor, F_SETLEASE, F_RDLCK) != 0) return errno == EAGAIN ? 1 : -1;
+    return fcntl(descriptor, F_SETLEASE, F_UNLCK);
+}
+
 int godwit_is_gate_wanted(int descriptor) { return fcntl(descriptor, F_GETLEASE) != F_WRLCK; }
 
 void godwit_open_gate(int descriptor) { fcntl(descriptor, F_SETLEASE, F_UNLCK); }

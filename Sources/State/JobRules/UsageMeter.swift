@@ -15,7 +15,9 @@ extension JobRecord {
     /// Includes work that was lost.
     fileprivate var consumedCPUTime: Duration { ledger.total + lost }
 
-    /// Nil unless a container runs. It is stored only after a cut, so usage is also known below state version 10.
+    /// Nil unless a container runs.
+    ///
+    /// It is stored only after a cut, so usage is also known below state version 10.
     fileprivate var openMeter: UsageMeter? {
         guard state.mayHaveContainer, state != .migrating, let started = incarnationStarted else { return nil }
         return meter ?? UsageMeter(since: max(started, assignment?.time ?? started), cpuTime: ledger.settled + lost)

@@ -79,7 +79,7 @@ struct ObjectStorage: Sendable {
     }
 
     /// Sends the request that `make` gives, which is called for each try since a body can be read only once.
-    private func send(
+    func send(
         through http: any HTTPClient,
         _ persistence: Persistence,
         accepting statuses: [Int] = [],

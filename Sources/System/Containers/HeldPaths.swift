@@ -1,7 +1,7 @@
 package import AccessRules
 package import JobModel
 internal import Glibc
-internal import LinuxSystem
+package import LinuxSystem
 
 /// The files of the node that show in one container, held from their check until runc has mounted them.
 struct HeldPaths {
@@ -103,6 +103,11 @@ extension ContainerRuntime {
         for mount in mounts {
             _ = try pathGuard(securityContext).open(mount.source, for: .mount(isWritten: !mount.isReadOnly))
         }
+    }
+
+    /// Opens a folder that a job may read; nil if there is none.
+    package func openFolder(_ path: String, under securityContext: SecurityContext?) throws -> HeldFile? {
+        try pathGuard(securityContext).open(path, for: .mount(isWritten: false))
     }
 
     func pathGuard(_ securityContext: SecurityContext?) -> PathGuard {

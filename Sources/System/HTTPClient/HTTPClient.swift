@@ -103,6 +103,26 @@ package func percentEncoded(_ text: String) -> String {
     return String(decoding: result, as: UTF8.self)
 }
 
+/// The text that a part of a URL stands for; nil unless it is percent-encoded UTF-8.
+///
+/// In a query, a plus sign stands for a space.
+package func percentDecoded(_ text: some StringProtocol, isQuery: Bool = false) -> String? {
+    var (rest, bytes) = (Array(text.utf8)[...], [UInt8]())
+    while let byte = rest.popFirst() {
+        guard byte == UInt8(ascii: "%") else {
+            bytes.append(isQuery && byte == UInt8(ascii: "+") ? UInt8(ascii: " ") : byte)
+            continue
+        }
+        let digits = String(decoding: rest.prefix(2), as: UTF8.self)
+        guard digits.count == 2, digits.allSatisfy(\.isHexDigit), let decoded = UInt8(digits, radix: 16) else {
+            return nil
+        }
+        bytes.append(decoded)
+        rest = rest.dropFirst(2)
+    }
+    return String(validating: bytes, as: UTF8.self)
+}
+
 /// A URL to which paths can be added; nil unless it is http or https without a user, which would show in errors.
 package func baseURL(_ text: String) -> String? {
     guard let scheme = ["http://", "https://"].first(where: text.hasPrefix),

@@ -216,23 +216,7 @@ package enum FileSystem {
         var raw = stat()
         let failed = unsafe followingLinks ? stat(path, &raw) : lstat(path, &raw)
         guard failed == 0 else { return nil }
-        let kind: Status.Kind =
-            switch raw.st_mode & S_IFMT {
-            case S_IFREG: .file
-            case S_IFDIR: .folder
-            case S_IFLNK: .symbolicLink
-            default: .other
-            }
-        return Status(
-            kind: kind,
-            size: .bytes(Int64(raw.st_size)),
-            mode: raw.st_mode & 0o7777,
-            user: raw.st_uid,
-            group: raw.st_gid,
-            device: UInt64(raw.st_dev),
-            inode: UInt64(raw.st_ino),
-            modified: Timestamp(rawValue: Int64(raw.st_mtim.tv_sec) * 1_000_000_000 + Int64(raw.st_mtim.tv_nsec))
-        )
+        return Status(raw)
     }
 
     /// Where a symbolic link leads; nil when there is none.
@@ -346,5 +330,35 @@ extension String {
         while let last = text.last, last.isWhitespace { text.removeLast() }
         while let first = text.first, first.isWhitespace { text.removeFirst() }
         return String(text)
+    }
+}
+
+extension FileSystem.Status {
+    init(_ raw: stat) {
+        let kind: Kind =
+            switch raw.st_mode & S_IFMT {
+            case S_IFREG: .file
+            case S_IFDIR: .folder
+            case S_IFLNK: .symbolicLink
+            default: .other
+            }
+        self.init(
+            kind: kind,
+            size: .bytes(Int64(raw.st_size)),
+            mode: raw.st_mode & 0o7777,
+            user: raw.st_uid,
+            group: raw.st_gid,
+            device: UInt64(raw.st_dev),
+            inode: UInt64(raw.st_ino),
+            modified: Timestamp(raw.st_mtim)
+        )
+    }
+}
+
+extension Timestamp {
+    /// Users can give their files times that nanoseconds cannot hold.
+    init(_ time: timespec) {
+        let seconds = min(max(Int64(time.tv_sec), -9_000_000_000), 9_000_000_000)
+        self.init(rawValue: seconds * 1_000_000_000 + Int64(time.tv_nsec))
     }
 }

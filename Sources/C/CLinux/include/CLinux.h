@@ -224,4 +224,7 @@ int godwit_close_gate(int descriptor);
 int godwit_is_gate_wanted(int descriptor);
 void godwit_open_gate(int descriptor);
 
+/// 1 if any program has a file open for writing, which is when a read lease is refused; 0 if none has; -1 if unknown.
+int godwit_has_writer(int descriptor);
+
 #endif

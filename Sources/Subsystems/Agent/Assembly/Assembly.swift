@@ -20,6 +20,7 @@ import Secrets
 import ServiceLifecycle
 import Services
 import Sites
+import Triggers
 
 /// An agent, put together from its subsystems: `godwitd run` and the clusters of the tests both get theirs here.
 struct Assembly: Sendable {
@@ -70,6 +71,13 @@ struct Assembly: Sendable {
         // Before any port opens.
         await trust?.reconcile()
 
+        let triggers = TriggerLister(
+            node: base.node,
+            replica: base.replica,
+            link: dependencies.link,
+            secrets: parts.secrets,
+            host: dependencies.systemHost
+        )
         ingress = parts.ingress()
         let serviceReporter = ServiceReporter(
             node: base.node,
@@ -83,7 +91,7 @@ struct Assembly: Sendable {
             usage: { [controller] in await controller.takeInstanceUsage() }
         )
         let functions = FunctionService(
-            FunctionDependencies(replica: base.replica, secrets: parts.secrets, source: NoTriggers(), now: base.now),
+            FunctionDependencies(replica: base.replica, secrets: parts.secrets, source: triggers, now: base.now),
             hub: base.hub
         )
         let listed: [Subsystem?] = [
@@ -94,6 +102,7 @@ struct Assembly: Sendable {
             .secrets(parts.secrets, store: base.store, logger: base.logger, now: base.now),
             .files(files),
             .functions(functions),
+            .triggers(triggers),
             .copies(keeper: keeper, sender: parts.sender()),
             .siteSettings(cluster),
             .cluster(cluster, departure: departure, voters: settings.voters, keys: base.keys, refusals: base.refusals),
@@ -202,9 +211,4 @@ struct Assembly: Sendable {
 
     /// Everything that runs, in the order of starting; the leader stops before what it decides for.
     var services: [any Service] { subsystems.flatMap(\.services) + [leader] }
-}
-
-private struct NoTriggers: TriggerSource {
-    func list(_ function: JobRecord, page: ([SourceObject]) -> Void) async throws -> ListingSummary { ListingSummary() }
-    func watch(_ function: JobRecord, hint: @escaping @Sendable () -> Void) async {}
 }

@@ -20,7 +20,9 @@ struct EC2Client: Sendable {
     ) async throws(Failure) -> XMLElement {
         let failure: Failure
         do throws(ProviderError) {
-            try XMLElement.requireLibrary()
+            guard XMLElement.canParse else {
+                throw ProviderError(.refused, "libexpat.so.1 cannot be loaded; install libexpat1 and restart the agent")
+            }
             var attempt = 0
             while true {
                 let key = try AWSKey(from: configuration.credentials, profile: configuration.profile)

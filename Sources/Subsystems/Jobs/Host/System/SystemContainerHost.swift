@@ -1,7 +1,7 @@
 package import AgentConfiguration
 package import Checkpointing
 package import JobModel
-import ClusterState
+package import ClusterState
 package import Containers
 package import ControlMessages
 import Copies
@@ -158,6 +158,11 @@ package final class SystemContainerHost: ContainerHost, LogSource {
             }
         }
         return found
+    }
+
+    /// Opens a folder that a job may read; nil if there is none.
+    package func openFolder(_ path: String, under securityContext: SecurityContext?) throws -> HeldFile? {
+        try runtime.openFolder(path, under: securityContext)
     }
 
     package func missing(of paths: [String]) async -> String? { await pathSearch.missing(of: paths) }

@@ -1,30 +1,29 @@
 internal import CExpat
 
 /// An element of an XML document, without its attributes.
-struct XMLElement {
-    var name = ""
-    var text = ""
-    var children: [XMLElement] = []
+package struct XMLElement {
+    package var name = ""
+    /// The characters directly inside it.
+    package var text = ""
+    /// In the order of the document.
+    package var children: [XMLElement] = []
 
     /// The first child of a name; an empty element where there is none.
-    subscript(name: String) -> XMLElement { children.first { $0.name == name } ?? XMLElement() }
+    package subscript(name: String) -> XMLElement { children.first { $0.name == name } ?? XMLElement() }
 
     /// The first element of a name at any depth.
-    func descendant(_ name: String) -> XMLElement? {
+    package func descendant(_ name: String) -> XMLElement? {
         for child in children {
             if let found = child.name == name ? child : child.descendant(name) { return found }
         }
         return nil
     }
 
-    /// Throws unless documents can be read, which is worth knowing before something is asked for.
-    static func requireLibrary() throws(ProviderError) {
-        guard !godwit_expat_load() else { return }
-        throw ProviderError(.refused, "libexpat.so.1 cannot be loaded; install libexpat1 and restart the agent")
-    }
+    /// Whether libexpat is installed, without which no document can be read.
+    package static var canParse: Bool { godwit_expat_load() }
 
     /// The root of a document; nil for what is none.
-    static func parse(_ bytes: [UInt8]) -> XMLElement? {
+    package static func parse(_ bytes: [UInt8]) -> XMLElement? {
         guard godwit_expat_load(), let count = Int32(exactly: bytes.count) else { return nil }
         let builder = Builder()
         let reader = unsafe godwit_expat_reader(

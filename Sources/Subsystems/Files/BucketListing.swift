@@ -1,0 +1,59 @@
+package import HTTPClient
+package import JobModel
+
+/// Lists the objects below a prefix of S3-compatible storage, a page at a time (ListObjectsV2).
+package struct BucketListing: Sendable {
+    private let storage: ObjectStorage
+    private let place: StoragePlace
+    /// Nil after the last page.
+    private var continuation: String? = ""
+
+    /// `secret` is the value of the user's secret with this `name`.
+    package init(of place: StoragePlace, secret: [UInt8], named name: String) throws {
+        (storage, self.place) = (try ObjectStorage(secret: secret, named: name), place)
+    }
+
+    private var query: String {
+        let token = continuation.flatMap { $0.isEmpty ? nil : "continuation-token=\(percentEncoded($0))&" } ?? ""
+        return token + "encoding-type=url&list-type=2&max-keys=1000&prefix=\(percentEncoded(prefix))"
+    }
+
+    private var prefix: String { place.key.isEmpty ? "" : place.key + "/" }
+
+    /// The next objects, named relative to the prefix, with nil for each whose name is not UTF-8; nil at the end.
+    package mutating func next(through http: any HTTPClient) async throws -> [SourceObject?]? {
+        guard continuation != nil else { return nil }
+        var bucket = place
+        bucket.key = ""
+        let (storage, query) = (storage, query)
+        let answer = try await storage.send(through: http, Persistence(pauses: [.milliseconds(500)])) {
+            storage.request("GET", bucket, query: query)
+        }
+        guard let root = XMLElement.parse(answer.body), root.name == "ListBucketResult" else {
+            throw FileProblem(
+                "the server's answer is no listing of S3; check AWS_ENDPOINT_URL in the secret of `login`"
+            )
+        }
+        let token = root["IsTruncated"].text == "true" ? root["NextContinuationToken"].text : nil
+        guard token != "", token != continuation else {
+            throw FileProblem("the server cannot continue a listing; it must support ListObjectsV2")
+        }
+        continuation = token
+        let isEncoded = root["EncodingType"].text == "url"
+        return root.children.filter { $0.name == "Contents" }.map { object(from: $0, isEncoded: isEncoded) }
+    }
+
+    private func object(from element: XMLElement, isEncoded: Bool) -> SourceObject? {
+        guard let key = isEncoded ? percentDecoded(element["Key"].text, isQuery: true) : element["Key"].text,
+            key.utf8.starts(with: prefix.utf8), let arrived = Timestamp(text: element["LastModified"].text)
+        else { return nil }
+        let (size, tag) = (max(0, Int64(element["Size"].text) ?? 0), element["ETag"].text.filter { $0 != "\"" })
+        // Some servers change the time when a tag is set, so it counts only where there is no ETag.
+        return SourceObject(
+            name: String(decoding: key.utf8.dropFirst(prefix.utf8.count), as: UTF8.self),
+            version: "\(tag.isEmpty ? String(arrived.rawValue) : String(tag.prefix(200))) \(size)",
+            size: .bytes(size),
+            arrived: arrived
+        )
+    }
+}

@@ -1,0 +1,187 @@
+import AccessRules
+import Functions
+import Glibc
+import JobModel
+import LinuxSystem
+import Synchronization
+
+/// The folder of one function's trigger, with what this node remembers of it.
+final class FolderSource: Sendable {
+    private struct Memory {
+        var files: SettlingFiles
+        /// When files were last closed by a writer or moved in.
+        var closings: [[UInt8]: Timestamp] = [:]
+        var watch: FolderWatch?
+        /// The relative paths of the watched folders, each with its slash.
+        var watched: [Int32: String] = [:]
+        var walkCount = 0
+    }
+
+    /// One pass through the folder, on one thread.
+    private struct Walk {
+        var files: SettlingFiles
+        var listing = SourceListing()
+        var entriesLeft = SourceListing.entryLimit
+        /// Set if mounts below the folder must be left out.
+        var device: UInt64?
+    }
+
+    private static let depthLimit = 32
+    private static let watchLimit = 8192
+    private static let closingLimit = 200_000
+    private static let walkLimit = 2
+
+    private let path: String
+    private let marker: String?
+    private let memory: Mutex<Memory>
+
+    init(_ path: String, of trigger: FunctionTrigger) {
+        (self.path, marker) = (path, trigger.marker)
+        memory = Mutex(Memory(files: SettlingFiles(trigger)))
+    }
+
+    /// Lists as `account`, or as the agent; it returns when cancelled, even if the file system hangs.
+    func list(
+        as account: Account?,
+        opening open: @escaping @Sendable () throws -> HeldFile?
+    ) async throws -> SourceListing {
+        try memory.withLock { memory in
+            guard memory.walkCount < Self.walkLimit else {
+                throw ListingError("earlier listings of \(path) have not returned; check its file system or NFS server")
+            }
+            memory.walkCount += 1
+        }
+        let (results, continuation) = AsyncThrowingStream.makeStream(of: SourceListing.self)
+        Task(name: "trigger.folder") {
+            let result = await onThread { Result { try self.walk(open(), as: account) } }
+            memory.withLock { $0.walkCount -= 1 }
+            continuation.yield(with: result)
+        }
+        for try await listing in results { return listing }
+        throw CancellationError()
+    }
+
+    /// Calls `hint` for each batch of events until the task is cancelled.
+    func watch(_ hint: @escaping @Sendable () -> Void) async {
+        guard let watch = try? FolderWatch() else { return }
+        memory.withLock { ($0.watch, $0.watched) = (watch, [:]) }
+        defer { memory.withLock { if $0.watch === watch { $0.watch = nil } } }
+        // A listing adds the folders to the watch.
+        hint()
+        await withTaskCancellationHandler {
+            await onThread { while let events = watch.next() { if self.note(events) { hint() } } }
+        } onCancel: {
+            watch.stop()
+        }
+    }
+
+    /// Whether the events are worth a listing.
+    private func note(_ events: [FolderWatch.Event]) -> Bool {
+        let events = events.filter { $0.name == marker || !SourceListing.isTemporary($0.name) }
+        let now = WallClock.now()
+        memory.withLock { memory in
+            for event in events {
+                if event.kind == .unwatched { memory.watched[event.folder] = nil }
+                // Beyond the limit, files wait for their settle time.
+                guard event.kind == .file, let folder = memory.watched[event.folder],
+                    memory.closings.count < Self.closingLimit
+                else { continue }
+                memory.closings[Array((folder + event.name).utf8)] = now
+            }
+        }
+        return events.contains { $0.kind != .unwatched }
+    }
+
+    private func walk(_ root: HeldFile?, as account: Account?) throws -> SourceListing {
+        guard let root, root.status?.kind == .folder else {
+            throw ListingError(
+                "there is no folder \(path); create it, or name the nodes that have it in the function's `constraints`"
+            )
+        }
+        let began = WallClock.now()
+        var walk = Walk(files: memory.withLock { $0.files })
+        func read() throws {
+            let folder = try OpenFolder(root)
+            // The allowed paths were checked only for the folder's own file system.
+            if account != nil { walk.device = folder.device }
+            try visit(folder, at: "", marked: nil, depth: 0, &walk)
+        }
+        do {
+            if let account {
+                try FileSystem.withRights(user: account.uid, group: account.gid, groups: account.groups, read)
+            } else {
+                try read()
+            }
+        } catch let error as SystemError {
+            if error.code == E2BIG { throw ListingError.tooMany }
+            let remedy = error.code == EACCES ? "; let the Unix user \(account?.description ?? "root") read it" : ""
+            throw ListingError("\(path) cannot be listed: \(error.reason)\(remedy)")
+        }
+        walk.files.endListing()
+        memory.withLock { [files = walk.files] memory in
+            memory.files = files
+            memory.closings = memory.closings.filter { $0.value >= began }
+        }
+        return walk.listing
+    }
+
+    private func visit(
+        _ folder: OpenFolder,
+        at prefix: String,
+        marked above: Timestamp?,
+        depth: Int,
+        _ walk: inout Walk
+    ) throws {
+        addToWatch(folder, at: prefix)
+        let (entries, isShared) = (try folder.entries(limit: walk.entriesLeft + 2), folder.isShared)
+        walk.entriesLeft -= entries.count
+        let marked = [above, entries.first { marker != nil && $0.name == marker }?.changed].compactMap(\.self).min()
+        for entry in entries {
+            if let name = entry.name, name == marker || SourceListing.isTemporary(name) { continue }
+            guard let name = entry.name, FunctionCall.Input.isName(prefix + name) else {
+                walk.listing.summary.skipped += 1
+                continue
+            }
+            if entry.status.kind == .file {
+                var file = SettlingFiles.File(
+                    path: Array((prefix + name).utf8),
+                    version: "\(entry.status.size.rawValue) \(entry.status.modified.rawValue)",
+                    changed: entry.changed
+                )
+                (file.isEmpty, file.isShared, file.marked) = (entry.status.size == .zero, isShared, marked)
+                add(file, size: entry.status.size, to: &walk) { folder.isBeingWritten(name) }
+            } else if entry.status.kind == .folder, depth < Self.depthLimit {
+                do {
+                    let inner = try OpenFolder(name, in: folder)
+                    guard walk.device == nil || inner.device == walk.device else {
+                        walk.listing.summary.skipped += 1
+                        continue
+                    }
+                    try visit(inner, at: "\(prefix)\(name)/", marked: marked, depth: depth + 1, &walk)
+                } catch let error as SystemError where [EACCES, ENOENT, ENOTDIR, ELOOP].contains(error.code) {
+                    walk.listing.summary.skipped += 1
+                }
+            } else {
+                walk.listing.summary.skipped += 1
+            }
+        }
+    }
+
+    private func add(_ file: SettlingFiles.File, size: ByteCount, to walk: inout Walk, isOpen: () -> Bool) {
+        guard marker == nil || file.marked != nil else { return walk.listing.addUnfinished(settlingIn: nil) }
+        let closed = memory.withLock { $0.closings[file.path] }
+        if let delay = walk.files.delay(of: file, closed: closed, now: WallClock.now(), isOpen: isOpen) {
+            return walk.listing.addUnfinished(settlingIn: delay)
+        }
+        let (name, arrived) = (String(decoding: file.path, as: UTF8.self), max(file.changed, file.marked ?? .epoch))
+        walk.listing.objects.append(SourceObject(name: name, version: file.version, size: size, arrived: arrived))
+    }
+
+    /// Before the folder is read, so that no file arrives unnoticed in between.
+    private func addToWatch(_ folder: OpenFolder, at prefix: String) {
+        guard let watch = memory.withLock({ $0.watched.count < Self.watchLimit ? $0.watch : nil }),
+            let number = watch.add(folder)
+        else { return }
+        memory.withLock { if $0.watch === watch { $0.watched[number] = prefix } }
+    }
+}

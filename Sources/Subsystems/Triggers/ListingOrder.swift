@@ -1,0 +1,48 @@
+import AccessRules
+import Functions
+import JobModel
+
+/// What a node needs to know to list the source of one function.
+struct ListingOrder: Sendable, Codable {
+    var function: JobID
+    var owner: UserID
+    /// Nil for an owner who may use any path.
+    var account: Account?
+    var trigger: FunctionTrigger
+}
+
+/// The result of a listing.
+struct SourceListing: Sendable {
+    /// The most entries that one listing looks at.
+    static let entryLimit = 1_000_000
+
+    var objects: [SourceObject] = []
+    var summary = ListingSummary()
+
+    /// Counts an unfinished object; `delay` is nil if only its writer can finish it.
+    mutating func addUnfinished(settlingIn delay: Duration?) {
+        summary.unfinished += 1
+        if let delay { summary.settlesIn = min(summary.settlesIn ?? delay, delay) }
+    }
+
+    /// Whether a name is hidden, or one that programs use until a transfer is complete.
+    static func isTemporary(_ name: some StringProtocol) -> Bool {
+        let bytes = name.utf8
+        return bytes.first == UInt8(ascii: ".") || bytes.starts(with: "~$".utf8)
+            || temporarySuffixes.contains { bytes.suffix($0.count).elementsEqual($0) }
+    }
+
+    private static let temporarySuffixes = ["~", ".tmp", ".TMP", ".part", ".partial", ".filepart", ".crdownload"]
+        .map { Array($0.utf8) }
+}
+
+/// Why a source cannot be listed; it never names a file.
+struct ListingError: Error, CustomStringConvertible {
+    let description: String
+
+    init(_ description: String) { self.description = description }
+
+    static let tooMany = ListingError(
+        "the source has more than \(SourceListing.entryLimit) entries; move or delete those that have been processed"
+    )
+}

@@ -1,0 +1,99 @@
+import AccessRules
+import Files
+import Functions
+import HTTPClient
+import JobModel
+import LinuxSystem
+import Synchronization
+
+/// Lists and watches sources from this node.
+final class LocalSources: Sendable {
+    private enum Source {
+        case folder(FolderSource)
+        case storage(StoragePlace)
+        case orthanc(OrthancSource)
+    }
+
+    private struct Entry {
+        var trigger: FunctionTrigger
+        var source: Source
+        var used = ContinuousClock.now
+    }
+
+    private static let timeLimit = Duration.seconds(600)
+    /// What is remembered of a source is dropped when it was not listed for this long after its interval.
+    private static let memoryTime = Duration.seconds(3600)
+
+    private let http: any HTTPClient
+    private let open: @Sendable (String, SecurityContext?) throws -> HeldFile?
+    private let entries = Mutex<[JobID: Entry]>([:])
+
+    /// `open` refuses folders that the owner may not use.
+    init(http: any HTTPClient, open: @escaping @Sendable (String, SecurityContext?) throws -> HeldFile?) {
+        (self.http, self.open) = (http, open)
+    }
+
+    func list(_ order: ListingOrder, login: [UInt8], under context: SecurityContext?) async throws -> SourceListing {
+        try await withThrowingTaskGroup { group in
+            group.addTask(name: "trigger.list") { [self] in
+                switch source(of: order) {
+                case .folder(let folder):
+                    try await folder.list(as: context?.account) { try self.open(order.trigger.folder ?? "", context) }
+                case .storage(let place):
+                    try await list(BucketListing(of: place, secret: login, named: order.trigger.login ?? ""))
+                case .orthanc(let server): try await server.list(login: login)
+                }
+            }
+            group.addTask(name: "trigger.limit") {
+                try await Task.sleep(for: Self.timeLimit)
+                throw ListingError("the listing took longer than \(Self.timeLimit.text); check the storage")
+            }
+            defer { group.cancelAll() }
+            guard let listing = try await group.next() else { throw CancellationError() }
+            return listing
+        }
+    }
+
+    /// Returns at once for a source without events.
+    func watch(_ order: ListingOrder, hint: @escaping @Sendable () -> Void) async {
+        if case .folder(let folder) = source(of: order) { await folder.watch(hint) }
+    }
+
+    private func list(_ bucket: BucketListing) async throws -> SourceListing {
+        var (bucket, listing, count) = (bucket, SourceListing(), 0)
+        while let page = try await bucket.next(through: http) {
+            count += max(1, page.count)
+            guard count <= SourceListing.entryLimit else { throw ListingError.tooMany }
+            for object in page {
+                let parts = object?.name.unicodeScalars.split(separator: "/", omittingEmptySubsequences: false) ?? []
+                // A key that ends with a slash stands for a folder.
+                if parts.last?.isEmpty == true || parts.contains(where: { SourceListing.isTemporary(Substring($0)) }) {
+                    continue
+                }
+                if let object, FunctionCall.Input.isName(object.name) {
+                    listing.objects.append(object)
+                } else {
+                    listing.summary.skipped += 1
+                }
+            }
+        }
+        return listing
+    }
+
+    private func source(of order: ListingOrder) -> Source {
+        entries.withLock { entries in
+            let now = ContinuousClock.now
+            entries[order.function]?.used = now
+            entries = entries.filter { $1.used + $1.trigger.interval + Self.memoryTime > now }
+            if let entry = entries[order.function], entry.trigger == order.trigger { return entry.source }
+            let source: Source =
+                switch order.trigger.source {
+                case .folder(let path): .folder(FolderSource(path, of: order.trigger))
+                case .storage(let place): .storage(place)
+                case .dicom(let url): .orthanc(OrthancSource(url: url, http: http))
+                }
+            entries[order.function] = Entry(trigger: order.trigger, source: source)
+            return source
+        }
+    }
+}

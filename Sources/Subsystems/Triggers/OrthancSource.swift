@@ -1,0 +1,102 @@
+import FoundationEssentials
+import Functions
+import HTTPClient
+import JobModel
+
+/// The studies of an Orthanc server; the version of a study is its number of images.
+///
+/// It lists studies instead of following `StableStudy`, which Orthanc omits for a study that it received just before a
+/// restart. Of Orthanc's answers it reads no tag, and so no patient's name.
+actor OrthancSource {
+    private struct Study: Decodable {
+        var id: String
+        var isStable: Bool
+        /// Such as `20261121T090000`, in UTC.
+        var lastUpdate: String
+
+        enum CodingKeys: String, CodingKey { case id = "ID", isStable = "IsStable", lastUpdate = "LastUpdate" }
+    }
+
+    private struct Statistics: Decodable {
+        var images: Int
+        enum CodingKeys: String, CodingKey { case images = "CountInstances" }
+    }
+
+    private struct Changes: Decodable {
+        var last: Int64
+        enum CodingKeys: String, CodingKey { case last = "Last" }
+    }
+
+    private static let pageSize = 200
+    /// How long a listing is reused while Orthanc reports no change; it reports no deletions.
+    private static let reuseLimit = Duration.seconds(300)
+
+    private let url: String
+    private let http: any HTTPClient
+    /// By the study's ID; counting takes a request of its own.
+    private var counts: [String: (lastUpdate: String, images: Int)] = [:]
+    private var previous: (change: Int64, until: ContinuousClock.Instant, listing: SourceListing)?
+
+    init(url: String, http: any HTTPClient) { (self.url, self.http) = (url, http) }
+
+    func list(login: [UInt8]) async throws -> SourceListing {
+        let login = login.isEmpty ? nil : String(decoding: login.prefix { $0 != 10 && $0 != 13 }, as: UTF8.self)
+        guard let change = try await get(Changes.self, "changes?last", login)?.last else { throw notOrthanc }
+        if let previous, previous.change == change, previous.until > .now { return previous.listing }
+        var (listing, seen) = (SourceListing(), Set<String>())
+        for first in stride(from: 0, through: SourceListing.entryLimit, by: Self.pageSize) {
+            let query = "studies?expand&since=\(first)&limit=\(Self.pageSize)"
+            guard let studies = try await get([Study].self, query, login) else { throw notOrthanc }
+            for study in studies where seen.insert(study.id).inserted { try await add(study, to: &listing, login) }
+            guard studies.count < Self.pageSize else { continue }
+            counts = counts.filter { seen.contains($0.key) }
+            previous = listing.summary.unfinished == 0 ? (change, .now + Self.reuseLimit, listing) : nil
+            return listing
+        }
+        throw ListingError.tooMany
+    }
+
+    private func add(_ study: Study, to listing: inout SourceListing, _ login: String?) async throws {
+        // The ID becomes part of URLs and paths.
+        let isID = (1...64).contains(study.id.utf8.count) && study.id.utf8.allSatisfy("0123456789abcdef-".utf8.contains)
+        guard isID, let arrived = Self.time(study.lastUpdate) else { return listing.summary.skipped += 1 }
+        guard study.isStable else {
+            counts[study.id] = nil
+            return listing.addUnfinished(settlingIn: nil)
+        }
+        if counts[study.id]?.lastUpdate != study.lastUpdate {
+            // Asked again afterwards, since a late image may have arrived while the images were counted.
+            guard let statistics = try await get(Statistics.self, "studies/\(study.id)/statistics", login),
+                let again = try await get(Study.self, "studies/\(study.id)", login), again.isStable,
+                again.lastUpdate == study.lastUpdate
+            else { return listing.addUnfinished(settlingIn: nil) }
+            counts[study.id] = (study.lastUpdate, statistics.images)
+        }
+        let version = String(counts[study.id]?.images ?? 0)
+        listing.objects.append(SourceObject(name: study.id, version: version, size: .zero, arrived: arrived))
+    }
+
+    private static func time(_ text: String) -> Timestamp? {
+        let digits = Array(text.utf8)
+        guard digits.count >= 15 else { return nil }
+        let parts = [0..<4, 4..<6, 6..<8, 9..<11, 11..<13, 13..<15].map { String(decoding: digits[$0], as: UTF8.self) }
+        return Timestamp(text: "\(parts[..<3].joined(separator: "-"))T\(parts[3...].joined(separator: ":"))Z")
+    }
+
+    private var notOrthanc: ListingError {
+        ListingError("\(url) does not answer as Orthanc does; give the address of its REST API, not the DICOM port")
+    }
+
+    /// Nil for what does not exist, such as a study that was just deleted.
+    private func get<Value: Decodable>(_ type: Value.Type, _ path: String, _ login: String?) async throws -> Value? {
+        var request = HTTPRequest("GET", "\(url)/\(path)")
+        request.login = login
+        let answer = try await http.send(request)
+        if answer.status == 404 { return nil }
+        guard answer.isSuccess else {
+            let remedy = [401, 403].contains(answer.status) ? "; name a secret with USER:PASSWORD in `login`" : ""
+            throw ListingError("Orthanc answered with status \(answer.status)\(remedy)")
+        }
+        do { return try JSONDecoder().decode(type, from: Data(answer.body)) } catch { throw notOrthanc }
+    }
+}

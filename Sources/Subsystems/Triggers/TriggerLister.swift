@@ -1,0 +1,222 @@
+package import ClusterState
+import ControlMessages
+import FoundationEssentials
+package import Functions
+import HTTPClient
+package import JobModel
+package import Jobs
+import LinuxSystem
+import Methods
+package import Peers
+import Placement
+package import Replication
+package import Secrets
+import Storage
+package import SubsystemCore
+import SwiftProtobuf
+import Synchronization
+import Transport
+
+/// Lists a function's source on a node that may run its calls.
+package final class TriggerLister: TriggerSource {
+    /// How many nodes are tried when one cannot be reached.
+    private static let attemptLimit = 3
+    /// Objects in one message, which must fit a frame with names of 1 KiB.
+    private static let pageSize = 500
+    /// How often a watch checks that its node is still the one that lists.
+    private static let watchPeriod = Duration.seconds(10)
+
+    private let node: NodeID
+    private let replica: Replica
+    private let link: any PeerLink
+    private let secrets: SecretKeeper
+    private let local: LocalSources
+
+    /// `host` is nil where containers are not real, and no path is refused.
+    package init(node: NodeID, replica: Replica, link: any PeerLink, secrets: SecretKeeper, host: SystemContainerHost?)
+    {
+        (self.node, self.replica, self.link, self.secrets) = (node, replica, link, secrets)
+        local = LocalSources(http: CurlClient(threadLimit: 16)) { path, context in
+            if let host { try host.openFolder(path, under: context) } else { try? HeldFile(path) }
+        }
+    }
+
+    package func list(_ function: JobRecord, page: ([SourceObject]) -> Void) async throws -> ListingSummary {
+        guard let order = ListingOrder(function) else { return ListingSummary() }
+        var login: [UInt8] = []
+        if let name = order.trigger.login { login = try await secrets.secret(name, of: order.owner) }
+        var failure = ListingError("no active node meets the function's constraints, so its source cannot be listed")
+        for lister in listers(of: function, in: await replica.state).prefix(Self.attemptLimit) {
+            do {
+                let listing = lister == node ? try await list(order, login) : try await list(order, login, on: lister)
+                page(listing.objects)
+                return listing.summary
+            } catch let error as RPCFailure {
+                failure = ListingError("node \(lister): \(error.message)")
+                guard error.code == .unavailable else { break }
+            }
+        }
+        throw failure
+    }
+
+    package func watch(_ function: JobRecord, hint: @escaping @Sendable () -> Void) async {
+        guard let order = ListingOrder(function), order.trigger.folder != nil,
+            let lister = listers(of: function, in: await replica.state).first
+        else { return }
+        await withTaskGroup { group in
+            group.addTask(name: "trigger.watch") { [self] in
+                guard lister != node else { return await local.watch(order, hint: hint) }
+                guard var request = try? WireTriggerListRequest(order) else { return }
+                request.watch = true
+                try? await link.stream(.triggerList, request, from: lister) { _ in hint() }
+            }
+            group.addTask(name: "trigger.watch.node") { [self] in
+                while (try? await Ticker.wait(Self.watchPeriod)) != nil,
+                    listers(of: function, in: await replica.state).first == lister
+                {}
+            }
+            await group.next()
+            group.cancelAll()
+        }
+    }
+
+    /// The nodes that may list, the best first: one that takes jobs, that stays, and that is this one.
+    private func listers(of function: JobRecord, in state: ClusterState) -> [NodeID] {
+        guard !state.isSingleNode else { return [node] }
+        let specification = function.specification
+        let allowed = state.nodes.filter { record in
+            record.state == .active && specification.terms.queue.map(record.serves) != false
+                && UnschedulableReason.constraint(
+                    of: specification.constraints,
+                    on: record.node,
+                    site: record.site,
+                    role: record.role,
+                    labels: record.allLabels
+                ) == nil
+        }
+        // While all its machines are off, only a listing can make autoscaling start one.
+        if allowed.isEmpty, !state.machines.classes.isEmpty { return [node] }
+        func rank(_ record: NodeRecord) -> Int {
+            (record.takesJobs ? 0 : 4) + (record.machineRank == nil ? 0 : 2) + (record.node == node ? 0 : 1)
+        }
+        return allowed.sorted { (rank($0), $0.node) < (rank($1), $1.node) }.map(\.node)
+    }
+
+    private func list(_ order: ListingOrder, _ login: [UInt8]) async throws -> SourceListing {
+        let access = await replica.state.access
+        let context = order.account.map { access.securityContext(of: order.owner, boundTo: $0) }
+        do { return try await local.list(order, login: login, under: context) } catch {
+            try Task.checkCancellation()
+            throw RPCFailure(.conflict, "\(error)")
+        }
+    }
+
+    private func list(_ order: ListingOrder, _ login: [UInt8], on lister: NodeID) async throws -> SourceListing {
+        var request = try WireTriggerListRequest(order)
+        request.login = Data(login)
+        let received = ReceivedListing()
+        try await link.stream(.triggerList, request, from: lister) { try received.add($0) }
+        return received.listing.withLock { $0 }
+    }
+
+    fileprivate func answer(_ request: WireTriggerListRequest, _ replies: Replies<WireTriggerListReply>) async throws {
+        let caller = try replies.call.request.callingNode()
+        guard await replica.votes(caller) else {
+            throw RPCFailure(
+                .forbidden,
+                "node \(caller) is not a voter, and only a leader lists the sources of triggers"
+            )
+        }
+        guard let order = try? StateCoding.decode(ListingOrder.self, from: Array(request.order)) else {
+            throw RPCFailure(.invalid, "this agent cannot read the trigger; upgrade it")
+        }
+        if request.watch { return try await sendEvents(of: order, to: replies) }
+        let listing = try await list(order, Array(request.login))
+        for first in stride(from: 0, to: listing.objects.count, by: Self.pageSize) {
+            let objects = listing.objects[first...].prefix(Self.pageSize).map(WireTriggerObject.init)
+            try await replies.send(.with { $0.objects = objects })
+        }
+        var last = WireTriggerListReply()
+        (last.unfinished, last.skipped) = (UInt64(listing.summary.unfinished), UInt64(listing.summary.skipped))
+        if let delay = listing.summary.settlesIn { last.settlesInSeconds = delay.inSeconds }
+        try await replies.send(last)
+    }
+
+    private func sendEvents(of order: ListingOrder, to replies: Replies<WireTriggerListReply>) async throws {
+        let (events, continuation) = AsyncStream<Void>.makeStream(bufferingPolicy: .bufferingNewest(1))
+        try await withThrowingDiscardingTaskGroup { group in
+            group.addTask(name: "trigger.watch") { [local] in
+                await local.watch(order) { continuation.yield() }
+                continuation.finish()
+            }
+            for await _ in events { try await replies.send(WireTriggerListReply()) }
+        }
+    }
+}
+
+/// A listing that arrives from another node.
+private final class ReceivedListing: Sendable {
+    let listing = Mutex(SourceListing())
+
+    func add(_ reply: WireTriggerListReply) throws {
+        try listing.withLock { listing in
+            guard listing.objects.count < SourceListing.entryLimit || reply.objects.isEmpty else {
+                throw ListingError.tooMany
+            }
+            // Names become paths on other nodes, so the word of this one is not enough.
+            listing.objects += reply.objects.filter { FunctionCall.Input.isName($0.name) }.map {
+                SourceObject(
+                    name: $0.name,
+                    version: $0.version,
+                    size: .bytes(max(0, $0.sizeBytes)),
+                    arrived: Timestamp(rawValue: max(0, $0.arrivedUnixNanoseconds))
+                )
+            }
+            listing.summary.unfinished = Int(UInt32(clamping: reply.unfinished))
+            listing.summary.skipped = Int(UInt32(clamping: reply.skipped))
+            let isTimed = reply.hasSettlesInSeconds && (0...1e9).contains(reply.settlesInSeconds)
+            listing.summary.settlesIn = isTimed ? .seconds(reply.settlesInSeconds) : nil
+        }
+    }
+}
+
+extension ListingOrder {
+    fileprivate init?(_ function: JobRecord) {
+        guard let trigger = function.specification.files.trigger else { return nil }
+        self.init(function: function.id, owner: function.submitter, account: function.account, trigger: trigger)
+    }
+}
+
+extension WireTriggerListRequest {
+    fileprivate init(_ order: ListingOrder) throws {
+        self.init()
+        self.order = Data(try StateCoding.encode(order))
+    }
+}
+
+extension WireTriggerObject {
+    fileprivate init(_ object: SourceObject) {
+        self.init()
+        (name, version) = (object.name, object.version)
+        (sizeBytes, arrivedUnixNanoseconds) = (object.size.rawValue, object.arrived.rawValue)
+    }
+}
+
+extension Method<WireTriggerListRequest, WireTriggerListReply> {
+    /// Has a node list or watch the source of a trigger.
+    static let triggerList = Self(
+        .triggerList,
+        place: .here,
+        right: .node,
+        on: .byVoters,
+        flow: .replies,
+        isEndless: { $0.watch }
+    )
+}
+
+extension Subsystem {
+    /// Lists the sources of triggers for the leader.
+    package static func triggers(_ lister: TriggerLister) -> Subsystem {
+        Subsystem("triggers", routes: [Route(streaming: .triggerList, lister.answer)])
+    }
+}

@@ -1,0 +1,147 @@
+internal import CLinux
+package import ClusterModel
+internal import Glibc
+
+/// A folder that is read through its descriptor, so that a link that is swapped in cannot lead out of it.
+package final class OpenFolder {
+    /// One of its entries.
+    package struct Entry {
+        /// Nil if it is not UTF-8.
+        package let name: String?
+        /// A link is not followed.
+        package let status: FileSystem.Status
+        /// When the entry last changed in any way, also by a rename; a user cannot set it.
+        package let changed: Timestamp
+    }
+
+    /// `f_type` of NFS, SMB, CIFS, SMB2, FUSE, Ceph, Lustre, GPFS, BeeGFS, 9P and AFS.
+    private static let sharedTypes: Set<UInt32> = [
+        0x6969, 0x517B, 0xFF53_4D42, 0xFE53_4D42, 0x6573_5546, 0x00C3_6400, 0x0BD0_0BD0, 0x4750_4653, 0x1983_0326,
+        0x0102_1997, 0x5346_414F,
+    ]
+
+    private let descriptor: OwnedDescriptor
+
+    /// Opens a folder with the rights of this thread.
+    package init(_ folder: HeldFile) throws(SystemError) {
+        descriptor = try OwnedDescriptor(opening: folder.path, O_RDONLY | O_DIRECTORY)
+    }
+
+    /// Opens a folder inside another.
+    package init(_ name: String, in parent: OpenFolder) throws(SystemError) {
+        descriptor = try OwnedDescriptor(opening: "\(parent.path)/\(name)", O_RDONLY | O_DIRECTORY | O_NOFOLLOW)
+    }
+
+    var path: String { "/proc/self/fd/\(descriptor.rawValue)" }
+
+    /// Whether other machines write to it, with their own clocks and without events here.
+    package var isShared: Bool {
+        var raw = godwit_file_system()
+        guard unsafe godwit_statfs(path, &raw) == 0 else { return true }
+        return Self.sharedTypes.contains(UInt32(truncatingIfNeeded: raw.type))
+    }
+
+    /// The number of its file system.
+    package var device: UInt64? { FileSystem.status(path, followingLinks: true)?.device }
+
+    /// All entries, in no order; errors name none of them.
+    package func entries(limit: Int) throws(SystemError) -> [Entry] {
+        guard let stream = unsafe opendir(path) else { throw SystemError.last("list a folder", "") }
+        defer { unsafe closedir(stream) }
+        var entries: [Entry] = []
+        while true {
+            errno = 0
+            guard let found = unsafe readdir(stream) else {
+                guard errno == 0 else { throw SystemError.last("list a folder", "") }
+                return entries
+            }
+            guard entries.count < limit else { throw SystemError("list a folder", "", code: E2BIG) }
+            var raw = stat()
+            let (name, failure) = unsafe withUnsafePointer(to: &found.pointee.d_name) {
+                unsafe $0.withMemoryRebound(to: CChar.self, capacity: 256) { name in
+                    let isKnown = unsafe fstatat(descriptor.rawValue, name, &raw, AT_SYMLINK_NOFOLLOW) == 0
+                    let failure = isKnown ? 0 : errno
+                    return (unsafe String(validatingCString: name), failure)
+                }
+            }
+            if failure == ENOENT || failure == ESTALE || name == "." || name == ".." { continue }
+            guard failure == 0 else { throw SystemError("list a folder", "", code: failure) }
+            entries.append(Entry(name: name, status: FileSystem.Status(raw), changed: Timestamp(raw.st_ctim)))
+        }
+    }
+
+    /// Whether a program has a file open for writing; false where the file system cannot tell.
+    ///
+    /// Opening the file also makes NFS refresh what it has cached of its size and times.
+    package func isBeingWritten(_ name: String) -> Bool {
+        do {
+            let file = try OwnedDescriptor(opening: "\(path)/\(name)", O_RDONLY | O_NOFOLLOW | O_NONBLOCK | O_NOCTTY)
+            // NFS refuses every lease for which it has no delegation.
+            return !isShared && godwit_has_writer(file.rawValue) == 1
+        } catch {
+            return error.code == EWOULDBLOCK
+        }
+    }
+}
+
+/// Reports files that were closed or moved into some folders (inotify(7)).
+package final class FolderWatch: Sendable {
+    /// Something that happened in a folder.
+    package struct Event: Sendable {
+        /// What happened.
+        package enum Kind: Sendable {
+            /// A writer closed a file, or a file was moved in.
+            case file
+            /// A folder appeared, or events were lost.
+            case other
+            /// The watched folder is gone.
+            case unwatched
+        }
+
+        /// As ``add(_:)`` gave it.
+        package let folder: Int32
+        package let name: String
+        package let kind: Kind
+    }
+
+    private let events: OwnedDescriptor
+    private let end: OwnedDescriptor
+
+    /// Watches nothing yet.
+    package init() throws(SystemError) {
+        events = OwnedDescriptor(
+            owning: try retrying("watch folders", "") { inotify_init1(Int32(IN_CLOEXEC | IN_NONBLOCK)) }
+        )
+        end = try OwnedDescriptor.event()
+    }
+
+    /// Watches a folder, and gives its number; nil at the kernel's limit.
+    package func add(_ folder: OpenFolder) -> Int32? {
+        let mask = UInt32(IN_CLOSE_WRITE | IN_MOVED_TO | IN_CREATE)
+        let number = unsafe inotify_add_watch(events.rawValue, folder.path, mask)
+        return number < 0 ? nil : number
+    }
+
+    /// Makes ``next()`` return nil.
+    package func stop() { try? end.write([1, 0, 0, 0, 0, 0, 0, 0]) }
+
+    /// Blocks its thread until something has happened.
+    package func next() -> [Event]? {
+        var waits = [events.rawValue, end.rawValue].map { pollfd(fd: $0, events: Int16(POLLIN), revents: 0) }
+        guard unsafe poll(&waits, 2, -1) >= 0 || errno == EINTR, waits[1].revents == 0 else { return nil }
+        var rest = ((try? events.read(upTo: 64 << 10)) ?? [])[...]
+        var found: [Event] = []
+        // Each is the watch, the mask, a cookie, and the length of the padded name that follows.
+        while rest.count >= 16 {
+            let head = unsafe rest.withUnsafeBytes { unsafe $0.loadUnaligned(as: inotify_event.self) }
+            let name = rest.dropFirst(16).prefix(Int(head.len)).prefix { $0 != 0 }
+            rest = rest.dropFirst(16 + Int(head.len))
+            func has(_ flags: Int32) -> Bool { head.mask & UInt32(flags) != 0 }
+            let kind: Event.Kind = has(IN_IGNORED) ? .unwatched : has(IN_ISDIR | IN_Q_OVERFLOW) ? .other : .file
+            // A file that was only created is not finished.
+            if kind == .file, has(IN_CREATE) { continue }
+            found.append(Event(folder: head.wd, name: String(decoding: name, as: UTF8.self), kind: kind))
+        }
+        return found
+    }
+}
