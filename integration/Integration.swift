@@ -26,6 +26,7 @@ let scenarios: [any Scenario.Type] = [
     BackupAndRestore.self, LogsAcrossRestart.self, GatewayInterfaces.self,
     ServiceUpdates.self, ServiceFailures.self, ServiceFeatures.self, ServiceScaling.self,
     ServiceLatency.self, ServiceAutoscaling.self, ServiceBenchmark.self,
+    Isolation.self, IsolationBenchmark.self,
     WebPage.self, WebViews.self,
 ]
 

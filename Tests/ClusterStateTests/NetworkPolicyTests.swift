@@ -119,4 +119,26 @@ struct NetworkPolicyTests {
         let guarded = text.split(separator: "\n").drop { $0 != "set guarded_ip {" }.prefix { $0 != "}" }
         #expect(guarded.joined().contains("192.0.2.1/32"))
     }
+
+    @Test func `Isolated containers begin to talk only within their account`() throws {
+        var plan = try #require(state.networkPlan(of: Self.node))
+        plan.containers = ["lab", "lab", "other"].enumerated().map { number, account in
+            let address = IPv4Address(rawValue: 0x0AD0_1001 + UInt32(number))
+            var placed = PlacedAddress(address: address, node: Self.node, job: JobID(rawValue: "j"), name: "j")
+            (placed.account, placed.isIsolated) = (AccountID(rawValue: account), true)
+            return placed
+        }
+        let machine = Firewall.Machine(interfaces: [], sitePort: 1, tunnelPort: 2, unforwarded: [])
+        let rule = SiteRule(from: .account(AccountID(rawValue: "other")), to: .guests)
+        let asks = Firewall(plan, rules: [rule], expected: [], on: machine).text.split(separator: "\n")
+            .drop { $0 != "chain asks {" }.prefix { $0 != "}" }.filter { $0.hasPrefix("ip saddr { 10.208.16.") }
+        let lab = "{ 10.208.16.1/32, 10.208.16.2/32 }"
+        #expect(
+            asks == [
+                "ip saddr \(lab) ip daddr \(lab) accept",
+                "ip saddr { 10.208.16.3/32 } ip daddr { 10.208.8.0/21 } accept",
+            ]
+        )
+        #expect(NetworkPolicyCommand.addSiteRule(rule, by: Self.ada, time: .epoch).requiredVersion == 10)
+    }
 }

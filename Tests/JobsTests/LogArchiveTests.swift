@@ -134,4 +134,18 @@ struct LogArchiveTests {
         try archive.remove(job)
         try archive.keep("\(folder)/nothing-there", of: key(2))
     }
+
+    @Test func `A user's oldest logs give way to the newest, also after a restart, and nobody else's`() throws {
+        defer { clean() }
+        let other = ContainerKey(job: JobID(rawValue: "job2aaaaaaaa"), incarnation: Incarnation(rawValue: 1))
+        let line = String(repeating: "x", count: 1000)
+        for (number, (key, user)) in [(other, "bo"), (key(1), "ada"), (key(2), "ada")].enumerated() {
+            try archive.keep(try makeLogs(number, [line]), of: key)
+            try LogQuota(archive, limit: .bytes(1500)).charge(key, to: UserID(rawValue: user))
+        }
+        let files = try [other, key(1), key(2)].map {
+            try FileManager.default.contentsOfDirectory(atPath: "\(archive.folder)/\($0.job)/\($0.incarnation)")
+        }
+        #expect(files == [["0000000001.log"], ["0000000002.log"], ["0000000001.log"]])
+    }
 }

@@ -73,6 +73,28 @@ def unix_user(setting: Setting) -> None:
     job.expect_limits()
 
 
+def isolated(setting: Setting) -> None:
+    """A user's job has its own user and network namespaces, also after a restore, and can be entered."""
+    node = setting.cluster()
+    node.run(
+        f"tar -cf busybox.tar -C {ROOTFS} .; rm -f bob.pem; godwit ca issue --user bob --role submit --out bob.pem"
+    )
+    job = setting.submit("bob", options="--identity bob.pem", image={"rootfsArchive": "./busybox.tar"})
+
+    def expect_isolated() -> None:
+        process = job.process()
+        found = process.node.run(f"ps -o uid=,netns= -p {process.number}; ps -o netns= -p 1").split()
+        expect_equal("the job's user", found[0], str(0x7000_0000))
+        expect(found[1] != found[2], "the job shares the node's network")
+        expect_equal("the owner of the image", job.command("exec", "stat -c %u /bin/busybox"), "0")
+
+    job.expect_counting()
+    expect_isolated()
+    job.checkpoint_and_restore()
+    expect_isolated()
+    job.expect_limits()
+
+
 def exec_environment(setting: Setting) -> None:
     """`job exec` inherits neither the unit's umask nor its environment variables."""
     setting.cluster()

@@ -34,6 +34,7 @@ ON_BOTH_RELEASES = (
     job_checks.deadline,
     job_checks.restore,
     job_checks.unix_user,
+    job_checks.isolated,
     job_checks.exec_environment,
     job_checks.restart,
     job_checks.reboot,

@@ -26,7 +26,7 @@ extension JobKey {
         .optionalField(\.container.sharedMemory, .memory),
         JobKey("resources.disk", "storage, at least `1MiB`", default: "none").since(9)
             .help(
-                "disk space reserved on the node; it is not enforced as a limit"
+                "disk space reserved on the node; a limit too if the job is isolated"
             )
             .optionalField(\.container.disk, .memory),
         JobKey("resources.gpus", "0 to 64, or the keys below", default: "0").help("whole GPU devices")

@@ -26,7 +26,8 @@ extension ContainerRuntime {
             adopted.append(try await adopt(ContainerID(rawValue: name), holding: held, dumpsEnd: dumpsEnd))
         }
         await removeStrayNetworks(besides: Set(names))
-        removeStrayStages(besides: Set(names))
+        let known = Set(names.map { networkPrefix + $0 })
+        Mounts.removeShiftedStages { $0.hasPrefix(networkPrefix) && !known.contains($0) }
         return adopted
     }
 

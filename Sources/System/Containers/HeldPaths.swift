@@ -85,16 +85,7 @@ struct MountStage {
         return target
     }
 
-    /// Takes the mounts off, and deletes nothing but empty mount points.
-    func clear() {
-        for name in (try? FileSystem.list(path)) ?? [] {
-            let target = "\(path)/\(name)"
-            // Unmounting a shared one would take the node's own mounts below its source along.
-            if (try? Mounts.makePrivate(target)) != nil { try? Mounts.unmount(target, isLazy: true) }
-            _ = unsafe remove(target)
-        }
-        _ = unsafe rmdir(path)
-    }
+    func clear() { Mounts.removeMountPoints(in: path) }
 }
 
 extension ContainerRuntime {

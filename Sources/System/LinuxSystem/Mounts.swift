@@ -5,6 +5,8 @@ internal import ResourceSamples
 
 /// Mounting and unmounting; needs CAP_SYS_ADMIN.
 package enum Mounts {
+    /// Has the folders `NAME.root` and `NAME.sources` of each container with a user namespace.
+    package static let shiftedStages = "/run/godwit-mounts"
     /// The kernel takes the options of mount(2) in one page.
     private static let optionLimit = 4095
 
@@ -105,6 +107,25 @@ package enum Mounts {
         }
         for place in mounts.map(\.mountPoint).reversed() where place == folder || place.hasPrefix("\(folder)/") {
             try unmount(place, isLazy: true)
+        }
+    }
+
+    /// Takes off what is mounted directly in a folder and removes that, deleting nothing but empty mount points.
+    package static func removeMountPoints(in folder: String) {
+        for name in (try? FileSystem.list(folder)) ?? [] {
+            let target = "\(folder)/\(name)"
+            // Unmounting a shared one would take the node's own mounts below its source along.
+            if (try? makePrivate(target)) != nil { try? unmount(target, isLazy: true) }
+            _ = unsafe remove(target)
+        }
+        _ = unsafe rmdir(folder)
+    }
+
+    /// Removes the mounts in ``shiftedStages`` of the containers that `isGone` picks by their network namespaces' names.
+    package static func removeShiftedStages(where isGone: (String) -> Bool) {
+        for name in (try? FileSystem.list(shiftedStages)) ?? []
+        where isGone(name.split(separator: ".").dropLast().joined(separator: ".")) {
+            removeMountPoints(in: "\(shiftedStages)/\(name)")
         }
     }
 

@@ -25,8 +25,8 @@ struct SiteRuleAdd: GodwitCommand {
         commandName: "add",
         abstract: "Add a rule that allows or denies new connections; replies always pass.",
         discussion: """
-            The source and destination are each containers, vpn, site:NAME, vpn:NAME, job:[USER/]NAME, a network or an \
-            address. `--to names` lets a site's resolver query the DNS zone godwit. JSON: SiteRule.
+            The source and destination are each containers, vpn, site:NAME, vpn:NAME, account:NAME, job:[USER/]NAME, \
+            a network or an address. `--to names` lets a site's resolver query the DNS zone godwit. JSON: SiteRule.
             """
     )
 

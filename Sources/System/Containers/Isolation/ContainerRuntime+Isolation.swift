@@ -82,27 +82,17 @@ extension ContainerRuntime {
     /// Where the sources of a container's mounts are while it starts.
     func stage(of id: ContainerID, isShifted: Bool) -> MountStage {
         isShifted
-            ? MountStage(path: "\(Self.shiftedStages)/\(networkPrefix)\(id).sources", group: UserNamespace.firstID)
+            ? MountStage(path: "\(Mounts.shiftedStages)/\(networkPrefix)\(id).sources", group: UserNamespace.firstID)
             : MountStage(path: "\(configuration.runtimeFolder)/mounts/\(id)")
     }
 
     /// Where the root of a container with a user namespace is for as long as it exists; `runc exec` enters it.
     func rootStage(of id: ContainerID) -> MountStage {
-        MountStage(path: "\(Self.shiftedStages)/\(networkPrefix)\(id).root", group: UserNamespace.firstID)
+        MountStage(path: "\(Mounts.shiftedStages)/\(networkPrefix)\(id).root", group: UserNamespace.firstID)
     }
-
-    private static let shiftedStages = "/run/godwit-mounts"
 
     func clearSources(of id: ContainerID) {
         for isShifted in [false, true] { stage(of: id, isShifted: isShifted).clear() }
-    }
-
-    /// Removes the stages of containers that nothing else is left of.
-    func removeStrayStages(besides names: Set<String>) {
-        for name in (try? FileSystem.list(Self.shiftedStages)) ?? [] where name.hasPrefix(networkPrefix) {
-            let id = name.dropFirst(networkPrefix.count).split(separator: ".").dropLast().joined(separator: ".")
-            if !names.contains(id) { MountStage(path: "\(Self.shiftedStages)/\(name)").clear() }
-        }
     }
 
     /// Lets CRIU read its images from within a user namespace, by a descriptor; the folder above them stays closed.

@@ -83,6 +83,7 @@ extension LocalMachine {
         let containers = (try? FileSystem.list("\(stateFolder)/containers")) ?? []
         let namespaces = containers.map { prefix + $0 }.filter { FileSystem.exists(NetworkNamespace.path($0)) }
         try await LocalNetwork.remove(namespaces: namespaces)
+        Mounts.removeShiftedStages(where: containers.map { prefix + $0 }.contains)
         for place in [folder, memoryFolder] { try Mounts.unmountAll(within: place) }
         try FileSystem.removeAll(memoryFolder)
         for name in try FileSystem.list(folder) where name != Self.recordName {

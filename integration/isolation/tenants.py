@@ -1,0 +1,83 @@
+"""Users with the role `submit`, and their jobs."""
+
+import json
+import subprocess
+import tarfile
+from pathlib import Path
+from typing import Any
+
+from cluster import Cluster
+from expectations import eventually, expect
+
+PORT = 8080
+
+
+def image(cluster: Cluster) -> str:
+    """An archive with `web` and `tenant`. It is uploaded, so its users need no Unix user."""
+    archive = cluster.folder / "tenant.tar"
+    if not archive.exists():
+        source = Path(__file__).parent / "../workloads/tenant.c"
+        subprocess.run(["cc", "-O1", "-static", "-Wl,-w", "-o", cluster.root / "tenant", source], check=True)
+        with tarfile.open(archive, "w") as packed:
+            for name in ("web", "tenant"):
+                packed.add(cluster.root / name, name)
+    return str(archive)
+
+
+def document(cluster: Cluster, name: str, *command: object, **keys: Any) -> str:
+    words = [str(word) for word in command] or ["/web", "serve"]
+    plain = {"name": name, "image": {"rootfsArchive": image(cluster)}, "command": words, "env": {"PORT": str(PORT)}}
+    return json.dumps(plain | {"resources": {"cpus": 0.1}} | keys)
+
+
+class Job:
+    """A job of one user, by default a web server."""
+
+    def __init__(self, cluster: Cluster, user: str, name: str, *command: object, **keys: Any) -> None:
+        self.cluster, self.user, self.name = cluster, user, name
+        text = document(cluster, name, *command, **keys)
+        self.id = json.loads(cluster.godwit("job", "submit", "-", "--output", "json", text=text, user=user))["id"]
+        cluster.jobs.append(self.id)
+
+    def command(self, verb: str, *words: object) -> str:
+        return self.cluster.godwit("job", verb, self.id, *words, user=self.user)
+
+    def summary(self) -> dict[str, Any]:
+        return json.loads(self.command("show", "--output", "json"))["job"]
+
+    def await_state(self, state: str) -> dict[str, Any]:
+        def reached() -> dict[str, Any]:
+            summary = self.summary()
+            expect(summary["state"] == state, f"it is {summary['state']}: {summary.get('message')}")
+            return summary
+
+        return eventually(f"the state {state} of {self.name}", reached)
+
+    @property
+    def address(self) -> str:
+        return self.await_state("running")["address"].partition("/")[0]
+
+    def attempt(self, *words: object) -> str | None:
+        """Runs `tenant` in its container; None if that could not do it."""
+        done = self.cluster.attempt("job", "exec", self.id, "--", "/tenant", *words, user=self.user)
+        expect(
+            done.returncode in (0, 1) and not done.stderr, f"`job exec` exited with {done.returncode}: {done.stderr}"
+        )
+        return done.stdout.strip() if done.returncode == 0 else None
+
+    def reaches(self, address: str, port: int = PORT) -> bool:
+        return self.attempt("connect", address, port) is not None
+
+    def await_reaching(self, address: str, port: int = PORT) -> None:
+        eventually(f"a connection from {self.name} of {self.user} to {address}", lambda: self.reaches(address, port))
+
+    def answer(self) -> dict[str, Any]:
+        """Of its own server, through its loopback interface."""
+        return eventually("an answer", lambda: json.loads(self.command("exec", "--", "/web", "get", "127.0.0.1", PORT)))
+
+    def node_user(self) -> int:
+        """As whom the node's kernel runs its first process."""
+        summary = self.await_state("running")
+        folder = self.cluster.folder / summary["node"] / f"state/containers/{self.id}-{summary['incarnation']}"
+        process = (folder / "init").read_text().split()[1]
+        return int(Path(f"/proc/{process}/status").read_text().partition("Uid:")[2].split()[0])
