@@ -3,7 +3,7 @@ import Testing
 
 @testable import TLS
 
-/// The key of an invitation opens a connection, as its holder and as nobody else.
+/// The key of an invitation or token opens a connection, as its holder and as nobody else.
 struct TokenKeyTests {
     private let cluster: Cluster
     private let key: TokenKey
@@ -62,6 +62,54 @@ struct TokenKeyTests {
         #expect(throws: TLSError.self) { try leader.signer(of: [1, 2, 4], signature) }
         list.bind(invitations: [])
         #expect(throws: TLSError.self) { try leader.signer(of: [1, 2, 3], signature) }
+    }
+
+    private func user(_ name: String, _ right: UserRight) -> PeerIdentity {
+        .user(cluster: cluster.authority.cluster, user: UserID(rawValue: name), right: right)
+    }
+
+    private func register(_ change: (inout RegisteredUsers) -> Void) {
+        var users = RegisteredUsers()
+        change(&users)
+        list.bind(users: users)
+    }
+
+    @Test func `A registered key has the cluster's role, and only under its user's name`() throws {
+        register { $0.keys[key.hash] = user("bo", .read) }
+        let claim = try key.bundle(as: user("bo", .admin))
+        #expect(try admitted(claim) == user("bo", .read))
+        #expect(try admitted(key.bundle(as: user("eve", .read))) == nil)
+        #expect(try admitted(TokenKey.random().bundle(as: user("bo", .read))) == nil)
+        let signature = try TLSContext(.client, claim).sign([1])
+        let leader = try TLSContext(.server, cluster.node, revocations: list)
+        #expect(try leader.signer(of: [1], signature) == user("bo", .read))
+
+        let connected = try list.summary(of: claim.certificate, issuer: nil, anchor: nil)
+        #expect(!list.revokes(connected))
+        register { _ in }
+        #expect(try admitted(claim) == nil && list.revokes(connected))
+        #expect(throws: TLSError.self) { try leader.signer(of: [1], signature) }
+        #expect(throws: TLSError.self) { try list.summary(of: claim.certificate, issuer: nil, anchor: nil) }
+    }
+
+    @Test func `A key is good after an earlier revocation of its user`() throws {
+        list.replace(with: [.identity(user("bo", .read).uri, issuedUntil: thisSecond)])
+        register { $0.keys[key.hash] = user("bo", .read) }
+        #expect(try admitted(key.bundle(as: user("bo", .read))) == user("bo", .read))
+    }
+
+    @Test func `The certificate of a disabled user is refused`() throws {
+        register { $0.disabled = [UserID(rawValue: cluster.user.identity.commonName)] }
+        #expect(try admitted(cluster.user) == nil)
+    }
+
+    @Test func `A visitor is admitted only while there is a provider, and only as a visitor`() throws {
+        let stranger = try TokenKey.random()
+        let visitor = try stranger.bundle(as: .invitee(cluster: cluster.authority.cluster, invitation: .login))
+        #expect(try admitted(visitor) == nil)
+        register { $0.admitsVisitors = true }
+        #expect(try admitted(visitor)?.isVisitor == true)
+        #expect(try admitted(stranger.bundle(as: user("login", .read))) == nil)
     }
 
     @Test func `Only a root CA vouches for an invited user`() throws {

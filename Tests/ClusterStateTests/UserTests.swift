@@ -1,0 +1,234 @@
+import ClusterState
+import Foundation
+import JobModel
+import Testing
+
+/// Keys end when they should, and a login gets what the mappings say and nothing else.
+struct UserTests {
+    private static let issuer = "https://sso.example.org"
+    private static let bo = UserID(rawValue: "bo-lab")
+    private static let physics = AccountID(rawValue: "physics")
+    private var bench = Bench()
+    private var provider = LoginProvider(name: "lab", issuer: issuer, clientID: "godwit")
+    private var count = 0
+
+    init() {
+        bench.apply(.share(.setAccountShare(ShareAccount(name: Self.physics), by: Bench.user, time: Bench.at(0))))
+        provider.membershipLifetime = .seconds(100_000)
+        provider.mappings = [GroupMapping(group: "physics", role: .submit), GroupMapping(group: "ops", role: .admin)]
+        provider.mappings[0].account = Self.physics
+        configure { _ in }
+    }
+
+    private var users: UserTable { bench.state.users }
+
+    private mutating func configure(_ change: (inout LoginProvider) -> Void) {
+        change(&provider)
+        bench.apply(.user(.setLoginProvider(provider, by: Bench.user, time: Bench.at(0))))
+    }
+
+    private mutating func hash() -> String {
+        count += 1
+        return String(String(repeating: "\(count)f", count: 32).prefix(64))
+    }
+
+    private mutating func login(_ subject: String = "1", groups: [String] = ["physics"], at time: Double = 1) -> Login {
+        var login = Login(
+            issuer: Self.issuer,
+            subject: subject,
+            tokenHash: hash(),
+            tokenExpires: Bench.at(time + 600),
+            keyHash: hash(),
+            time: Bench.at(time)
+        )
+        (login.name, login.email, login.groups) = ("Bo", "bo@example.org", groups)
+        return login
+    }
+
+    @discardableResult
+    private mutating func logIn(
+        _ subject: String = "1",
+        groups: [String] = ["physics"],
+        at time: Double = 1
+    ) -> UserKey? {
+        let login = login(subject, groups: groups, at: time)
+        bench.apply(.user(.logIn(login)))
+        return users.key(hash: login.keyHash, at: login.time)
+    }
+
+    @discardableResult
+    private mutating func token(of user: UserID = bo, _ change: (inout UserKey) -> Void = { _ in }) -> String {
+        var key = UserKey(
+            hash: hash(),
+            kind: .token,
+            user: user,
+            role: .admin,
+            created: Bench.at(2),
+            expires: Bench.at(1e6)
+        )
+        change(&key)
+        bench.apply(.user(.createKey(key)))
+        return key.id
+    }
+
+    private mutating func schedule() -> JobID {
+        var job = Submission(
+            id: Bench.id(1),
+            specification: Bench.specification("nightly") { $0.schedule = .init(when: "R//PT10M") },
+            submitter: Self.bo,
+            time: Bench.at(2)
+        )
+        job.flow = Flow()
+        job.flow?.turns = Turns(due: Bench.at(600), zone: nil)
+        bench.apply(.job(.submit(job)))
+        return job.id
+    }
+
+    private mutating func disable(_ isDisabled: Bool) {
+        bench.apply(.user(.disableUser(Self.bo, isDisabled: isDisabled, by: Bench.user, time: Bench.at(3))))
+    }
+
+    @Test mutating func `Without a mapped group nobody gets in, and only a mapping makes an administrator`() {
+        #expect(logIn(groups: ["admin", "physics/guests", "Physics"]) == nil && users.records.isEmpty)
+        #expect(logIn()?.role == .submit)
+        #expect(logIn(groups: ["physics", "ops"])?.role == .admin)
+    }
+
+    @Test mutating func `A person is an issuer and a subject, whatever the name and the address are`() {
+        #expect(logIn("1")?.user == Self.bo)
+        #expect(logIn("2")?.user.rawValue == "bo2-lab")
+        var renamed = login("1")
+        (renamed.name, renamed.email) = ("ada", "ada@example.org")
+        bench.apply(.user(.logIn(renamed)))
+        #expect(users.key(hash: renamed.keyHash, at: renamed.time)?.user == Self.bo)
+    }
+
+    @Test mutating func `A new user inherits nothing from a local user`() {
+        let account = Account(uid: 1000, gid: 1000)
+        bench.apply(.access(.setAccount(account, user: Self.bo, by: Bench.user, time: Bench.at(0))))
+        let named = ShareAccount(name: AccountID(rawValue: "bo2-lab"))
+        bench.apply(.share(.setAccountShare(named, by: Bench.user, time: Bench.at(0))))
+        #expect(logIn()?.user.rawValue == "bo3-lab")
+    }
+
+    @Test(arguments: ["", "Ada Lovelace", "ada@example.org", "--", "<b>é</b>", String(repeating: "a-", count: 99)])
+    func `Any name from a provider gives a valid user name`(wanted: String) {
+        #expect(
+            provider.userNames(for: wanted).prefix(2).allSatisfy {
+                isLabel($0.rawValue) && $0.rawValue.hasSuffix("-lab")
+            }
+        )
+    }
+
+    @Test mutating func `The first login gives account, quota and Unix user, or nothing at all`() {
+        configure {
+            ($0.unixUsers, $0.setupJob) = (2000...2001, .init(text: "name: a", owner: Bench.user))
+            $0.mappings[0].quota = Quota(jobs: 2)
+        }
+        logIn()
+        #expect(bench.state.shares.account(Self.physics)?.members == [Self.bo])
+        #expect(bench.state.shares.account(AccountID(rawValue: "bo-lab"))?.quota.jobs == 2)
+        #expect(bench.state.access.account(of: Self.bo) == Account(uid: 2000, gid: 2000))
+        #expect(users[Self.bo]?.membership?.setup == .pending)
+        bench.apply(.access(.setAccount(nil, user: Self.bo, by: Bench.user, time: Bench.at(1))))
+        #expect(logIn("2").flatMap { bench.state.access.account(of: $0.user) }?.uid == 2001)
+        let third = login("3")
+        #expect(bench.refusal(.user(.logIn(third)))?.code == .exhausted)
+    }
+
+    @Test mutating func `A Unix ID from a claim must be within the range`() {
+        configure { ($0.unixUsers, $0.uidClaim) = (2000...2999, "uidNumber") }
+        var login = login()
+        for uid: UInt32? in [nil, 0, 3000] {
+            login.uid = uid
+            #expect(bench.refusal(.user(.logIn(login)))?.code == .invalid)
+        }
+        login.uid = 2345
+        bench.apply(.user(.logIn(login)))
+        #expect(bench.state.access.account(of: Self.bo)?.uid == 2345)
+    }
+
+    @Test mutating func `An ID token works once, also after a snapshot`() throws {
+        var login = login()
+        bench.apply(.user(.logIn(login)))
+        bench.apply(.user(.logIn(login)))
+        var restored = try JSONDecoder().decode(ClusterState.self, from: JSONEncoder().encode(bench.state))
+        #expect(restored.users == users)
+        login.keyHash = hash()
+        #expect(restored.apply(.user(.logIn(login))).refusal?.code == .conflict)
+    }
+
+    @Test mutating func `A token's role and accounts fall with its owner's groups`() {
+        logIn(groups: ["physics", "ops"])
+        let id = token()
+        #expect(users.current(id)?.role == .admin)
+        configure { $0.mappings.removeLast() }
+        #expect(users.current(id)?.role == .submit)
+        #expect(logIn(groups: []) == nil && users.current(id) == nil)
+        #expect(bench.state.shares.account(Self.physics)?.members == [])
+        logIn()
+        #expect(users.current(id) == nil)
+    }
+
+    @Test mutating func `A lapse ends tokens and holds schedules until the next login`() {
+        logIn()
+        let (id, job) = (token(), schedule())
+        // Before any leader has said so.
+        #expect(users.keys(at: Bench.at(100_001)).isEmpty)
+        bench.apply(.user(.lapseMemberships(time: Bench.at(100_000))))
+        #expect(bench.state.job(job)?.hold == nil)
+        bench.apply(.user(.lapseMemberships(time: Bench.at(100_001))))
+        #expect(bench.state.job(job)?.hold != nil)
+        logIn(at: 100_002)
+        #expect(bench.state.job(job)?.hold == nil && users.current(id) == nil)
+    }
+
+    @Test mutating func `A disabled user has no keys and gets none`() {
+        logIn()
+        let (id, job) = (token(), schedule())
+        disable(true)
+        #expect(logIn() == nil && users.keys(at: Bench.at(3)).isEmpty && bench.state.job(job)?.hold != nil)
+        disable(false)
+        #expect(users.current(id) == nil && bench.state.job(job)?.hold == nil)
+        #expect(
+            bench.refusal(.user(.disableUser(Bench.user, isDisabled: true, by: Bench.user, time: Bench.at(4)))) != nil
+        )
+    }
+
+    @Test mutating func `A revocation ends the keys that go back to it`() {
+        let ofCertificate = token(of: Bench.user) { $0.origins = [UserKey.Origin(serial: "01f")] }
+        let parent = token(of: Bench.user)
+        let child = token(of: Bench.user) { $0.origins = [.token(id: parent)] }
+        let other = token(of: Bench.user)
+        let serial = Revocation(.certificate(serial: "1f", issuer: "ab"), by: Bench.user, time: Bench.at(3))
+        bench.apply(.trust(.revoke(serial)))
+        #expect(users.current(ofCertificate) == nil && users.current(child) != nil)
+        bench.apply(.user(.revokeKey(id: parent, by: Bench.user, time: Bench.at(3))))
+        #expect(users.keys(at: Bench.at(3)).map(\.id) == [other])
+        bench.apply(
+            .trust(.revoke(Revocation(.identity("spiffe://flock/user/ada"), by: Bench.user, time: Bench.at(4))))
+        )
+        #expect(users.keys(at: Bench.at(3)).isEmpty)
+    }
+
+    @Test mutating func `A link opens one session, and a token none`() throws {
+        let id = token(of: Bench.user) {
+            ($0.kind, $0.expires, $0.sessionExpires) = (.link, Bench.at(300), Bench.at(900))
+        }
+        let other = token(of: Bench.user)
+        let (link, plain) = (try #require(users.current(id)).hash, try #require(users.current(other)).hash)
+        let (first, second) = (hash(), hash())
+        #expect(bench.refusal(.user(.openSession(link: plain, keyHash: first, time: Bench.at(3)))) != nil)
+        #expect(bench.refusal(.user(.openSession(link: link, keyHash: first, time: Bench.at(300)))) != nil)
+        bench.apply(.user(.openSession(link: link, keyHash: first, time: Bench.at(3))))
+        #expect(users.key(hash: first, at: Bench.at(899))?.kind == .session)
+        #expect(bench.refusal(.user(.openSession(link: link, keyHash: second, time: Bench.at(4)))) != nil)
+    }
+
+    @Test mutating func `The oldest login makes room for a new one`() throws {
+        let first = logIn(at: 1)
+        for _ in 0..<UserTable.keyLimitPerUser { logIn(at: 2) }
+        #expect(users.keys(at: Bench.at(2)).count == UserTable.keyLimitPerUser)
+        #expect(users.current(try #require(first).id) == nil)
+    }
+}
