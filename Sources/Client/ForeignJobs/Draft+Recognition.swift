@@ -6,7 +6,7 @@ extension Draft {
     static func scriptKind(of lines: [String]) -> ForeignJob.Kind? {
         func begins(_ starts: String...) -> Bool { lines.contains { line in starts.contains { line.hasPrefix($0) } } }
         let namesInterpreter = lines[0].hasPrefix("#!") && !lines[0].contains("godwit")
-        let looksOwn = begins("image:", "workflow:")
+        let looksOwn = begins("image:", "workflow:", "function:")
         if !namesInterpreter, looksOwn { return nil }
         if begins("#SBATCH") { return .slurm }
         return begins("#PBS") ? .pbs : namesInterpreter && !looksOwn ? .slurm : nil
@@ -31,8 +31,8 @@ extension Draft {
             if kind == .pbs { PBSScript(script).read() } else { SlurmScript(script).read() }
             return kind
         }
-        if begins("image:", "workflow:") { return nil }
-        let isManifest = begins("apiVersion:", "services:")
+        if begins("image:", "workflow:", "function:") { return nil }
+        let isManifest = begins("apiVersion:", "services:", "functions:")
         let kind: ForeignJob.Kind?
         if !isManifest, lines.contains(where: { $0.fields.first == "job" && $0.contains("{") }) {
             NomadJob(draft: self).read(Field(try HCL.read(text), draft: self, ignoresSpelling: true))
@@ -61,7 +61,7 @@ extension Draft {
     private func translate(_ documents: [DocumentNode], isJSON: Bool) -> ForeignJob.Kind? {
         guard let root = documents.first else { return nil }
         func has(_ keys: String) -> Bool { root.pairs.contains { keys.fields.contains($0.key.text) } }
-        if has("image workflow") { return nil }
+        if has("image workflow function") { return nil }
         if has("apiVersion") {
             let fields = documents.map { Field($0, draft: self) }
             if isService {
@@ -72,6 +72,10 @@ extension Draft {
             return .kubernetes
         }
         for other in documents.dropFirst() { remark(other.place.line, "", .documents, "only the first one is read") }
+        if has("functions") {
+            OSCARFunction(draft: self).read(Field(root, draft: self))
+            return .oscar
+        }
         if has("services") {
             ComposeService(draft: self).read(Field(root, draft: self))
             return .compose

@@ -38,6 +38,8 @@ final class Draft {
     /// Which of the file's services is read; nil reads a job.
     var servicePosition: Int?
     var serviceCount = 1
+    /// Whether that service becomes a function.
+    var isFunction = false
     var routes: [(claim: String, node: DocumentNode)] = []
     var awaitedServices: [String] = []
     private var values: [(path: String, node: DocumentNode)] = []
@@ -47,7 +49,7 @@ final class Draft {
     /// What people look for first stands at the top, and the script, which is long, at the end.
     private static let order = JobKey.topLevelNames(
         startingWith: """
-            name service image port instances health liveness route objective update after \
+            name function service image trigger output port instances health liveness route objective update after \
             pull registryLogin user workingDirectory hostname capabilities mounts files secrets resources \
             ulimits timeLimit stop logFile retries checkpoint array schedule notify constraints labels env \
             expandCommand command arguments
@@ -143,12 +145,12 @@ final class Draft {
         let written = name
         name = label(from: written)
         set(
-            isService ? "service" : "name",
+            isFunction ? "function" : isService ? "service" : "name",
             .text(name),
             because: name == written ? nil : "a name has 1 to 63 of a-z, 0-9 and -"
         )
         finishFiles()
-        if isService { finishService() }
+        if isService, !isFunction { finishService() }
         for unused in Set(submitter.volumes.keys).subtracting(usedVolumes).sorted() where serviceCount == 1 {
             remark(0, "--volume " + unused, nil, "the job mounts no volume of this name")
         }

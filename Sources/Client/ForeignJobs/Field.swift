@@ -76,6 +76,19 @@ final class Field {
         return text.flatMap { words[$0.lowercased()] ?? wrong("true or false") }
     }
 
+    /// A quantity of Kubernetes; nil also for 0.
+    var quantity: Double? {
+        let units: [String: Double] = [
+            "": 1, "m": 0.001, "k": 1e3, "M": 1e6, "G": 1e9, "T": 1e12, "Ki": 0x1p10, "Mi": 0x1p20, "Gi": 0x1p30,
+            "Ti": 0x1p40,
+        ]
+        guard let text else { return nil }
+        let suffix = String(text.reversed().prefix(while: \.isLetter).reversed())
+        guard let unit = units[suffix], let number = decimalNumber(String(text.dropLast(suffix.count))), number >= 0
+        else { return wrong("a quantity such as 2, 500m or 512Mi") }
+        return number > 0 ? number * unit : nil
+    }
+
     /// Reports that something else was expected.
     func wrong<Value>(_ expected: String) -> Value? {
         if !isSettled || node.scalar != nil, !draft.problems.suffix(1).contains(where: { $0.path == path }) {

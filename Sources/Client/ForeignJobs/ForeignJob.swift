@@ -11,6 +11,7 @@ package struct ForeignJob: Sendable {
         case chronos = "Chronos job"
         case nomad = "Nomad job"
         case compose = "compose file"
+        case oscar = "function definition file of OSCAR"
     }
 
     /// Reads YAML and JSON, which takes a library that a pure module cannot have.

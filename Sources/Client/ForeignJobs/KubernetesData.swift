@@ -91,8 +91,8 @@ final class KubernetesData {
 
     // MARK: Volumes
 
-    /// Reads all `volumeMounts`; `quantity` reads a size.
-    func read(mounts: [Field], volumes: [Field], quantity: (Field) -> Double?) {
+    /// Reads all `volumeMounts`.
+    func read(mounts: [Field], volumes: [Field]) {
         let named = Dictionary(volumes.map { ($0["name"]?.text ?? "", $0) }) { first, _ in first }
         var parts: [String: [String]] = [:]
         for mount in mounts {
@@ -119,7 +119,7 @@ final class KubernetesData {
                 empty?.settle()
                 // The way in which pods enlarge /dev/shm; without a limit it is as large as their memory, as here.
                 if absolute(target, from: "/") == "/dev/shm", empty?["medium"]?.text == "Memory" {
-                    if let field = empty?["sizeLimit"], let bytes = quantity(field) {
+                    if let field = empty?["sizeLimit"], let bytes = field.quantity {
                         draft.set("resources.sharedMemory", .memory(bytes, at: field.place))
                     }
                 } else if parts[name]?.contains(where: { $0.lies(in: path) || path.lies(in: $0) }) == true {

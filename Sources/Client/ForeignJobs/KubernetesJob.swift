@@ -99,7 +99,7 @@ struct KubernetesJob {
         read(container: container)
         read(pod: pod, container: container)
         let (mounts, volumes) = (container["volumeMounts"]?.elements ?? [], pod["volumes"]?.elements ?? [])
-        data.read(mounts: mounts, volumes: volumes, quantity: quantity)
+        data.read(mounts: mounts, volumes: volumes)
         return data
     }
 
@@ -226,18 +226,18 @@ struct KubernetesJob {
         draft.command = container["command"]?.texts.map(expanded).map(draft.word) ?? []
         draft.arguments = container["args"]?.texts.map(expanded).map(draft.word) ?? []
         let (requests, limits) = (container["resources"]?["requests"], container["resources"]?["limits"])
-        if let field = requests?["cpu"] ?? limits?["cpu"], let count = quantity(field) {
+        if let field = requests?["cpu"] ?? limits?["cpu"], let count = field.quantity {
             draft.requireCPUs(count, at: field.place)
         }
-        if let field = limits?["cpu"], let count = quantity(field) {
+        if let field = limits?["cpu"], let count = field.quantity {
             draft.set("resources.cpuLimit", .cpus(count, at: field.place))
         }
-        if let field = limits?["memory"], let bytes = quantity(field) {
+        if let field = limits?["memory"], let bytes = field.quantity {
             draft.set("resources.memory", .memory(bytes, at: field.place))
         }
         // A request wins; a limit alone is also the request.
         for case let field? in [limits, requests].map({ $0?["ephemeral-storage"] }) {
-            if let bytes = quantity(field) { draft.setDisk(bytes, at: field.place) }
+            if let bytes = field.quantity { draft.setDisk(bytes, at: field.place) }
         }
         limits?["ephemeral-storage"]?.remark(nil, "the limit is not enforced")
         for case let field? in [requests, limits].map({ $0?["nvidia.com/gpu", "amd.com/gpu"] }) {
@@ -302,17 +302,5 @@ struct KubernetesJob {
             }
         }
         return pieces + [.text(result)]
-    }
-
-    private func quantity(_ field: Field) -> Double? {
-        let units: [String: Double] = [
-            "": 1, "m": 0.001, "k": 1e3, "M": 1e6, "G": 1e9, "T": 1e12, "Ki": 0x1p10, "Mi": 0x1p20, "Gi": 0x1p30,
-            "Ti": 0x1p40,
-        ]
-        guard let text = field.text else { return nil }
-        let suffix = String(text.reversed().prefix(while: \.isLetter).reversed())
-        guard let unit = units[suffix], let number = decimalNumber(String(text.dropLast(suffix.count))), number >= 0
-        else { return field.wrong("a quantity such as 2, 500m or 512Mi") }
-        return number > 0 ? number * unit : nil
     }
 }

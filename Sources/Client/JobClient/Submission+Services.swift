@@ -13,17 +13,26 @@ extension Submission {
         allowInfeasible: Bool,
         receive: (WireServiceApplyReply) throws -> Void
     ) async throws {
+        try await applyEach(attaching: isPlan ? .digests : .content, receive: receive) { agent, document in
+            let request = WireServiceApplyRequest.with {
+                ($0.document, $0.allowInfeasible) = (document, allowInfeasible)
+            }
+            return try await agent.call(isPlan ? .servicePlan : .serviceApply, request)
+        }
+    }
+
+    /// Sends each service or function of the file in order, up to the first failure.
+    func applyEach<Reply>(
+        attaching extent: Attachments,
+        receive: (Reply) throws -> Void,
+        send: (any AgentConnection, WireDocument) async throws -> Reply
+    ) async throws {
         for document in try await serviceDocuments() {
             var part = self
             (part.source, part.conversion) = (document, Conversion())
             do {
-                let reply = try await part.ask(attaching: isPlan ? .digests : .content) { document in
-                    let request = WireServiceApplyRequest.with {
-                        ($0.document, $0.allowInfeasible) = (document, allowInfeasible)
-                    }
-                    return try await withConnection {
-                        try await $0.call(isPlan ? .servicePlan : .serviceApply, request)
-                    }
+                let reply = try await part.ask(attaching: extent) { document in
+                    try await withConnection { try await send($0, document) }
                 }
                 try receive(reply)
             } catch let failure as any AgentFailure where failure.rpcFailure.reason.code == .infeasible {

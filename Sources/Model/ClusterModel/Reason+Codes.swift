@@ -12,6 +12,8 @@ extension Reason.Code {
     package static let notifyForbidden = Self(rawValue: "notifyForbidden")
     /// The agent does not know the caller's token or login: it has expired or was revoked.
     package static let keyUnknown = Self(rawValue: "keyUnknown")
+    /// The leader lacks a file of a call, as after a change of leader between the upload and the call.
+    package static let uploadMissing = Self(rawValue: "uploadMissing")
     /// The certificate of the other side has expired.
     package static let certificateExpired = Self(rawValue: "certificateExpired")
 

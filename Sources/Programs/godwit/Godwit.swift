@@ -51,6 +51,7 @@ struct Godwit: ParsableCommand {
             "job": JobGroup.self,
             "run": RunCommand.self,
             "service": ServiceGroup.self,
+            "function": FunctionGroup.self,
             "secret": SecretGroup.self,
             "output": OutputGroup.self,
             "checkpoint": CheckpointGroup.self,

@@ -20,7 +20,7 @@ struct JobConvert: GodwitCommand {
 
     @OptionGroup var document: DocumentArgument
 
-    @Flag(help: "Print the file's services as 'godwit service apply' reads them, separated by ---.")
+    @Flag(help: "Print the file's services or OSCAR functions as 'apply' reads them, separated by ---.")
     var service = false
 
     func run(in context: CommandContext) async throws -> ExitStatus {

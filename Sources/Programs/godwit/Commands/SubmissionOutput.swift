@@ -109,20 +109,28 @@ extension DocumentArgument {
         return conversion
     }
 
-    fileprivate func submission(
+    func submission(
         of source: WireDocument,
         accepting accepted: [Difference],
         options: ClusterOptions,
         in context: CommandContext
     ) -> Submission {
-        let request = ConnectionRequest(agents: options.agents, identity: options.identity, timeout: options.timeout)
+        var submission = options.submission(of: source, in: context)
+        submission.conversion = conversion
+        submission.conversion.accepted = accepted
+        return submission
+    }
+}
+
+extension ClusterOptions {
+    /// A submission that shows its remarks and the progress of its uploads.
+    func submission(of source: WireDocument, in context: CommandContext) -> Submission {
+        let request = ConnectionRequest(agents: agents, identity: identity, timeout: timeout)
         var submission = Submission(source, by: context.submitter, now: context.now, sleep: context.sleep) {
             try await context.connect(request)
         }
-        submission.conversion = conversion
-        submission.conversion.accepted = accepted
-        submission.whileReading = { try await options.withProgress("reading \(printable($0))", in: context, $1) }
-        let showsProgress = context.diagnostics.isTerminal && options.outputOptions.output == .table
+        submission.whileReading = { try await withProgress("reading \(printable($0))", in: context, $1) }
+        let showsProgress = context.diagnostics.isTerminal && outputOptions.output == .table
         var shown: Double?
         submission.report = { event in
             switch event {
@@ -170,7 +178,7 @@ extension CommandFailure {
     }
 
     /// An error of JobClient as a command's; `outcome` says what became of the document.
-    fileprivate static func rendering(
+    static func rendering(
         _ error: any Error,
         outcome: String,
         options: OutputOptions,

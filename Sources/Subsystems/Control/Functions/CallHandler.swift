@@ -212,8 +212,3 @@ struct CallHandler: Sendable {
 extension JobSpecification {
     fileprivate func sample(_ name: String) -> InputFile? { files.samples?.first { $0.target == name } }
 }
-
-extension Reason.Code {
-    /// The leader lacks a file of a call, as after a change of leader between the upload and the call.
-    fileprivate static let uploadMissing = Self(rawValue: "uploadMissing")
-}

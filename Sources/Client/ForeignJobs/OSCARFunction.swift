@@ -1,0 +1,132 @@
+import JobModel
+
+/// Reads one service of a file in OSCAR's Functions Definition Language, as a function.
+struct OSCARFunction {
+    private static let scriptPath = "/oscar/script.sh"
+
+    private static let omissions = [
+        Omission("alpine log_level image_prefetch cluster_id annotations", nil, Reason.bookkeeping),
+        Omission("synchronous", nil, "each call starts a container; a warm function keeps a program loaded"),
+        Omission("vo allowed_users visibility", nil, "only you may call it; convert the file and add `callers`"),
+        Omission("isolation_level", nil, "no bucket is created for each user; callers see only their own calls"),
+        Omission("clusters delegation federation replicas rescheduler_threshold", nil, "calls run in this cluster"),
+        Omission("storage_providers", nil, "its addresses and passwords are not copied; they belong in secrets"),
+        Omission("expose kserve", .service, "no server is started; describe it for 'godwit service apply'"),
+        Omission("mount volume", .volumes, Reason.volumes),
+        Omission("interlink_node_name", .placement, Reason.placement),
+        Omission("enable_sgx", .privileges, Reason.privileges),
+        Omission("file_stage_in", .files, "the input is always fetched, and the script gets no event"),
+    ]
+
+    let draft: Draft
+
+    func read(_ root: Field) {
+        draft.isFunction = true
+        guard draft.isService else {
+            let remedy = "use 'godwit function apply', or 'godwit job convert --service' to print them"
+            return draft.refuse(.nowhere, "", "the file describes functions of OSCAR; \(remedy)")
+        }
+        // Each is below the name of an OSCAR cluster.
+        let all = (root["functions"]?["oscar"]?.elements ?? []).flatMap(\.entries)
+        guard let service = draft.chooseService(among: all) else {
+            return draft.refuse(root.place, "functions", "there is no service below `functions.oscar`")
+        }
+        for other in all where other !== service { other.settle() }
+        draft.name = service["name"]?.text ?? service.key
+        service["image"]?.copy(to: "image")
+        if let secret = service["image_pull_secrets"]?.elements.first { draft.setRegistryLogin(secret.text, for: secret) }
+        service["labels"]?.copyAsLabels()
+        readResources(of: service)
+        readVariables(of: service)
+        readStorage(of: service)
+        readScript(of: service)
+        root.remarkOnRest(Self.omissions)
+    }
+
+    private func readScript(of service: Field) {
+        guard let field = service["script"], let path = field.text else {
+            return draft.refuse(service.place, "script", "the service has no script; name its file")
+        }
+        let file = absolute(path, from: draft.submitter.fileFolder)
+        draft.place(Placement(.from(file), at: Self.scriptPath, for: field))
+        // OSCAR runs it with sh, whatever its first line says.
+        guard !draft.has("trigger") else { return draft.command = ["/bin/sh", Self.scriptPath] }
+        draft.command = ["/bin/sh", "-c", "exec /bin/sh \(Self.scriptPath) > \"$TMP_OUTPUT_DIR/stdout\""]
+        draft.reasons["command"] = "as in OSCAR, a caller gets what the script prints"
+        draft.set("input", .bare("optional"))
+    }
+
+    private func readResources(of service: Field) {
+        let (cpus, memory) = (service["cpu"]?.quantity ?? 0.2, service["memory"]?.quantity ?? 0x1p28)
+        draft.set("resources.cpus", .cpus(cpus, at: service["cpu"]?.place ?? .nowhere))
+        draft.set("resources.memory", .memory(memory, at: service["memory"]?.place ?? .nowhere))
+        if service["enable_gpu"]?.flag == true { draft.set("resources.gpus", .bare("1")) }
+        if let field = service["ephemeral_storage_request"] {
+            field.remark(nil, "no disk space is reserved; convert the file and add `resources.disk`")
+        }
+        let counts = [("total_cpu", cpus), ("total_memory", memory)].compactMap { key, each in
+            service[key].flatMap { $0.text == "" ? nil : $0.quantity }.map { $0 / each }
+        }
+        guard let count = counts.min() else { return }
+        let most = Double(FunctionSettings.atOnceRange.upperBound)
+        // 0.6 / 0.2 is a little less than 3.
+        draft.set("atOnce", .bare("\(Int(min(max(count + 1e-9, 1), most)))"), because: "from the totals")
+    }
+
+    private func readVariables(of service: Field) {
+        draft.setVariable("OSCAR_SERVICE_NAME", draft.name)
+        draft.setVariable("TMP_INPUT_DIR", FunctionCall.inputFolder)
+        for entry in service["environment"]?["variables", "Variables"]?.entries ?? [] {
+            if let value = entry.text { draft.setVariable(entry.key, value) }
+        }
+        for entry in service["environment"]?["secrets", "Secrets"]?.entries ?? [] {
+            entry.settle()
+            guard let name = draft.secret("\(draft.name).\(entry.key)", holding: "it, which is not copied", for: entry)
+            else { continue }
+            draft.setVariable(entry.key, toSecret: name)
+        }
+    }
+
+    private func readStorage(of service: Field) {
+        let (inputs, outputs) = (service["input"]?.elements ?? [], service["output"]?.elements ?? [])
+        for other in inputs.dropFirst() { other.remark(.files, "a function has one trigger; this one is left out") }
+        guard let input = inputs.first, let (source, login) = storage(input) else {
+            for output in outputs { output.remark(nil, "the results of direct calls are kept for their callers") }
+            return
+        }
+        let trigger: [(String, DocumentNode)] = [("s3", source), ("login", login), ("existing", .bare("skip"))]
+        draft.set("trigger", .mapping(trigger, at: input.place), because: "as in OSCAR, only new objects count")
+        for key in ["prefix", "suffix"] { input[key]?.remark(nil, "as in OSCAR, it has no effect on an input") }
+        for other in outputs.dropFirst() { other.remark(.files, "a function has one output; this one is left out") }
+        guard let output = outputs.first, let (destination, outputLogin) = storage(output) else { return }
+        var pairs = [("to", destination), ("login", outputLogin)]
+        let filters = ["prefix", "suffix"].map { output[$0]?.elements.compactMap(\.text) ?? [] }
+        if filters.contains(where: { !$0.isEmpty }) {
+            let (prefixes, suffixes) = (filters[0].isEmpty ? [""] : filters[0], filters[1].isEmpty ? [""] : filters[1])
+            // The parser refuses more than its limit.
+            let patterns = prefixes.lazy.flatMap { prefix in
+                suffixes.map { "\(FunctionCall.outputFolder)/**/\(prefix)*\($0)" }
+            }
+            pairs.append(("paths", .list(patterns.prefix(JobFiles.entryLimit + 1).map { .text($0) })))
+        }
+        draft.set("output", .mapping(pairs, at: output.place))
+        draft.set("results", .bare("flat"), because: "as in OSCAR, the script names its results")
+    }
+
+    /// The URL of an input or output, and the secret for its provider; nil, with a remark, unless that speaks S3.
+    private func storage(_ entry: Field) -> (url: DocumentNode, login: DocumentNode)? {
+        let (kind, name) = (entry["storage_provider"]?.text ?? "minio").cut(at: ".")
+        guard ["minio", "s3"].contains(kind) else {
+            entry.remark(.files, "only MinIO and S3 are supported; it is left out")
+            return nil
+        }
+        guard let path = entry["path"], let text = path.text else {
+            draft.refuse(entry.place, entry.path, "there is no `path`; write BUCKET/FOLDER")
+            return nil
+        }
+        let content = "the provider's AWS_ENDPOINT_URL, AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY; the bucket must exist"
+        return draft.secret("\(kind).\(name ?? "default")", holding: content, for: entry).map {
+            (.text("s3://" + text.drop { $0 == "/" }, at: path.place), .text($0))
+        }
+    }
+}

@@ -1,0 +1,50 @@
+import ClusterModel
+package import ControlMessages
+import Methods
+import SwiftProtobuf
+import Transport
+
+extension Submission {
+    /// Applies each function of the file in order, and hands over each answer as it comes.
+    ///
+    /// It stops at the first failure. Running it again is harmless, because an unchanged function stays as it is.
+    package func applyFunctions(allowInfeasible: Bool, receive: (WireFunctionApplyReply) throws -> Void) async throws {
+        try await applyEach(attaching: .content, receive: receive) { agent, document in
+            try await agent.call(.functionApply, .with { ($0.document, $0.allowInfeasible) = (document, allowInfeasible) })
+        }
+    }
+
+    /// Uploads files of the submitter, and calls a function with them and the request's own inputs.
+    ///
+    /// After a change of leader it uploads and asks again; the idempotency key keeps that from making a second call.
+    package func call(_ request: WireFunctionCallRequest, with paths: [String]) async throws -> WireFunctionCallReply {
+        var (request, uploads) = (request, [Upload]())
+        if request.idempotencyKey.isEmpty { request.idempotencyKey = String(UInt128.random(in: .min ... .max), radix: 16) }
+        for path in paths {
+            guard submitter.files.status(path)?.kind == .file else {
+                throw RPCFailure.local("there is no file \(path); to send a folder, pack it into an archive")
+            }
+            var upload = Upload(path: path, isFolder: false, files: submitter.files)
+            try await whileReading(path) { try await upload.measure() }
+            uploads.append(upload)
+            request.inputs.append(.with { ($0.name, $0.sha256) = (String(path.split(separator: "/").last ?? ""), upload.digest) })
+        }
+        var attempts = 0
+        while true {
+            for upload in uploads { try await upload.send(for: self) }
+            var wasConnected = false
+            do {
+                return try await withConnection {
+                    wasConnected = true
+                    return try await $0.call(.functionCall, request)
+                }
+            } catch let error as any AgentFailure {
+                attempts += 1
+                let failure = error.rpcFailure
+                guard attempts < 4, failure.code == .unavailable && wasConnected || failure.reason.code == .uploadMissing
+                else { throw error }
+                try await sleep(.seconds(attempts - 1))
+            }
+        }
+    }
+}

@@ -1,0 +1,211 @@
+import ArgumentParser
+import ControlMessages
+import FoundationEssentials
+import JobClient
+import JobModel
+import LinuxSystem
+import Methods
+import Reports
+import SwiftProtobuf
+
+/// `godwit function call`.
+struct FunctionCallCommand: GodwitCommand {
+    static let configuration = CommandConfiguration.ofCommand(
+        commandName: "call",
+        abstract: "Call a function with a file, and get its results.",
+        discussion: """
+            The file is uploaded, and the command waits for the call. A single result is printed; several are saved in a \
+            new folder NAME-N. The exit status is 1 if the call fails. JSON: FunctionCallReply; results are then fetched \
+            only with --to.
+
+              godwit function call classify cat.png --set THRESHOLD=0.8
+              godwit function call classify --sample dog.png --to results
+            """
+    )
+
+    @OptionGroup var name: FunctionArgument
+
+    @Argument(
+        help: ArgumentHelp("The input; several only for a function with batches.", valueName: "file"),
+        completion: .file()
+    )
+    var files: [String] = []
+
+    @Option(name: .customLong("sample"), help: ArgumentHelp("Use this sample of the function as input.", valueName: "name"))
+    var samples: [String] = []
+
+    @Option(name: .customLong("set"), help: ArgumentHelp("Set a parameter; may be repeated.", valueName: "name=value"))
+    var parameters: [String] = []
+
+    @Flag(help: "Print the call's ID for 'godwit function result', and do not wait.")
+    var noWait = false
+
+    @OptionGroup var results: ResultOptions
+    @OptionGroup(title: "Global options") var options: ClusterOptions
+
+    func validate() throws {
+        if !parameters.allSatisfy({ $0.dropFirst().contains("=") }) {
+            throw ValidationError("give --set a name and a value, as in --set THRESHOLD=0.8")
+        }
+        if noWait, results.to != nil { throw ValidationError("give --to to 'godwit function result', or wait") }
+    }
+
+    func run(in context: CommandContext) async throws -> ExitStatus {
+        try results.requireFreeFolder()
+        var request = WireFunctionCallRequest()
+        request.function = name.function
+        request.inputs = samples.map { sample in .with { $0.sample = sample } }
+        for text in parameters {
+            let name = text.prefix { $0 != "=" }
+            request.parameters[String(name)] = String(text.dropFirst(name.count + 1))
+        }
+        let folder = try File.workingDirectory()
+        let paths = files.map { $0.hasPrefix("/") ? $0 : "\(folder)/\($0)" }
+        return try await context.keepingConnection { context in
+            // A mistyped name is found before a long upload.
+            if !paths.isEmpty {
+                _ = try await options.withConnection(in: context) {
+                    try await $0.call(.functionShow, .with { $0.function = name.function })
+                }
+            }
+            let submission = options.submission(of: WireDocument(), in: context)
+            let reply: WireFunctionCallReply
+            do { reply = try await submission.call(request, with: paths) } catch {
+                throw CommandFailure.rendering(error, outcome: "", options: options.outputOptions, in: context)
+            }
+            guard noWait else { return try await results.fetch(reply, options: options, in: context) }
+            try options.print(reply, in: context) { _ in [printable(reply.call.id)] }
+            return .success
+        }
+    }
+}
+
+/// `godwit function result`.
+struct FunctionResult: GodwitCommand {
+    static let configuration = CommandConfiguration.ofCommand(
+        commandName: "result",
+        abstract: "Wait for a call, and get its results.",
+        discussion: """
+            It ends as 'godwit function call' does. Results of direct calls are kept for 24 hours. JSON: FunctionCallReply.
+
+              godwit function result 'classify[17]' --to results
+            """
+    )
+
+    @Argument(help: "The call's ID, or NAME[N].")
+    var call: String
+
+    @OptionGroup var results: ResultOptions
+    @OptionGroup(title: "Global options") var options: ClusterOptions
+
+    func run(in context: CommandContext) async throws -> ExitStatus {
+        try results.requireFreeFolder()
+        return try await context.keepingConnection { context in
+            let reply = try await options.withConnection(in: context) {
+                try await $0.call(.functionCallShow, .with { $0.call = call })
+            }
+            return try await results.fetch(reply, options: options, in: context)
+        }
+    }
+}
+
+/// Where the results of a call go.
+struct ResultOptions: ParsableArguments {
+    /// Attempts in a row that reach no agent before a wait gives up.
+    private static let attemptLimit = 60
+
+    @Option(help: ArgumentHelp("Save the results in this new folder.", valueName: "folder"), completion: .directory)
+    var to: String?
+
+    func requireFreeFolder() throws { try to.map(Self.requireFree) }
+
+    private static func requireFree(_ folder: String) throws {
+        guard FileSystem.status(folder) != nil, (try? FileSystem.list(folder))?.isEmpty != true else { return }
+        throw CommandFailure(.failure, "\(folder) exists; remove it, or name another folder with --to")
+    }
+
+    /// Waits for the end of a call, and prints or saves its results.
+    func fetch(_ first: WireFunctionCallReply, options: ClusterOptions, in context: CommandContext) async throws -> ExitStatus {
+        let later = "get its results with 'godwit function result \(first.call.id)'"
+        context.onInterrupt("godwit: the call continues; \(later)\n")
+        let reply = try await options.withProgress("waiting for \(printable(first.call.name))", in: context) {
+            try await ended(first, later: later, options: options, in: context)
+        }
+        let (call, isTable) = (reply.call, options.outputOptions.output == .table)
+        var lines = call.output.isEmpty ? [] : ["the results of \(call.name) are in \(call.output)"]
+        if call.state == "completed", call.output.isEmpty, isTable || to != nil {
+            do {
+                lines = try await options.withConnection(in: context) { try await download(call, from: $0, in: context) }
+            } catch let error as SystemError {
+                throw CommandFailure(.failure, "the results were not saved: \(error); \(later)")
+            }
+        }
+        try options.print(reply, in: context) { _ in call.state == "completed" ? lines.map(printable) : [] }
+        guard call.state != "completed" else { return .success }
+        throw CommandFailure(.failure, "call \(call.name) did not complete: \(withoutStop(call.message))")
+    }
+
+    /// It outlasts restarts of agents and elections; --timeout limits the wait.
+    private func ended(
+        _ first: WireFunctionCallReply,
+        later: String,
+        options: ClusterOptions,
+        in context: CommandContext
+    ) async throws -> WireFunctionCallReply {
+        let end = options.timeout.map { context.now() + $0.inSeconds } ?? .infinity
+        var (reply, attempts) = (first, 0)
+        while ["queued", "running"].contains(reply.call.state) {
+            let left = end - context.now()
+            guard left > 0 else { throw CommandFailure(.timedOut, "call \(first.call.name) has not ended; \(later)") }
+            let seconds = min(20, left, (options.timeout?.inSeconds ?? .infinity) / 2)
+            let request = WireFunctionCallShowRequest.with { ($0.call, $0.waitSeconds) = (first.call.id, seconds) }
+            do {
+                reply = try await options.withConnection(in: context) { try await $0.call(.functionCallShow, request) }
+                attempts = 0
+            } catch var failure as CommandFailure where [.unreachable, .timedOut].contains(failure.status) {
+                attempts += 1
+                failure.message += "; \(later)"
+                guard attempts < Self.attemptLimit else { throw failure }
+                try await context.sleep(.seconds(1))
+            }
+        }
+        return reply
+    }
+
+    /// Returns what is left to say.
+    private func download(
+        _ call: WireFunctionCall,
+        from agent: any AgentConnection,
+        in context: CommandContext
+    ) async throws -> [String] {
+        let paths = try await agent.call(.functionResultList, .with { $0.call = call.id }).files.map(\.path)
+        func read(_ path: String, _ receive: ([UInt8]) throws -> Void) async throws {
+            try await agent.stream(.functionResultFetch, .with { ($0.call, $0.path) = (call.id, path) }) {
+                try receive(Array($0.data))
+            }
+        }
+        guard to != nil || paths.count > 1 else {
+            guard let path = paths.first else { return ["call \(call.name) has completed, and wrote no results"] }
+            try await read(path) { try context.output.send($0) }
+            return []
+        }
+        let name = call.name.split { !($0.isASCII && ($0.isLetter || $0.isNumber)) }.joined(separator: "-")
+        let folder = absolute(to ?? name, from: try File.workingDirectory())
+        try Self.requireFree(folder)
+        // A download that breaks off leaves no folder that looks complete.
+        let arriving = "\(FileSystem.parent(of: folder))/.godwit-\(UInt64.random(in: 0 ... .max))"
+        defer { try? FileSystem.removeAll(arriving) }
+        try FileSystem.createFolder(arriving)
+        var (writer, folders) = (TreeWriter(root: arriving), Set<String>())
+        for path in paths {
+            for slash in path.indices where path[slash] == "/" && folders.insert(String(path[..<slash])).inserted {
+                try writer.add(.folder, at: String(path[..<slash]), mode: 0o755, bytes: [])
+            }
+            try writer.add(.file, at: path, mode: 0o644, bytes: [])
+            try await read(path) { try writer.append($0) }
+        }
+        try writer.finish()
+        try FileSystem.move(arriving, to: folder)
+        return ["the results of \(call.name) are in \(to ?? name)"]
+    }
+}

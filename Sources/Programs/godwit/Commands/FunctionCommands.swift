@@ -1,0 +1,301 @@
+import ArgumentParser
+import ControlMessages
+import JobClient
+import JobModel
+import Methods
+import Reports
+import SwiftProtobuf
+
+/// `godwit function`.
+struct FunctionGroup: ParsableCommand {
+    static let configuration = CommandConfiguration(
+        commandName: "function",
+        abstract: "Run a container for each file that arrives, or on request.",
+        discussion: "Calls are jobs named NAME[N], so 'godwit job' works on them. See using/functions.md in the manual.",
+        subcommands: [
+            FunctionApply.self, FunctionList.self, FunctionShow.self, FunctionCallCommand.self, FunctionResult.self,
+            FunctionLogs.self, FunctionExplain.self, FunctionPause.self, FunctionResume.self, FunctionRetry.self,
+            FunctionRemove.self,
+        ]
+    )
+}
+
+/// The function that a command is about.
+struct FunctionArgument: ParsableArguments {
+    @Argument(help: ArgumentHelp("The function's name, OWNER/NAME, or ID.", valueName: "function"))
+    var function: String
+
+    /// Sends a change, and prints the function or what `text` makes of the answer.
+    func change(
+        _ action: String,
+        calls: [String] = [],
+        options: ClusterOptions,
+        in context: CommandContext,
+        text: (WireFunctionReply, Presentation) -> String = { $1.functionLine($0.function) }
+    ) async throws -> ExitStatus {
+        let request = WireFunctionChangeRequest.with { ($0.function, $0.action, $0.calls) = (function, action, calls) }
+        let reply = try await options.withConnection(in: context) { try await $0.call(.functionChange, request) }
+        try options.print(reply, in: context) { [text(reply, $0)] }
+        return .success
+    }
+}
+
+/// `godwit function apply`.
+struct FunctionApply: GodwitCommand {
+    static let configuration = CommandConfiguration.ofCommand(
+        commandName: "apply",
+        abstract: "Create or update a function.",
+        discussion: """
+            For the file format, see: godwit help job-file. New calls use the new file; files that were handled stay \
+            handled unless the trigger gets another source. OSCAR's function definition files are accepted too. Several \
+            functions in one file are applied in order. JSON: one FunctionApplyReply for each.
+
+              godwit function apply classify.yaml
+            """
+    )
+
+    @OptionGroup var document: DocumentArgument
+    @OptionGroup var accepted: AcceptedDifferences
+
+    @Flag(help: "Accept the function even if a path is missing or its source cannot be listed now.")
+    var allowInfeasible = false
+
+    @OptionGroup(title: "Global options") var options: ClusterOptions
+
+    func run(in context: CommandContext) async throws -> ExitStatus {
+        let source = try document.load(in: context)
+        let submission = document.submission(of: source, accepting: accepted.all, options: options, in: context)
+        var outcome = "nothing was applied"
+        do {
+            try await submission.applyFunctions(allowInfeasible: allowInfeasible) { reply in
+                reply.warnings.forEach(context.warn)
+                outcome = "it and the functions after it were not applied"
+                try options.print(reply, in: context) { [$0.functionApplied(reply)] }
+            }
+        } catch { throw CommandFailure.rendering(error, outcome: outcome, options: options.outputOptions, in: context) }
+        return .success
+    }
+}
+
+/// `godwit function list`.
+struct FunctionList: GodwitCommand {
+    static let configuration = CommandConfiguration.ofCommand(
+        commandName: "list",
+        abstract: "List the functions that you own or may call.",
+        discussion: "JSON: FunctionListReply."
+    )
+
+    @OptionGroup var watch: WatchOptions
+    @OptionGroup(title: "Global options") var options: ClusterOptions
+
+    func run(in context: CommandContext) async throws -> ExitStatus {
+        try await options.printRepeatedly(every: watch.period, in: context) {
+            try await $0.call(.functionList)
+        } table: {
+            $1.functionTable($0.functions)
+        }
+        return .success
+    }
+}
+
+/// `godwit function show`.
+struct FunctionShow: GodwitCommand {
+    static let configuration = CommandConfiguration.ofCommand(
+        commandName: "show",
+        abstract: "Show a function with its trigger, its parameters and its newest calls.",
+        discussion: "JSON: FunctionReply; with --calls or --failed, FunctionCallListReply."
+    )
+
+    @OptionGroup var name: FunctionArgument
+
+    @Option(help: ArgumentHelp("Only list calls: this many of the newest, at most 1000.", valueName: "count"))
+    var calls: UInt32?
+
+    @Flag(help: "Only list the failed calls.")
+    var failed = false
+
+    @OptionGroup(title: "Global options") var options: ClusterOptions
+
+    func validate() throws {
+        if let calls, !(1...1000).contains(calls) { throw ValidationError("--calls takes a number from 1 to 1000") }
+    }
+
+    func run(in context: CommandContext) async throws -> ExitStatus {
+        let request = WireFunctionCallListRequest.with {
+            ($0.function, $0.onlyFailed, $0.limit) = (name.function, failed, calls ?? (failed ? 1000 : 10))
+        }
+        try await options.withConnection(in: context) { agent in
+            let list = try await agent.call(.functionCallList, request)
+            guard calls == nil, !failed else { return try options.print(list, in: context) { $0.callTable(list) } }
+            let reply = try await agent.call(.functionShow, .with { $0.function = name.function })
+            try options.print(reply, in: context) { $0.functionDetails(reply.function) + [""] + $0.callTable(list) }
+        }
+        return .success
+    }
+}
+
+/// `godwit function logs`.
+struct FunctionLogs: GodwitCommand {
+    static let configuration = CommandConfiguration.ofCommand(
+        commandName: "logs",
+        abstract: "Print the output of a function's newest calls.",
+        discussion: """
+            Each line begins with the name of its call. For one call, use: godwit job logs 'NAME[N]'. Callers of another \
+            user's function cannot read its logs. JSON: one LogLine on each line, with the field job.
+            """
+    )
+
+    @OptionGroup var name: FunctionArgument
+
+    @Option(help: ArgumentHelp("How many of the newest calls, at most 1000.", valueName: "count"))
+    var calls: UInt32 = 10
+
+    @Flag(help: "Only the failed calls.")
+    var failed = false
+
+    @Flag(name: [.customShort("t"), .long], help: "Put the time before each line.")
+    var timestamps = false
+
+    @OptionGroup(title: "Global options") var options: ClusterOptions
+
+    func validate() throws {
+        if !(1...1000).contains(calls) { throw ValidationError("--calls takes a number from 1 to 1000") }
+    }
+
+    func run(in context: CommandContext) async throws -> ExitStatus {
+        let started = try await options.withConnection(in: context) { agent in
+            let function = try await agent.managedFunction(name.function)
+            let request = WireFunctionCallListRequest.with {
+                ($0.function, $0.onlyFailed, $0.limit) = (function.id, failed, 1000)
+            }
+            let list = try await agent.call(.functionCallList, request).calls
+            let owner = function.user == agent.user ? "" : "\(function.user)/"
+            return list.filter { $0.attempts > 0 }.prefix(Int(calls)).reversed().map { owner + $0.name }
+        }
+        var (reader, status) = (LogReader(request: .init(), options: options, showsTimes: timestamps), ExitStatus.success)
+        reader.nameWidth = started.map { printable($0).count }.max()
+        for call in started {
+            do { try await reader.print(call, in: context) } catch let failure as CommandFailure {
+                CommandFailure(failure.status, "\(call): \(failure.message)").tell(in: context)
+                status = failure.status
+            }
+        }
+        return status
+    }
+}
+
+/// `godwit function explain`.
+struct FunctionExplain: GodwitCommand {
+    static let configuration = CommandConfiguration.ofCommand(
+        commandName: "explain",
+        abstract: "Show a function's history, and why files have not been processed yet.",
+        discussion: "For one call, use: godwit job explain 'NAME[N]'. JSON: JobExplainReply."
+    )
+
+    @OptionGroup var name: FunctionArgument
+    @OptionGroup(title: "Global options") var options: ClusterOptions
+
+    func run(in context: CommandContext) async throws -> ExitStatus {
+        try await options.withConnection(in: context) { agent in
+            let function = try await agent.managedFunction(name.function)
+            let reply = try await agent.call(.jobExplain, .with { $0.job.nameOrID = function.id })
+            try options.print(reply, in: context) { $0.story(reply, tellsAll: true) + [""] + $0.functionDiagnosis(function) }
+        }
+        return .success
+    }
+}
+
+extension AgentConnection {
+    /// Asks for a function, and fails for a user who may only call it.
+    fileprivate func managedFunction(_ reference: String) async throws -> WireFunction {
+        let function = try await call(.functionShow, .with { $0.function = reference }).function
+        if function.mayManage { return function }
+        let remedy = "'godwit function show \(reference)' lists your own calls"
+        throw CommandFailure(.forbidden, "function \(function.name) belongs to \(function.user); \(remedy)")
+    }
+}
+
+/// `godwit function pause`.
+struct FunctionPause: GodwitCommand {
+    static let configuration = CommandConfiguration.ofCommand(
+        commandName: "pause",
+        abstract: "Start no further calls of a function.",
+        discussion: """
+            Running calls finish, and direct calls are refused. Files that arrive meanwhile are processed after 'godwit \
+            function resume'. JSON: FunctionReply.
+            """
+    )
+
+    @OptionGroup var name: FunctionArgument
+    @OptionGroup(title: "Global options") var options: ClusterOptions
+
+    func run(in context: CommandContext) async throws -> ExitStatus {
+        try await name.change("pause", options: options, in: context)
+    }
+}
+
+/// `godwit function resume`.
+struct FunctionResume: GodwitCommand {
+    static let configuration = CommandConfiguration.ofCommand(
+        commandName: "resume",
+        abstract: "Let a paused function start calls again.",
+        discussion: "JSON: FunctionReply."
+    )
+
+    @OptionGroup var name: FunctionArgument
+    @OptionGroup(title: "Global options") var options: ClusterOptions
+
+    func run(in context: CommandContext) async throws -> ExitStatus {
+        try await name.change("resume", options: options, in: context)
+    }
+}
+
+/// `godwit function retry`.
+struct FunctionRetry: GodwitCommand {
+    static let configuration = CommandConfiguration.ofCommand(
+        commandName: "retry",
+        abstract: "Run failed calls again, with the function's present file.",
+        discussion: """
+            Each becomes a new call. 'godwit function show NAME --failed' lists them. JSON: FunctionReply.
+
+              godwit function retry classify
+              godwit function retry classify 17 23 --discard
+            """
+    )
+
+    @OptionGroup var name: FunctionArgument
+
+    @Argument(help: ArgumentHelp("Numbers, names or IDs of calls. Default: all failed calls.", valueName: "call"))
+    var calls: [String] = []
+
+    @Flag(help: "Take them off the list of failed calls instead; their files stay unprocessed.")
+    var discard = false
+
+    @OptionGroup(title: "Global options") var options: ClusterOptions
+
+    func run(in context: CommandContext) async throws -> ExitStatus {
+        try await name.change(discard ? "discard" : "retry", calls: calls, options: options, in: context) {
+            guard $0.callCount > 0 else { return printable("function \($0.function.name) has no failed calls") }
+            return "\(discard ? "discarded" : "retrying") \($1.count($0.callCount, "failed call"))"
+        }
+    }
+}
+
+/// `godwit function remove`.
+struct FunctionRemove: GodwitCommand {
+    static let configuration = CommandConfiguration.ofCommand(
+        commandName: "remove",
+        abstract: "Remove a function, and cancel its calls.",
+        discussion: """
+            Inputs and results stay. The record of which files were handled is deleted, so a new function takes them for \
+            existing files. JSON: FunctionReply.
+            """
+    )
+
+    @OptionGroup var name: FunctionArgument
+    @OptionGroup(title: "Global options") var options: ClusterOptions
+
+    func run(in context: CommandContext) async throws -> ExitStatus {
+        try await name.change("remove", options: options, in: context)
+    }
+}
