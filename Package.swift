@@ -312,6 +312,7 @@ let layers: [[Target]] = [
         tests("QueueingTests", ["Queueing"]),
         tests("ElasticityTests", ["Elasticity"]),
         tests("PlacementTests", ["Placement"]),
+        tests("FunctionPlanningTests", ["FunctionPlanning"]),
         tests("ServicePlanningTests", ["ServicePlanning"]),
         tests("SWIMTests", ["ClusterSim"]),
         tests("RaftTests", ["Raft"], data: ["Scripts"]),

@@ -22,7 +22,10 @@ struct PlantedWork {
 
     /// What a stranger might know or guess, in the order in which tests try it.
     var references: [String] {
-        ["zq7owner", "zq7lab", "zq7job", "zq7ended", "zq7array[1]", "zq7service", "zq7owner/zq7job", id]
+        [
+            "zq7owner", "zq7lab", "zq7job", "zq7ended", "zq7array[1]", "zq7service", "zq7function", "zq7function[1]",
+            "zq7owner/zq7job", id,
+        ]
     }
 
     static func user(_ name: String, _ right: UserRight = .submit) -> PeerIdentity {
@@ -70,6 +73,15 @@ struct PlantedWork {
             .with { ($0.document, $0.allowInfeasible) = (service, true) },
             as: Self.owner
         )
+        let function = Self.document(
+            "function: zq7function, input: none, title: zq7title, constraints: {node: nowhere}"
+        )
+        _ = try await agent.ask(
+            .functionApply,
+            .with { ($0.document, $0.allowInfeasible) = (function, true) },
+            as: Self.owner
+        )
+        try await ask(.functionCall, "function: 'zq7function'", as: Self.owner)
         try await ClusterBench.until {
             let state = await agent.replica.state
             return state.job(JobID(rawValue: id))?.state == .running && state.lastArchived > 0

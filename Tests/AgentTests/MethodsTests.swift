@@ -40,6 +40,7 @@ struct MethodsTests {
 
     /// Whatever is not named here is refused to them, so a new method is closed until somebody decides otherwise.
     private static let forReaders: Set<WireMethod> = [
+        .functionList, .functionShow, .functionCallList, .functionCallShow, .functionNotify,
         .serviceList, .serviceShow, .siteRuleList, .guestList, .scaleShow,
         .echo, .status, .nodeList, .nodeShow, .jobPlan, .jobList, .jobShow, .jobWatch, .jobExplain, .jobLogs, .jobGraph,
         .clusterMembers, .clusterVoters, .sharesShow, .clusterEvents, .revocationList, .authorityList, .checkpointList,
@@ -51,7 +52,7 @@ struct MethodsTests {
     private static let forSubmitters = forReaders.union([
         .jobSubmit, .jobCheckpoint, .jobRestore, .jobResize, .jobCancel, .jobMigrate, .jobSteer, .checkpointVerify,
         .checkpointExport, .checkpointImport, .checkpointRemove, .portOpen, .portConnect, .jobRestart, .jobTrigger,
-        .jobExec, .serviceApply, .servicePlan, .serviceChange,
+        .jobExec, .serviceApply, .servicePlan, .serviceChange, .functionApply, .functionChange, .functionCall,
         .secretSet, .secretList, .secretRemove, .fileUpload, .imageFind,
         .keptList, .keptFetch, .keptRetry, .keptDiscard, .functionResultList, .functionResultFetch,
     ])

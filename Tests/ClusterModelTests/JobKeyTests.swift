@@ -40,7 +40,9 @@ struct JobKeyTests {
         ],
         ["name": "a", "image": "/i", "files": [["text": "hunter2", "to": "/a"]]],
         ["name": "a", "image": "/i", "files": [["from": "https://example.org/a?hunter2", "to": "/a"]]],
-        ServiceFileTests.whole,
+        ServiceFileTests.whole, FunctionFileTests.whole,
+        ["function": "a", "image": "/i", "trigger": ["s3": "s3://b/in", "login": "key"], "retries": ["limit": 0]],
+        ["function": "a", "service": "model", "servicePath": "/predict", "trigger": ["dicom": "http://pacs:8042"]],
         [
             "service": "a", "image": "/i", "objective": ["cpu": 0.5], "health": ["command": ["true"]],
             "liveness": ["tcp": true, "port": 1],

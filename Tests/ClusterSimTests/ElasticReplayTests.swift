@@ -36,6 +36,11 @@ struct ElasticReplayTests {
         #expect(try replay(trace, on: classes, policy: .fixed).longestWait == 0)
     }
 
+    @Test func tenShortCallsStartNoMachine() throws {
+        let reports = try published(3).reports
+        #expect(reports.map { $0.classes[0].starts } == [1, 0] && reports[1].done == 10 && reports[1].end <= 141)
+    }
+
     @Test func scheduledJobsDoNotWait() throws {
         let report = try replay(
             "submit_s,run_s,scheduled\n900,60,yes\n4000,60,yes",

@@ -34,7 +34,9 @@ struct OSCARFunction {
         for other in all where other !== service { other.settle() }
         draft.name = service["name"]?.text ?? service.key
         service["image"]?.copy(to: "image")
-        if let secret = service["image_pull_secrets"]?.elements.first { draft.setRegistryLogin(secret.text, for: secret) }
+        if let secret = service["image_pull_secrets"]?.elements.first {
+            draft.setRegistryLogin(secret.text, for: secret)
+        }
         service["labels"]?.copyAsLabels()
         readResources(of: service)
         readVariables(of: service)
@@ -124,7 +126,8 @@ struct OSCARFunction {
             draft.refuse(entry.place, entry.path, "there is no `path`; write BUCKET/FOLDER")
             return nil
         }
-        let content = "the provider's AWS_ENDPOINT_URL, AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY; the bucket must exist"
+        let content =
+            "the provider's AWS_ENDPOINT_URL, AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY; the bucket must exist"
         return draft.secret("\(kind).\(name ?? "default")", holding: content, for: entry).map {
             (.text("s3://" + text.drop { $0 == "/" }, at: path.place), .text($0))
         }

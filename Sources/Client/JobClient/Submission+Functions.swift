@@ -10,7 +10,10 @@ extension Submission {
     /// It stops at the first failure. Running it again is harmless, because an unchanged function stays as it is.
     package func applyFunctions(allowInfeasible: Bool, receive: (WireFunctionApplyReply) throws -> Void) async throws {
         try await applyEach(attaching: .content, receive: receive) { agent, document in
-            try await agent.call(.functionApply, .with { ($0.document, $0.allowInfeasible) = (document, allowInfeasible) })
+            try await agent.call(
+                .functionApply,
+                .with { ($0.document, $0.allowInfeasible) = (document, allowInfeasible) }
+            )
         }
     }
 
@@ -19,7 +22,9 @@ extension Submission {
     /// After a change of leader it uploads and asks again; the idempotency key keeps that from making a second call.
     package func call(_ request: WireFunctionCallRequest, with paths: [String]) async throws -> WireFunctionCallReply {
         var (request, uploads) = (request, [Upload]())
-        if request.idempotencyKey.isEmpty { request.idempotencyKey = String(UInt128.random(in: .min ... .max), radix: 16) }
+        if request.idempotencyKey.isEmpty {
+            request.idempotencyKey = String(UInt128.random(in: .min ... .max), radix: 16)
+        }
         for path in paths {
             guard submitter.files.status(path)?.kind == .file else {
                 throw RPCFailure.local("there is no file \(path); to send a folder, pack it into an archive")
@@ -27,7 +32,9 @@ extension Submission {
             var upload = Upload(path: path, isFolder: false, files: submitter.files)
             try await whileReading(path) { try await upload.measure() }
             uploads.append(upload)
-            request.inputs.append(.with { ($0.name, $0.sha256) = (String(path.split(separator: "/").last ?? ""), upload.digest) })
+            request.inputs.append(
+                .with { ($0.name, $0.sha256) = (String(path.split(separator: "/").last ?? ""), upload.digest) }
+            )
         }
         var attempts = 0
         while true {
@@ -41,7 +48,8 @@ extension Submission {
             } catch let error as any AgentFailure {
                 attempts += 1
                 let failure = error.rpcFailure
-                guard attempts < 4, failure.code == .unavailable && wasConnected || failure.reason.code == .uploadMissing
+                guard attempts < 4,
+                    failure.code == .unavailable && wasConnected || failure.reason.code == .uploadMissing
                 else { throw error }
                 try await sleep(.seconds(attempts - 1))
             }

@@ -5,8 +5,8 @@ package import JobModel
 package struct CallPlanner: Sendable {
     /// A call that is to be made.
     package enum Step: Sendable, Equatable {
-        /// For these objects; its deadline counts from `arrived`.
-        case call([Listing.Item], arrived: Timestamp)
+        /// For these objects; its deadline counts from `arrived`, and about `backlog` calls are to follow.
+        case call([Listing.Item], arrived: Timestamp, backlog: Int)
         /// In place of this failed one.
         case retry(JobRecord)
     }
@@ -77,7 +77,7 @@ package struct CallPlanner: Sendable {
                 }
             }
             batchBegan = nil
-            steps.append(.call(batch, arrived: arrived))
+            steps.append(.call(batch, arrived: arrived, backlog: (rest.count + overflow) / settings.batchFiles))
         }
         return steps
     }
@@ -87,7 +87,8 @@ extension CallPlanner.Step {
     /// What the state machine checks the call against.
     package var origin: FunctionCommand.Origin {
         switch self {
-        case .call(let items, _): .trigger(objects: items.map(\.key), names: items.map(\.nameHash))
+        case .call(let items, _, let backlog):
+            .trigger(objects: items.map(\.key), names: items.map(\.nameHash), backlog: backlog)
         case .retry(let failed): .retry(of: failed.id)
         }
     }

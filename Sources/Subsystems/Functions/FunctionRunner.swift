@@ -130,7 +130,7 @@ actor FunctionRunner {
                 time: now
             )
             switch step {
-            case .call(let items, let arrived):
+            case .call(let items, let arrived, _):
                 let inputs = items.map { FunctionCall.Input(name: $0.object.name, size: $0.object.size) }
                 (submission.specification, submission.time) = (template.call(FunctionCall(inputs: inputs)), arrived)
             case .retry(let failed):

@@ -58,11 +58,14 @@ extension Scheduler {
 
     mutating func rests() -> [(ticket: Ticket, count: Int, allowed: Int)] {
         arrays.keys.sorted().compactMap(state.job).compactMap { array in
-            guard array.mayBeget, earliestStart(of: array) == nil, let tasks = array.tasks else { return nil }
+            guard array.mayBeget, earliestStart(of: array) == nil, !array.specification.isWarm else { return nil }
             let throttled = state.count(of: .throttled(by: array.id))
             let live = state.count(of: .children(of: array.id)) - throttled
-            let count = tasks.unbornCount + throttled
-            return count > 0 ? (ticket(for: array), count, (array.specification.array?.atOnce ?? 1 << 30) - live) : nil
+            // While a function has a backlog, it also has throttled calls; without those its number is out of date.
+            let backlog = throttled > 0 ? array.function?.backlog ?? 0 : 0
+            let count = (array.tasks?.unbornCount ?? backlog) + throttled
+            let atOnce = array.specification.array?.atOnce ?? array.specification.function?.atOnce ?? 1 << 30
+            return count > 0 ? (ticket(for: array), count, atOnce - live) : nil
         }
     }
 

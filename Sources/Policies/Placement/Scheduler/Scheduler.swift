@@ -22,7 +22,7 @@ package struct Scheduler: Sendable {
     /// Jobs that are read again at some moment: that of a next try, a reservation or a deadline.
     private(set) var alarms: [JobID: Timestamp] = [:]
     private var nextAlarm = Timestamp(rawValue: .max)
-    /// The live arrays, with the seconds that their tasks have taken.
+    /// The live arrays and functions, with the seconds that their tasks or calls have taken.
     private(set) var arrays: [JobID: Double?] = [:]
     /// Those of them whose deadlines were admitted.
     private(set) var promisedArrays: Set<JobID> = []
@@ -105,7 +105,7 @@ package struct Scheduler: Sendable {
             arrays.removeValue(forKey: id)
             return
         }
-        if record.tasks != nil, arrays[id] == nil { arrays[id] = .some(nil) }
+        if record.tasks != nil || record.function != nil, arrays[id] == nil { arrays[id] = .some(nil) }
         if record.tasks != nil, record.hasPromise { promisedArrays.insert(id) }
         if record.tasks != nil, awaitsAdmission(record) { unjudgedArrays.insert(id) }
         if let deadline = record.deadline, deadline > now { wake(id, at: deadline) }
@@ -160,6 +160,7 @@ package struct Scheduler: Sendable {
     mutating func ticket(for record: JobRecord) -> Ticket {
         var ticket = Ticket(id: record.id, size: Room(record.demand))
         ticket.array = record.isTask ? record.parent : record.specification.array.map { _ in record.id }
+        if record.specification.function != nil { ticket.array = record.parent ?? record.id }
         ticket.account = number(of: record.shareAccount)
         ticket.pool = roster.pool(of: record, avoiding: state.exhaustedNodes(for: record), line: &line, now: now)
         ticket.priority = state.shares.priority(of: record.specification)
@@ -227,12 +228,14 @@ package struct Scheduler: Sendable {
 }
 
 extension JobRecord {
-    /// Whether it waits for vCPUs of its own: tasks do, and jobs without a deadline that have any terms or
-    /// require their CPUs; an instance of a service shares them, like a job with a deadline, unless it requires them.
+    /// Whether it waits for vCPUs of its own.
+    ///
+    /// Tasks and calls do, and jobs without a deadline that have any terms or require their CPUs;
+    /// an instance of a service shares them, like a job with a deadline, unless it requires them.
     var holdsCPU: Bool {
         guard !specification.isWarm else { return false }
         guard instance == nil else { return specification.requiredCPUs != nil }
-        return isTask || specification.array != nil
+        return isTask || specification.array != nil || specification.function != nil
             || specification.objective == nil
                 && (specification.terms != SchedulingOptions() || specification.requiredCPUs != nil)
     }

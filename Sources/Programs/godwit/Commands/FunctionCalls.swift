@@ -31,7 +31,10 @@ struct FunctionCallCommand: GodwitCommand {
     )
     var files: [String] = []
 
-    @Option(name: .customLong("sample"), help: ArgumentHelp("Use this sample of the function as input.", valueName: "name"))
+    @Option(
+        name: .customLong("sample"),
+        help: ArgumentHelp("Use this sample of the function as input.", valueName: "name")
+    )
     var samples: [String] = []
 
     @Option(name: .customLong("set"), help: ArgumentHelp("Set a parameter; may be repeated.", valueName: "name=value"))
@@ -125,7 +128,11 @@ struct ResultOptions: ParsableArguments {
     }
 
     /// Waits for the end of a call, and prints or saves its results.
-    func fetch(_ first: WireFunctionCallReply, options: ClusterOptions, in context: CommandContext) async throws -> ExitStatus {
+    func fetch(
+        _ first: WireFunctionCallReply,
+        options: ClusterOptions,
+        in context: CommandContext
+    ) async throws -> ExitStatus {
         let later = "get its results with 'godwit function result \(first.call.id)'"
         context.onInterrupt("godwit: the call continues; \(later)\n")
         let reply = try await options.withProgress("waiting for \(printable(first.call.name))", in: context) {
@@ -135,7 +142,9 @@ struct ResultOptions: ParsableArguments {
         var lines = call.output.isEmpty ? [] : ["the results of \(call.name) are in \(call.output)"]
         if call.state == "completed", call.output.isEmpty, isTable || to != nil {
             do {
-                lines = try await options.withConnection(in: context) { try await download(call, from: $0, in: context) }
+                lines = try await options.withConnection(in: context) {
+                    try await download(call, from: $0, in: context)
+                }
             } catch let error as SystemError {
                 throw CommandFailure(.failure, "the results were not saved: \(error); \(later)")
             }
@@ -196,7 +205,8 @@ struct ResultOptions: ParsableArguments {
         let arriving = "\(FileSystem.parent(of: folder))/.godwit-\(UInt64.random(in: 0 ... .max))"
         defer { try? FileSystem.removeAll(arriving) }
         try FileSystem.createFolder(arriving)
-        var (writer, folders) = (TreeWriter(root: arriving), Set<String>())
+        var writer = TreeWriter(root: arriving)
+        var folders = Set<String>()
         for path in paths {
             for slash in path.indices where path[slash] == "/" && folders.insert(String(path[..<slash])).inserted {
                 try writer.add(.folder, at: String(path[..<slash]), mode: 0o755, bytes: [])

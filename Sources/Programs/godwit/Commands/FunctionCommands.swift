@@ -11,7 +11,8 @@ struct FunctionGroup: ParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "function",
         abstract: "Run a container for each file that arrives, or on request.",
-        discussion: "Calls are jobs named NAME[N], so 'godwit job' works on them. See using/functions.md in the manual.",
+        discussion:
+            "Calls are jobs named NAME[N], so 'godwit job' works on them. See using/functions.md in the manual.",
         subcommands: [
             FunctionApply.self, FunctionList.self, FunctionShow.self, FunctionCallCommand.self, FunctionResult.self,
             FunctionLogs.self, FunctionExplain.self, FunctionPause.self, FunctionResume.self, FunctionRetry.self,
@@ -172,7 +173,9 @@ struct FunctionLogs: GodwitCommand {
             let owner = function.user == agent.user ? "" : "\(function.user)/"
             return list.filter { $0.attempts > 0 }.prefix(Int(calls)).reversed().map { owner + $0.name }
         }
-        var (reader, status) = (LogReader(request: .init(), options: options, showsTimes: timestamps), ExitStatus.success)
+        var (reader, status) = (
+            LogReader(request: .init(), options: options, showsTimes: timestamps), ExitStatus.success
+        )
         reader.nameWidth = started.map { printable($0).count }.max()
         for call in started {
             do { try await reader.print(call, in: context) } catch let failure as CommandFailure {
@@ -199,7 +202,9 @@ struct FunctionExplain: GodwitCommand {
         try await options.withConnection(in: context) { agent in
             let function = try await agent.managedFunction(name.function)
             let reply = try await agent.call(.jobExplain, .with { $0.job.nameOrID = function.id })
-            try options.print(reply, in: context) { $0.story(reply, tellsAll: true) + [""] + $0.functionDiagnosis(function) }
+            try options.print(reply, in: context) {
+                $0.story(reply, tellsAll: true) + [""] + $0.functionDiagnosis(function)
+            }
         }
         return .success
     }

@@ -11,7 +11,7 @@ package struct PublishedRun: Sendable {
     /// Changes of the classes that are worth a replay of their own.
     package var variants: [String] = []
 
-    /// Data analytics on Mesos, medical imaging, and audio on a hybrid cluster.
+    /// Data analytics on Mesos, medical imaging, audio on a hybrid cluster, and ten calls of a function.
     package static let all = [
         PublishedRun(name: "data-analytics-20-jobs", result: "longest queue 1", policy: .reactive),
         PublishedRun(
@@ -24,6 +24,11 @@ package struct PublishedRun: Sendable {
             name: "hybrid-audio-3676-jobs",
             result: "all done after 5 h 20 min, 66 % of the paid time with a job",
             policy: .serial
+        ),
+        PublishedRun(
+            name: "inference-10-images",
+            result: "all done after 386 s with OSCAR, and after 297 s with AWS Batch",
+            policy: .reactive
         ),
     ]
 

@@ -5,8 +5,8 @@ import StateCore
 package enum FunctionCommand: SubsystemCommand {
     /// Why the leader makes a call.
     package enum Origin: Sendable, Codable, Equatable {
-        /// The trigger has found these objects; `names` are for ``CallStatus/names``.
-        case trigger(objects: [HandledObjects.Key], names: [UInt64])
+        /// The trigger has found these objects; see ``CallStatus/names`` and ``FunctionStatus/backlog``.
+        case trigger(objects: [HandledObjects.Key], names: [UInt64], backlog: Int)
         /// It replaces this call, which is due for a retry.
         case retry(of: JobID)
     }

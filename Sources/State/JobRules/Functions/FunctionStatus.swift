@@ -15,6 +15,8 @@ package struct FunctionStatus: Sendable, Codable, Equatable {
     package var lastCall = 0
     /// How many calls have completed.
     package var completed = 0
+    /// How many calls were still to be made when the trigger made its newest; machines are started for them too.
+    package var backlog = 0
     /// When the trigger got its present source; no deadline counts from an earlier time.
     package var triggerSince: Timestamp
 }

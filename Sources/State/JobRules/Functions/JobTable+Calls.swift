@@ -45,17 +45,18 @@ extension JobTable {
         at time: Timestamp,
         in cluster: JobContext
     ) throws(Refusal) -> Acceptance {
-        guard let function = records[id], function.function?.version == version, function.mayBeget else {
+        guard var function = records[id], function.function?.version == version, function.mayBeget else {
             throw Refusal(.stale, "Function \(id) was changed, paused or removed meanwhile.")
         }
         try requireCapacity()
         var acceptance = Acceptance()
         switch origin {
-        case .trigger(let objects, let names):
+        case .trigger(let objects, let names, let backlog):
             guard !objects.contains(where: { handled[id]?.contains($0) == true }) else {
                 throw Refusal(.stale, "Function \(id) has handled one of these objects.")
             }
             remember(objects, for: id)
+            function.flow?.function?.backlog = backlog
             insertCall(call, names: names, of: function, at: time, in: cluster, into: &acceptance)
         case .retry(let earlier):
             guard let failed = records[earlier], failed.parent == id, failed.call?.phase == .due else {
