@@ -26,6 +26,7 @@ let scenarios: [any Scenario.Type] = [
     BackupAndRestore.self, LogsAcrossRestart.self, GatewayInterfaces.self,
     ServiceUpdates.self, ServiceFailures.self, ServiceFeatures.self, ServiceScaling.self,
     ServiceLatency.self, ServiceAutoscaling.self, ServiceBenchmark.self,
+    FunctionCalls.self, FunctionModel.self, FunctionBenchmark.self, PageCostBenchmark.self, PageScaleBenchmark.self,
     Isolation.self, IsolationBenchmark.self,
     WebPage.self, WebViews.self,
 ]
@@ -38,7 +39,7 @@ let usage = """
 
     Runs scenarios against real agents, containers and checkpoints; must run as root.
 
-      --all              every scenario but ServiceBenchmark
+      --all              every scenario but the benchmarks
       --short            a short one for every promise
       --at-once N        how many run at a time; those that measure the machine run alone
                          (default 1)

@@ -12,6 +12,8 @@ protocol ServiceScenario: SitesScenario {
     static var python: [String] { get }
     /// Words `section.key=value` for single nodes.
     static var ownSettings: [String: [String]] { get }
+    /// Runs when the agents are one cluster, before the checks.
+    func prepare(_ sites: ThreeSites) async throws
 }
 
 extension ServiceScenario {
@@ -19,6 +21,8 @@ extension ServiceScenario {
     static var folder: String { "services" }
     static var python: [String] { ["python3"] }
     static var ownSettings: [String: [String]] { [:] }
+
+    func prepare(_ sites: ThreeSites) async throws {}
 
     func tell(_ sites: ThreeSites) async throws {
         let (run, first) = (sites.run, sites.cluster.agents[0])
@@ -31,6 +35,7 @@ extension ServiceScenario {
             await agent.use(programs: run.programs, settings: settings)
         }
         try await sites.start()
+        try await prepare(sites)
 
         var words = ["GODWIT_SITES=\(ThreeSites.label)", "PYTHONPATH=integration/\(Self.folder)"]
         words += Self.python + ["-B", "integration/services/main.py", Self.module, run.programs, run.folder]

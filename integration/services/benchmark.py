@@ -11,7 +11,7 @@ import time
 from pathlib import Path
 
 from client import Load
-from cluster import Cluster, processes_of, reachable, resident_megabytes
+from cluster import Cluster, processes_of, python_root, reachable, resident_megabytes
 from expectations import eventually, expect, note
 from failures import drain, seconds_until_replaced
 from latency import step_load
@@ -67,10 +67,7 @@ def wake(cluster: Cluster) -> None:
     if not (environment := os.environ.get("GODWIT_MODEL")):
         note("not measured: GODWIT_MODEL is not set")
         return
-    root = cluster.folder / "python"
-    root.mkdir()
-    for name in ("bin", "lib", "lib64"):
-        (root / name).symlink_to(f"usr/{name}")
+    root = python_root(cluster)
     shutil.copy(Path(__file__).parent / "../workloads/model.py", root)
     keys = HERE | {
         "image": {"rootfs": str(root)},

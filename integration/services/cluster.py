@@ -208,6 +208,15 @@ def processes_of(instance: dict[str, Any]) -> list[int]:
     return found
 
 
+def python_root(cluster: Cluster) -> Path:
+    """A root file system that has this machine's Python once /usr is mounted in it."""
+    root = cluster.folder / "python"
+    root.mkdir()
+    for name in ("bin", "lib", "lib64"):
+        (root / name).symlink_to(f"usr/{name}")
+    return root
+
+
 def reachable(cluster: Cluster) -> None:
     """With the network enabled, a service answers through the proxy."""
     cluster.godwit("network", "enable")

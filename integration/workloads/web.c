@@ -3,10 +3,12 @@
 //   web serve                   listens on $PORT. SIGTERM ends it at once, so a request that is still open is lost.
 //   web get HOST PORT [PATH]    prints the answer of such a server
 //   web check PATH              fails unless the server in this container answers with status 200
+//   web measure                 writes the size of $INPUT_FILE_PATH to $TMP_OUTPUT_DIR/result.json
 //   web burn THREADS [SECONDS]  computes, until each thread has used so much CPU time
 //
 // Each answer is one line of JSON with $VERSION, the host name, a token that was drawn at the start, the number of
-// answers so far, and the client's address as a proxy reports it. These parts of a path have an effect:
+// answers so far, the size of the request's body, and the client's address as a proxy reports it.
+// These parts of a path have an effect:
 //
 //   /burn/MS  /slow/MS   uses so much CPU time, or waits so long, before it answers
 //   /healthz  /livez     status 500 after /unready or /hang, until /ready
@@ -25,6 +27,7 @@
 #include <stdlib.h>
 #include <string.h>
 #include <sys/random.h>
+#include <sys/stat.h>
 #include <time.h>
 #include <unistd.h>
 
@@ -52,11 +55,11 @@ static int number_after(const char *path, const char *word) {
     return found ? atoi(found + strlen(word)) : 0;
 }
 
-static void describe(char *body, size_t size, const char *client) {
+static void describe(char *body, size_t size, const char *client, long bytes) {
     char host[64] = "";
     gethostname(host, sizeof host - 1);
-    snprintf(body, size, "{\"version\":\"%s\",\"host\":\"%s\",\"token\":\"%x\",\"count\":%ld,\"client\":\"%s\"}\n",
-             variable("VERSION"), host, token, ++answers, client);
+    snprintf(body, size, "{\"version\":\"%s\",\"host\":\"%s\",\"token\":\"%x\",\"count\":%ld,\"client\":\"%s\",\"bytes\":%ld}\n",
+             variable("VERSION"), host, token, ++answers, client, bytes);
 }
 
 // Carries out what a path asks for, and returns the status.
@@ -74,6 +77,7 @@ static int perform(const char *path) {
 
 static void *converse(void *connection) {
     int peer = (int)(long)connection, is_upgraded = 0;
+    long length = 0;
     FILE *input = fdopen(peer, "r");
     char line[1024], path[256] = "", client[64] = "", body[512];
     setsockopt(peer, IPPROTO_TCP, TCP_NODELAY, &(int){1}, sizeof(int));
@@ -84,20 +88,24 @@ static void *converse(void *connection) {
     while (fgets(line, sizeof line, input)) {
         if (!*path && sscanf(line, "%*s %255s HTTP", path) == 1) continue;
         if (strncasecmp(line, "x-forwarded-for:", 16) == 0) sscanf(line + 16, "%63s", client);
+        if (strncasecmp(line, "content-length:", 15) == 0) length = atol(line + 15);
         if (strncasecmp(line, "upgrade:", 8) == 0) is_upgraded = 1;
         if (strcmp(line, "\r\n") != 0) continue;
         if (is_upgraded) break;
+        long bytes = 0;
+        while (bytes < length && getc_unlocked(input) != EOF) bytes++;
         int status = perform(path);
-        describe(body, sizeof body, client);
-        dprintf(peer, "HTTP/1.1 %d Done\r\nContent-Length: %zu\r\n\r\n%s", status, strlen(body), body);
-        *path = 0;
+        describe(body, sizeof body, client, bytes);
+        dprintf(peer, "HTTP/1.1 %d Done\r\nContent-Type: application/json\r\nContent-Length: %zu\r\n\r\n%s", status,
+                strlen(body), body);
+        *path = length = 0;
     }
     // The answer to the sample key of RFC 6455.
     if (is_upgraded)
         dprintf(peer, "HTTP/1.1 101 Switching Protocols\r\nConnection: Upgrade\r\nUpgrade: websocket\r\n"
                       "Sec-WebSocket-Accept: s3pPLMBiTxaQ9kYGzzhZRbK+xOo=\r\n\r\n");
     while (is_upgraded && fgets(line, sizeof line, input)) {
-        describe(body, sizeof body, client);
+        describe(body, sizeof body, client, 0);
         dprintf(peer, "%s", body);
     }
     fclose(input);
@@ -139,7 +147,15 @@ static int get(const char *host, const char *port, const char *path, int is_chec
     return 1;
 }
 
+static int measure(void) {
+    struct stat input;
+    if (stat(variable("INPUT_FILE_PATH"), &input) || chdir(variable("TMP_OUTPUT_DIR"))) return perror("measure"), 1;
+    FILE *result = fopen("result.json", "w");
+    return !result || fprintf(result, "{\"bytes\":%ld}\n", (long)input.st_size) < 0 || fclose(result);
+}
+
 int main(int count, char **words) {
+    if (count == 2 && strcmp(words[1], "measure") == 0) return measure();
     if (count == 2 && strcmp(words[1], "serve") == 0) return serve();
     if (count >= 4 && strcmp(words[1], "get") == 0) return get(words[2], words[3], count > 4 ? words[4] : "/", 0);
     if (count == 3 && strcmp(words[1], "check") == 0) return get("127.0.0.1", variable("PORT"), words[2], 1);

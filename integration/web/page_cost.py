@@ -1,0 +1,72 @@
+"""PageCostBenchmark: three agents, four running jobs with deadlines, and five pages that are all visible."""
+
+import contextlib
+import os
+import statistics
+import subprocess
+import time
+from collections.abc import Iterator
+from pathlib import Path
+
+from browser import chromium
+from cluster import Cluster, resident_megabytes
+from expectations import eventually, note
+from playwright.sync_api import BrowserContext
+
+SECONDS = 20
+
+
+@contextlib.contextmanager
+def signed_in(cluster: Cluster) -> Iterator[tuple[BrowserContext, str, int]]:
+    """A browser with a session, the page's address, and the process of `godwit-web`."""
+    command = [cluster.programs / "godwit-web", "--local", "--listen", "127.0.0.1:0", "--pages", "agents/web"]
+    with subprocess.Popen(command, env=cluster.environment(), stdout=subprocess.PIPE, text=True) as server:
+        try:
+            link = server.stdout.readline().strip()
+            with chromium() as browser:
+                context = browser.new_context()
+                page = context.new_page()
+                page.goto(link)
+                page.get_by_role("navigation").wait_for()
+                page.close()
+                yield context, link.partition("#")[0], server.pid
+        finally:
+            server.terminate()
+
+
+def cpu_seconds(cluster: Cluster) -> float:
+    fields = [Path(f"/proc/{node.process}/stat").read_text().split() for node in cluster.nodes.values()]
+    return sum(int(field[13]) + int(field[14]) for field in fields) / os.sysconf("SC_CLK_TCK")
+
+
+def agents_load(cluster: Cluster) -> float:
+    """The percentage of one core that all agents use together."""
+    time.sleep(3)
+    before = cpu_seconds(cluster)
+    time.sleep(SECONDS)
+    return 100 * (cpu_seconds(cluster) - before) / SECONDS
+
+
+def open_pages(cluster: Cluster) -> None:
+    """The agents' CPU use with and without five open pages, and the time until a new job is listed."""
+    eventually("three voters", lambda: len(cluster.ask("status")["voters"]) == 3)
+    for number in range(4):
+        cluster.submit(f"job-{number}", "serve", objective={"cpuTime": "1s", "deadline": "1h"})
+    with signed_in(cluster) as (context, address, server):
+        without = agents_load(cluster)
+        pages = [context.new_page() for _ in range(5)]
+        for page, view in zip(pages, ("jobs", "overview", "nodes", "jobs/job-0", "queue"), strict=True):
+            page.goto(f"{address}#/{view}")
+        note(f"the agents use {agents_load(cluster):.2f} % of a core with five pages, and {without:.2f} % without")
+        note(f"godwit-web has {resident_megabytes([server]):.0f} MB resident")
+        delays = []
+        for number in range(10):
+            time.sleep(0.73)
+            cluster.submit(f"new-{number}", "serve")
+            began = time.monotonic()
+            pages[0].wait_for_function(f"() => document.body.textContent.includes('new-{number}')", polling=5)
+            delays.append(time.monotonic() - began)
+        note(f"a new job is listed after {statistics.median(delays):.2f} s (median; at most {max(delays):.2f} s)")
+
+
+CHECKS = (open_pages,)
