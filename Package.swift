@@ -301,7 +301,8 @@ let layers: [[Target]] = [
             path: "integration",
             data: [
                 "Benchmarks", "workloads", "LateTasks", "ThreadSanitizer", "late-tasks", "library", "providers",
-                "machines", "monitoring", "services", "sites", "slurm", "test", "traces", "tutorials", "README.md",
+                "login", "machines", "monitoring", "services", "sites", "slurm", "test", "traces", "tutorials",
+                "README.md",
             ]
         ),
         tests("ClusterModelTests", ["JobFile"]),

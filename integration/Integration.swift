@@ -28,6 +28,7 @@ let scenarios: [any Scenario.Type] = [
     ServiceLatency.self, ServiceAutoscaling.self, ServiceBenchmark.self,
     FunctionCalls.self, FunctionModel.self, FunctionBenchmark.self, PageCostBenchmark.self, PageScaleBenchmark.self,
     Isolation.self, IsolationBenchmark.self,
+    SingleSignOn.self, SingleSignOnPage.self, LoginBenchmark.self,
     WebPage.self, WebViews.self,
 ]
 

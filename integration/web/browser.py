@@ -5,7 +5,7 @@ from collections.abc import Iterator
 
 from playwright.sync_api import Browser, sync_playwright
 
-# No update checks, no reports, and no names but the loopback's.
+# No update checks, and no reports.
 FLAGS = [
     "--no-sandbox",
     "--disable-background-networking",
@@ -15,14 +15,16 @@ FLAGS = [
     "--disable-domain-reliability",
     "--no-first-run",
     "--no-proxy-server",
-    "--host-resolver-rules=MAP * ~NOTFOUND, EXCLUDE 127.0.0.1, EXCLUDE localhost",
 ]
 
 
 @contextlib.contextmanager
-def chromium() -> Iterator[Browser]:
+def chromium(*hosts: str) -> Iterator[Browser]:
+    """It reaches only the loopback and these hosts."""
+    rules = ", ".join(["MAP * ~NOTFOUND", *(f"EXCLUDE {host}" for host in ("127.0.0.1", "localhost", *hosts))])
+    flags = [*FLAGS, f"--host-resolver-rules={rules}"]
     with (
         sync_playwright() as playwright,
-        contextlib.closing(playwright.chromium.launch(executable_path="/usr/bin/chromium", args=FLAGS)) as browser,
+        contextlib.closing(playwright.chromium.launch(executable_path="/usr/bin/chromium", args=flags)) as browser,
     ):
         yield browser

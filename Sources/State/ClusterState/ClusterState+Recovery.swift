@@ -47,6 +47,7 @@ extension ClusterState {
         self.recovery = recovery
         // Their uses and revocations may be among the writes that are lost.
         invitations = InvitationTable()
+        users.removeKeys { _ in true }
         nodeTable.renumber(recovery.node, as: member)
         auditLog.add(
             "The cluster was recovered from the log of node \(recovery.node) (`godwitd recover`). Writes that are "

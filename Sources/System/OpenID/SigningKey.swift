@@ -22,8 +22,10 @@ struct SigningKey: Sendable {
         case "RSA" where (256...1025).contains(bytes("n").count) && (1...8).contains(bytes("e").count):
             (algorithm, kind) = ("RS256", Self.rsa)
             content = Self.der(0x30, Self.integer(bytes("n")) + Self.integer(bytes("e")))
-        case "EC" where key["crv"]?.text == "P-256" && bytes("x").count == 32 && bytes("y").count == 32:
-            (algorithm, kind, content) = ("ES256", Self.p256, [4] + bytes("x") + bytes("y"))
+        case "EC" where key["crv"]?.text == "P-256":
+            // Some providers drop leading zeros.
+            let point = ["x", "y"].flatMap { ([UInt8](repeating: 0, count: 32) + bytes($0)).suffix(32) }
+            (algorithm, kind, content) = ("ES256", Self.p256, [4] + point)
         default: return nil
         }
         guard key["use"]?.text ?? "sig" == "sig", key["alg"]?.text ?? algorithm == algorithm else { return nil }
