@@ -115,12 +115,14 @@ struct ResizeHandler: Sendable {
         let pinned = record.pinnedAllocation ?? .zero
         if holder != nil, case .pin(let wanted) = resize.allocation, wanted > pinned, wanted <= vcpus.0 {
             let held = others.compactMap(\.pinnedAllocation).reduce(VCPUCount.zero, +)
-            let holder = others.first { $0.pinnedAllocation != nil }?.specification.name ?? ""
+            let viewer = state.visibility(for: .present)
+            let holder = others.first { $0.pinnedAllocation != nil && viewer.includes($0) }?.specification.name
             guard held == .zero || wanted + held <= vcpus.0 else {
                 throw RPCFailure(
                     .conflict,
                     "'\(name)' cannot be held at \(wanted) vCPUs: \(vcpus.1) \(vcpus.0) for jobs, and \(held) are held for others; "
-                        + "ask for less, or give those back with `godwit job resize \(holder) --auto`"
+                        + "ask for less"
+                        + (holder.map { ", or give those back with `godwit job resize \($0) --auto`" } ?? "")
                 )
             }
         }
