@@ -70,7 +70,7 @@ package struct ClusterEndpoint: Sendable {
 
     /// Adds the token's text to a reply, once the first agent that answers accepts the new key.
     ///
-    /// A follower learns of it a moment after the leader has answered.
+    /// It waits up to five seconds for an agent that lags behind the leader.
     package func confirmed(_ reply: WireTokenReply, key: TokenKey, software: String) async throws -> WireTokenReply {
         let token = AccessToken(key, registered: reply.token)
         let credentials = try credentials(for: token)

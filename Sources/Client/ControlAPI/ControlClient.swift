@@ -1,3 +1,4 @@
+import ClusterModel
 import ControlMessages
 package import Methods
 package import NIO
@@ -42,7 +43,13 @@ package final class ControlClient: Sendable {
             software: software,
             connectTimeout: .nanoseconds(connectTimeout.nanosecondsClamped)
         )
-        return ControlClient(try await firstAnswer(credentials, tls, configuration, group ?? sharedLoop), tls)
+        do {
+            return ControlClient(try await firstAnswer(credentials, tls, configuration, group ?? sharedLoop), tls)
+        } catch let failure as RPCFailure where failure.reason.code == .keyUnknown {
+            // A follower learns of a new token a moment after the leader has answered.
+            try await Task.sleep(for: .milliseconds(50))
+            return ControlClient(try await firstAnswer(credentials, tls, configuration, group ?? sharedLoop), tls)
+        }
     }
 
     /// Connects to one agent for somebody who has no identity file yet.
