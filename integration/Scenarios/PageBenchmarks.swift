@@ -30,7 +30,7 @@ struct PageScaleBenchmark: BrowserScenario {
     /// As an agent declares it.
     private static let join = Method<WireJoinRequest, WireJoinReply>(.join, place: .here, right: .node)
 
-    /// Half of the jobs wait and half have ended. The other nodes have joined, but have no agents.
+    /// Half of the jobs wait and half have ended; the other nodes have joined, but have no agents.
     func prepare(_ sites: ThreeSites) async throws {
         let (agent, folder) = (sites.cluster.agents[0], sites.run.folder)
         try await agent.ask { client in
