@@ -30,7 +30,7 @@ extension ControlServiceTests {
                 (.init(), ["gamma", "alpha", "beta"]), (.with { $0.sort = "name" }, ["alpha", "beta", "gamma"]),
                 (.with { $0.sort = "ended" }, ["beta", "alpha", "gamma"]), (.with { $0.name = "LPH" }, ["alpha"]),
                 (.with { $0.states = ["running"] }, ["gamma"]), (.with { $0.user = "nobody" }, []),
-                (.with { $0.parent = "gamma" }, []),
+                (.with { $0.parent = "gamma" }, []), (.with { $0.sort = "position" }, []),
             ]
             for (search, expected) in searches {
                 let names = try await control.ask { client in

@@ -43,7 +43,8 @@ package nonisolated struct WireJobSearchRequest: Sendable {
   /// The name or ID of an array, schedule, workflow, service or function: its children. Empty: jobs without a parent.
   package var parent: String = String()
 
-  /// submitted | name | ended; a leading "-" reverses it. Empty: -submitted
+  /// submitted | name | ended; a leading "-" reverses it. Empty: -submitted. `position` gives the head of the queue instead, as one page:
+  /// the waiting jobs and arrays, also those with a parent, in the order of their estimates.
   package var sort: String = String()
 
   /// 0: 50; at most 500

@@ -11,6 +11,8 @@ struct JobQuery {
     let order: JobOrder
     let after: JobOrder.Key?
     let states: Set<JobState>
+    /// Whether the waiting jobs are wanted in the order of the queue.
+    let isQueue: Bool
     private let request: WireJobSearchRequest
     private let name: String
     private let parent: JobID?
@@ -18,12 +20,16 @@ struct JobQuery {
     private let visible: Visibility
 
     init(_ request: WireJobSearchRequest, parent: JobRecord?, visible: Visibility) throws {
-        let sort = request.sort.isEmpty ? "-submitted" : request.sort
+        isQueue = request.sort == "position"
+        let sort = isQueue ? "submitted" : request.sort.isEmpty ? "-submitted" : request.sort
         guard let field = JobOrder.Field(rawValue: String(sort.trimmingPrefix("-"))) else {
             let known = JobOrder.Field.allCases.map(\.rawValue).joined(separator: ", ")
-            throw RPCFailure(.invalid, "jobs cannot be sorted by '\(sort)'; use one of \(known), with '-' to reverse")
+            throw RPCFailure(.invalid, "jobs cannot be sorted by '\(sort)'; use \(known) or position")
         }
         order = JobOrder(field, isDescending: sort.hasPrefix("-"))
+        guard !isQueue || request.pageToken.isEmpty else {
+            throw RPCFailure(.invalid, "the queue has only one page; narrow it with filters, or sort by submitted")
+        }
         after = try JobOrder.Key(token: request.pageToken)
         states = request.states.isEmpty ? Set(JobState.allCases) : try JobState.named(request.states)
         (self.request, self.visible, name) = (request, visible, request.name.lowercased())
@@ -54,8 +60,22 @@ struct JobQuery {
         return first.elements
     }
 
+    /// The matching jobs that wait to start, oldest first; an array stands for its tasks.
+    func waitingJobs(in state: ClusterState) -> [JobID] {
+        var found: [JobID] = []
+        for group in [JobGroup.interrupted, .waiting] {
+            state.visit(group) { job in
+                let waits = job.isParent ? job.tasks != nil && !job.isTemplate : !job.isTask
+                if waits, matches(job) { found.append(job.id) }
+                return true
+            }
+        }
+        return found
+    }
+
     private func matches(_ job: JobRecord) -> Bool {
-        matches(user: job.submitter, account: job.specification.terms.account) && job.parent == parent
+        matches(user: job.submitter, account: job.specification.terms.account)
+            && (job.parent == parent || isQueue && parent == nil)
             && (request.node.isEmpty || job.node?.rawValue == request.node)
             && (name.isEmpty || containsName(job.specification.name))
             && (request.states.isEmpty || states.contains(job.shownState)) && !job.isServiceVersion

@@ -2,7 +2,9 @@ import ClusterState
 import ControlMessages
 import FoundationEssentials
 import JobModel
+import Jobs
 import Methods
+import Queueing
 import Replication
 import Storage
 import SubsystemCore
@@ -31,15 +33,17 @@ struct JobSearchHandler: Sendable {
         reply.ageSeconds = await replica.age(on: node)
         let state = await replica.state
         // One more tells whether another page follows.
-        let keys = query.firstKeys(in: state, limit: size + 1)
+        let keys =
+            query.isQueue
+            ? await head(of: query, in: state, limit: size + 1) : query.firstKeys(in: state, limit: size + 1)
         let records = keys.compactMap { state.job($0.mark.id) }
         var rows: [Row] = Array(
             zip(keys, await summaries.summaries(records, summaries.statuses(of: records, for: call)))
         )
-        if state.lastArchived > 0, query.states.contains(where: \.isFinal) {
+        if !query.isQueue, state.lastArchived > 0, query.states.contains(where: \.isFinal) {
             rows += try await archived(query, limit: size + 1, besides: state)
         }
-        rows.sort { query.order.precedes($0.key, $1.key) }
+        if !query.isQueue { rows.sort { query.order.precedes($0.key, $1.key) } }
         var room = Self.pageLimits.bytes
         for (rank, row) in rows.enumerated() {
             room -= 600 + 2 * (row.summary.message.utf8.count + row.summary.waitsFor.utf8.count)
@@ -50,6 +54,20 @@ struct JobSearchHandler: Sendable {
             reply.jobs.append(row.summary)
         }
         return reply
+    }
+
+    /// The first jobs of the queue; those without an estimate, such as held ones, come last.
+    private func head(of query: JobQuery, in state: ClusterState, limit: Int) async -> [JobOrder.Key] {
+        let jobs = query.waitingJobs(in: state)
+        let positions = await summaries.controller.estimator.estimates(of: jobs).map { $0?.position ?? .max }
+        var first = FirstOf<Int>(limit) { (positions[$0], $0) < (positions[$1], $1) }
+        for index in jobs.indices { first.add(index) }
+        return first.elements.compactMap { state.job(jobs[$0]) }
+            // An array whose tasks have all started has left the queue.
+            .filter {
+                $0.shownState == .queued || $0.tasks?.unbornCount ?? 0 > 0 || state.count(of: .next(of: $0.id)) > 0
+            }
+            .map { JobOrder.Key(mark: $0.mark) }
     }
 
     private func archived(_ query: JobQuery, limit: Int, besides state: ClusterState) async throws -> [Row] {
