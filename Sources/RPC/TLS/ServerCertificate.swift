@@ -1,18 +1,33 @@
 import COpenSSL
+import CShims
 package import ClusterModel
 import Glibc
 
-/// The self-signed certificate of an agent's HTTPS port; clients pin it.
-///
-/// HTTP clients verify a DNS name, and agents refuse a node certificate with any name besides its URI. Being
-/// self-signed, this one needs neither the CA's key nor renewals, and no agent accepts it as an identity.
+/// The certificate of an HTTPS port, with its key.
 package struct ServerCertificate: Sendable {
     let certificate: Certificate
     let key: PrivateKey
+    private var chain: [Certificate] = []
+
+    /// Reads a certificate with those above it, and its key, from PEM files, which may be the same.
+    package init(certificateFile: String, keyFile: String) throws {
+        let remedy = "name a PEM file"
+        let all = try PEMContents(SecretFile.read(certificateFile, isSecret: false, missingHint: remedy)).certificates
+        // Sites share such keys with a group, so the file's mode is their decision.
+        guard let key = try PEMContents(SecretFile.read(keyFile, isSecret: false, missingHint: remedy)).key else {
+            throw TLSError(.file, "\(keyFile) holds no private key: name a PEM file without a passphrase")
+        }
+        guard let certificate = all.first, certificate.matches(key) else {
+            throw TLSError(.file, "\(certificateFile) does not begin with the certificate of the key in \(keyFile)")
+        }
+        (self.certificate, self.key, chain) = (certificate, key, Array(all.dropFirst()))
+    }
 
     /// Reads `https.key` and `https.crt` from a folder, and first creates whichever is missing.
     ///
-    /// The DNS name is `godwit` on every node, so one client configuration fits all agents.
+    /// HTTP clients verify a DNS name, and agents refuse a node certificate with any name besides its URI. So an agent
+    /// shows this self-signed one, which clients pin: it needs neither the CA's key nor renewals, and no agent accepts
+    /// it as an identity. The DNS name is `godwit` on every node, so one client configuration fits all agents.
     package init(folder: String, node: NodeID, now: Timestamp) throws {
         let (keyPath, path) = (folder + "/https.key", folder + "/https.crt")
         let remedy =
@@ -46,5 +61,21 @@ package struct ServerCertificate: Sendable {
     func install(in ssl: OpaquePointer) -> Bool {
         unsafe SSL_certs_clear(ssl)
         return unsafe SSL_use_certificate(ssl, certificate.pointer) == 1 && SSL_use_PrivateKey(ssl, key.pointer) == 1
+            && chain.allSatisfy { unsafe SSL_ctrl(ssl, SSL_CTRL_CHAIN_CERT, 1, .init($0.pointer)) == 1 }
+    }
+
+    /// A new server connection of libssl that asks for no certificate; the caller frees it.
+    static func makeConnectionForAnyClient() throws -> OpaquePointer {
+        LibSSL.enter()
+        guard let settings = unsafe SSL_CTX_new(TLS_server_method()) else {
+            throw TLSError.library("making a TLS context")
+        }
+        // The connection keeps a reference of its own.
+        defer { unsafe SSL_CTX_free(settings) }
+        guard unsafe godwit_ctx_configure(settings, 1) == 1, let connection = unsafe SSL_new(settings) else {
+            throw TLSError.library("making a TLS connection")
+        }
+        unsafe SSL_set_verify(connection, SSL_VERIFY_NONE, nil)
+        return unsafe connection
     }
 }

@@ -50,7 +50,8 @@ package final class TLSHandler: ChannelDuplexHandler {
     /// After so many flushes libssl keeps its two buffers of 17 KiB, instead of allocating one for each record.
     package static let flushesUntilBusy = 1000
 
-    private let context: TLSContext
+    /// Owns what libssl's callbacks use; nil for a server that asks for no certificate.
+    private let context: TLSContext?
     private let handshakeTimeout: TimeAmount
     private let ssl: OpaquePointer
     private let window: UnsafeMutablePointer<godwit_window>
@@ -62,9 +63,25 @@ package final class TLSHandler: ChannelDuplexHandler {
     private var flushCount = 0
 
     /// Makes a handler for a new connection; a server can show another certificate than that of its context.
-    package init(context: TLSContext, handshakeTimeout: TimeAmount, showing other: ServerCertificate? = nil) throws {
-        LibSSL.enter()
-        let ssl = unsafe try context.makeConnection()
+    package convenience init(
+        context: TLSContext,
+        handshakeTimeout: TimeAmount,
+        showing other: ServerCertificate? = nil
+    ) throws {
+        unsafe try self.init(context.makeConnection(), context, handshakeTimeout, other)
+    }
+
+    /// Makes a handler for a server whose clients show no certificate.
+    package convenience init(serving certificate: ServerCertificate, handshakeTimeout: TimeAmount) throws {
+        unsafe try self.init(ServerCertificate.makeConnectionForAnyClient(), nil, handshakeTimeout, certificate)
+    }
+
+    private init(
+        _ ssl: OpaquePointer,
+        _ context: TLSContext?,
+        _ handshakeTimeout: TimeAmount,
+        _ other: ServerCertificate?
+    ) throws {
         let window = UnsafeMutablePointer<godwit_window>.allocate(capacity: 1)
         unsafe window.initialize(to: godwit_window())
         guard unsafe other?.install(in: ssl) != false, let bio = unsafe godwit_window_bio(window) else {
@@ -74,7 +91,7 @@ package final class TLSHandler: ChannelDuplexHandler {
         }
         // One BIO for both directions; libssl takes over one reference for each when they are the same.
         unsafe SSL_set_bio(ssl, bio, bio)
-        if context.role == .server { unsafe SSL_set_accept_state(ssl) } else { unsafe SSL_set_connect_state(ssl) }
+        if context?.role == .client { unsafe SSL_set_connect_state(ssl) } else { unsafe SSL_set_accept_state(ssl) }
         (self.context, self.handshakeTimeout) = (context, handshakeTimeout)
         unsafe (self.ssl, self.window) = (ssl, window)
     }
@@ -238,7 +255,7 @@ package final class TLSHandler: ChannelDuplexHandler {
         }
         let error = TLSError.handshake(code, peer: peerName)
         guard [.authorityUnknown, .certificateExpired].contains(error.code),
-            context.settings.withLock({ $0.bundle.certificate.isSelfIssued })
+            context?.settings.withLock({ $0.bundle.certificate.isSelfIssued }) == true
         else { return error }
         return TLSError(
             error.code,
@@ -259,14 +276,14 @@ package final class TLSHandler: ChannelDuplexHandler {
     }
 
     private func completion() -> TLSHandshakeCompletion {
-        guard let certificate = peerCertificate else {
+        guard let certificate = peerCertificate, let revocations = context?.revocations else {
             let error = TLSError(.certificateRefused, "the \(peerName) showed no certificate")
             return TLSHandshakeCompletion(peer: .failure(error), fingerprint: "", certificate: nil)
         }
         var (issuer, anchor): (OpaquePointer?, OpaquePointer?)
         unsafe godwit_verified_chain(ssl, &issuer, &anchor)
         let above = (unsafe Certificate(borrowing: issuer), unsafe Certificate(borrowing: anchor))
-        let summary = Result { [revocations = context.revocations] in
+        let summary = Result {
             try revocations.summary(of: certificate, issuer: above.0, anchor: above.1)
         }.mapError { error in
             error as? TLSError ?? TLSError(.identityInvalid, "\(error)")
@@ -278,7 +295,7 @@ package final class TLSHandler: ChannelDuplexHandler {
         )
     }
 
-    private var peerName: String { context.role == .client ? "agent" : "client" }
+    private var peerName: String { context?.role == .client ? "agent" : "client" }
 
     // MARK: Writing
 

@@ -53,7 +53,10 @@ struct SystemAgent: Sendable {
         https =
             configuration.https.port == 0
             ? nil
-            : (tls.server, try ServerCertificate(folder: configuration.folders.state, node: base.node, now: base.now()))
+            : .mutual(
+                tls.server,
+                showing: try ServerCertificate(folder: configuration.folders.state, node: base.node, now: base.now())
+            )
         relay = Relay(
             try AgentProgram.relaySettings(configuration),
             tls: (tls.server, tls.client),

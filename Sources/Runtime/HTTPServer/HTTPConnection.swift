@@ -1,0 +1,231 @@
+import NIOCore
+import NIOHTTP1
+import TLS
+
+/// Answers the requests of one connection; the handlers before it hold a request back until the last is answered.
+final class HTTPConnection: ChannelDuplexHandler {
+    typealias InboundIn = HTTPServerRequestPart
+    typealias OutboundIn = HTTPServerResponsePart
+    typealias OutboundOut = HTTPServerResponsePart
+
+    /// The request that is being answered.
+    private struct Exchange {
+        let head: HTTPRequestHead
+        var unread = ByteBuffer()
+        var isBodyComplete = false
+        var reader: EventLoopPromise<ByteBuffer?>?
+        /// How much longer the client may keep the reader waiting; each byte that arrives adds to it.
+        var allowance: TimeAmount
+        var owesContinue: Bool
+        var hasResponseBegun = false
+        var isLast = false
+    }
+
+    /// Reading from the socket pauses while so many bytes of a body are unread.
+    private static let unreadLimit = 256 << 10
+    /// A response is written in pieces of this size, so that the time limit does not depend on its length.
+    private static let pieceBytes = 64 << 10
+    /// How long the rest of a refused body is discarded; closing at once could destroy the response with a reset.
+    private static let lingerTime = TimeAmount.seconds(2)
+
+    private let limits: HTTPListener.Limits
+    private let keepsAlive: Bool
+    private let respond: @Sendable (HTTPListener.Request) async -> HTTPListener.Response
+    private var context: ChannelHandlerContext?
+    private var client: PeerIdentity?
+    private var exchange: Exchange?
+    /// Keeps the task of an earlier request from reading the body of a later one.
+    private var requestCount = 0
+    private var task: Task<Void, Never>?
+    private var timer: Scheduled<Void>?
+    private var isReadDeferred = false
+    private var isLingering = false
+
+    init(
+        limits: HTTPListener.Limits,
+        keepsAlive: Bool,
+        respond: @escaping @Sendable (HTTPListener.Request) async -> HTTPListener.Response
+    ) {
+        (self.limits, self.keepsAlive, self.respond) = (limits, keepsAlive, respond)
+    }
+
+    // MARK: Life of the channel
+
+    func handlerAdded(context: ChannelHandlerContext) {
+        self.context = context
+        close(after: limits.firstRequest)
+    }
+
+    func handlerRemoved(context: ChannelHandlerContext) {
+        self.context = nil
+        timer?.cancel()
+        task?.cancel()
+        exchange?.reader.take()?.fail(HTTPListener.BodyFailure.connectionClosed)
+    }
+
+    func userInboundEventTriggered(context: ChannelHandlerContext, event: Any) {
+        if let completion = event as? TLSHandshakeCompletion { client = try? completion.peer.get() }
+        context.fireUserInboundEventTriggered(event)
+    }
+
+    func errorCaught(context: ChannelHandlerContext, error: any Error) {
+        // After a failed handshake TLS closes the channel itself, once the client could read the alert.
+        if let error = error as? TLSError, error.code != .truncated { return }
+        abort()
+    }
+
+    /// Nothing is written after this, although the channel may take a moment to close.
+    private func abort() { context.take()?.close(promise: nil) }
+
+    private func close(after time: TimeAmount) {
+        timer?.cancel()
+        timer = context?.eventLoop.assumeIsolated().scheduleTask(in: time) { self.abort() }
+    }
+
+    // MARK: Requests
+
+    func channelRead(context: ChannelHandlerContext, data: NIOAny) {
+        switch unwrapInboundIn(data) {
+        case .head(let head) where !isLingering: begin(head, on: context.eventLoop)
+        case .body(var bytes) where !isLingering:
+            guard let allowance = exchange?.allowance else { return }
+            let earned = TimeAmount.microseconds(Int64(bytes.readableBytes * 1_000_000 / limits.slowestBytesPerSecond))
+            exchange?.allowance = min(allowance + earned, limits.stall)
+            exchange?.unread.writeBuffer(&bytes)
+            serveReader()
+        case .end where !isLingering:
+            exchange?.isBodyComplete = true
+            serveReader()
+        case .end: abort()
+        case .head, .body: break
+        }
+    }
+
+    func read(context: ChannelHandlerContext) {
+        isReadDeferred = exchange?.unread.readableBytes ?? 0 >= Self.unreadLimit
+        if !isReadDeferred { context.read() }
+    }
+
+    private func resumeReading() { if isReadDeferred, let context { read(context: context) } }
+
+    private func begin(_ head: HTTPRequestHead, on loop: any EventLoop) {
+        timer?.cancel()
+        requestCount += 1
+        exchange = Exchange(
+            head: head,
+            allowance: limits.stall,
+            owesContinue: head.version == .http1_1 && head.headers.first(name: "expect")?.lowercased() == "100-continue"
+        )
+        let (bound, number) = (NIOLoopBound(self, eventLoop: loop), requestCount)
+        var request = HTTPListener.Request(head.method, head.uri, headers: head.headers)
+        request.client = client
+        request.readBody = { try await loop.flatSubmit { bound.value.nextPiece(of: number, on: loop) }.get() }
+        task = Task(name: "http.request") { [request, respond] in
+            let response = await respond(request)
+            await HTTPConnection.send(response, through: bound, on: loop)
+        }
+    }
+
+    private func nextPiece(of number: Int, on loop: any EventLoop) -> EventLoopFuture<ByteBuffer?> {
+        guard let context, number == requestCount, let current = exchange, current.reader == nil else {
+            return loop.makeFailedFuture(HTTPListener.BodyFailure.connectionClosed)
+        }
+        if current.owesContinue, !current.hasResponseBegun {
+            exchange?.owesContinue = false
+            context.writeAndFlush(wrapOutboundOut(.head(.init(version: .http1_1, status: .continue))), promise: nil)
+        }
+        let (reader, start) = (loop.makePromise(of: ByteBuffer?.self), NIODeadline.now())
+        exchange?.reader = reader
+        let limit = loop.assumeIsolated().scheduleTask(in: current.allowance) {
+            self.exchange?.reader.take()?.fail(HTTPListener.BodyFailure.tooSlow)
+        }
+        reader.futureResult.assumeIsolated().whenComplete { _ in
+            limit.cancel()
+            self.exchange?.allowance -= NIODeadline.now() - start
+        }
+        serveReader()
+        return reader.futureResult
+    }
+
+    private func serveReader() {
+        guard let piece = exchange?.unread, piece.readableBytes > 0 || exchange?.isBodyComplete == true,
+            let reader = exchange?.reader.take()
+        else { return }
+        exchange?.unread = ByteBuffer()
+        reader.succeed(piece.readableBytes > 0 ? piece : nil)
+        resumeReading()
+    }
+
+    // MARK: Responses
+
+    private static func send(
+        _ response: HTTPListener.Response,
+        through bound: NIOLoopBound<HTTPConnection>,
+        on loop: any EventLoop
+    ) async {
+        let write: HTTPListener.Response.Writer = { bytes in
+            var rest = bytes
+            while let piece = rest.readSlice(length: min(rest.readableBytes, pieceBytes)), piece.readableBytes > 0 {
+                try await loop.flatSubmit { bound.value.write(piece, of: response, on: loop) }.get()
+            }
+        }
+        do {
+            switch response.body {
+            case .whole(let bytes): try await write(bytes)
+            case .stream(let produce): try await produce(write)
+            }
+            loop.execute { bound.value.finish(response) }
+        } catch {
+            let hasBegun = try? await loop.submit { bound.value.exchange?.hasResponseBegun ?? true }.get()
+            guard let other = error as? HTTPListener.Replacement, hasBegun == false else {
+                return loop.execute { bound.value.abort() }
+            }
+            await send(other.response, through: bound, on: loop)
+        }
+    }
+
+    private func writeHeadOnce(of response: HTTPListener.Response, _ context: ChannelHandlerContext) {
+        guard let current = exchange, !current.hasResponseBegun else { return }
+        var head = HTTPResponseHead(version: current.head.version, status: response.status, headers: response.headers)
+        var isLast = !keepsAlive || !current.head.isKeepAlive || !current.isBodyComplete
+        if case .whole(let bytes) = response.body {
+            head.headers.replaceOrAdd(name: "content-length", value: "\(bytes.readableBytes)")
+        } else if current.head.version == .http1_0 {
+            isLast = true
+        }
+        if isLast { head.headers.add(name: "connection", value: "close") }
+        exchange?.hasResponseBegun = true
+        exchange?.isLast = isLast
+        context.write(wrapOutboundOut(.head(head)), promise: nil)
+    }
+
+    private func write(
+        _ piece: ByteBuffer,
+        of response: HTTPListener.Response,
+        on loop: any EventLoop
+    ) -> EventLoopFuture<Void> {
+        guard let context, let method = exchange?.head.method else {
+            return loop.makeFailedFuture(ChannelError.ioOnClosedChannel)
+        }
+        writeHeadOnce(of: response, context)
+        return method == .HEAD ? loop.makeSucceededVoidFuture() : flush(.body(.byteBuffer(piece)), context)
+    }
+
+    private func flush(_ part: HTTPServerResponsePart, _ context: ChannelHandlerContext) -> EventLoopFuture<Void> {
+        let limit = context.eventLoop.assumeIsolated().scheduleTask(in: limits.stall) { self.abort() }
+        return context.writeAndFlush(wrapOutboundOut(part)).always { _ in limit.cancel() }
+    }
+
+    private func finish(_ response: HTTPListener.Response) {
+        guard let context else { return }
+        writeHeadOnce(of: response, context)
+        guard let done = exchange.take() else { return }
+        done.reader?.fail(HTTPListener.BodyFailure.connectionClosed)
+        isLingering = done.isLast
+        // Before the end is written, because that lets the next request in.
+        close(after: done.isLast ? Self.lingerTime : limits.idle)
+        let end = flush(.end(nil), context)
+        if done.isLast, done.isBodyComplete { end.assumeIsolated().whenComplete { _ in self.abort() } }
+        resumeReading()
+    }
+}

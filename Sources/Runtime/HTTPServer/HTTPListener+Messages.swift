@@ -1,0 +1,87 @@
+package import NIOCore
+package import NIOHTTP1
+package import TLS
+
+extension HTTPListener {
+    /// What a client asks for.
+    package struct Request: Sendable {
+        package var method = HTTPMethod.GET
+        /// The parts of the path, still percent-encoded, without empty ones and without the query.
+        package var path: [String]
+        /// Whether the path ends with a slash.
+        package var hasTrailingSlash = false
+        /// What follows the question mark, still percent-encoded.
+        package var query = ""
+        package var headers = HTTPHeaders()
+        /// The identity in the client's certificate, whose CA but not cluster was verified; nil without mutual TLS.
+        package var client: PeerIdentity?
+        /// Returns the next piece of the body, and nil at its end; throws ``BodyFailure``.
+        package var readBody: @Sendable () async throws -> ByteBuffer? = { nil }
+
+        /// The `Host` header, if there is one.
+        package var host: String? { headers.first(name: "host") }
+
+        package init(path: [String], host: String? = nil, client: PeerIdentity? = nil) {
+            (self.path, self.client) = (path, client)
+            if let host { headers.add(name: "host", value: host) }
+        }
+
+        /// A request without a body; `target` is the path with its query.
+        package init(_ method: HTTPMethod, _ target: String, headers: HTTPHeaders) {
+            let parts = target.utf8.split(separator: UInt8(ascii: "?"), maxSplits: 1, omittingEmptySubsequences: false)
+            path = parts[0].split(separator: UInt8(ascii: "/")).map { String(decoding: $0, as: UTF8.self) }
+            hasTrailingSlash = parts[0].last == UInt8(ascii: "/")
+            if parts.count > 1 { query = String(decoding: parts[1], as: UTF8.self) }
+            (self.method, self.headers) = (method, headers)
+        }
+    }
+
+    /// Why the body of a request cannot be read to its end.
+    package enum BodyFailure: Error {
+        case tooSlow
+        case connectionClosed
+    }
+
+    /// What a request is answered.
+    package struct Response: Sendable {
+        /// Sends one piece of a body, and returns when the socket has taken it.
+        package typealias Writer = @Sendable (ByteBuffer) async throws -> Void
+
+        /// The content of a response.
+        package enum Body: Sendable {
+            case whole(ByteBuffer)
+            /// The status and headers are sent with the first piece.
+            ///
+            /// Until then the function may throw ``HTTPListener/Replacement``. Any other error, and any later one,
+            /// closes the connection, so that the client cannot take a part for the whole.
+            case stream(@Sendable (@escaping Writer) async throws -> Void)
+        }
+
+        package var status: HTTPResponseStatus
+        package var headers: HTTPHeaders
+        package var body: Body
+
+        /// The body as text; empty for a stream.
+        package var text: String { if case .whole(let bytes) = body { String(buffer: bytes) } else { "" } }
+
+        package init(_ status: HTTPResponseStatus, headers: HTTPHeaders = [:], body: Body = .whole(ByteBuffer())) {
+            (self.status, self.headers, self.body) = (status, headers, body)
+        }
+
+        /// A text; `type` is its media type, without a character set.
+        package init(_ status: HTTPResponseStatus, _ text: String, type: String = "text/plain") {
+            self.init(
+                status,
+                headers: ["content-type": type + "; charset=utf-8"],
+                body: .whole(ByteBuffer(string: text))
+            )
+        }
+    }
+
+    /// Thrown by a stream that has not begun, to send another response instead.
+    package struct Replacement: Error {
+        package let response: Response
+
+        package init(_ response: Response) { self.response = response }
+    }
+}
