@@ -30,6 +30,7 @@ CACHE = Path(os.environ.get("GODWIT_MACHINES", "/var/cache/godwit-machines")).re
 FILTER = "grep -vE 'info .*(capability.missing|job.decision)'"
 ON_BOTH_RELEASES = (
     package_checks.install,
+    package_checks.web,
     job_checks.limits,
     job_checks.deadline,
     job_checks.restore,

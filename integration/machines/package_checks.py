@@ -33,6 +33,23 @@ def install(setting: Setting) -> None:
     each(doctor, installers, node.found_cluster, node.expect_no_problem)
 
 
+def web(setting: Setting) -> None:
+    """The commands of the manual start the web service on port 443; it serves the page, and the API to a token."""
+    node = setting.cluster()
+    setting.afterwards(node, "systemctl disable --now godwit-web; rm -rf /etc/godwit/web")
+    node.run(
+        "mkdir -p /etc/godwit/web; cd /etc/godwit/web; cp ~/.config/godwit/ca/ca.crt .; "
+        "openssl req -x509 -newkey rsa:2048 -nodes -subj /CN=localhost -keyout tls.key -out tls.crt 2>/dev/null; "
+        "echo 'GODWIT_WEB_ARGUMENTS=\"--url https://localhost --listen 127.0.0.1:443\"' >/etc/default/godwit-web; "
+        "systemctl enable --now godwit-web"
+    )
+    curl = "curl --silent --show-error --fail --cacert /etc/godwit/web/tls.crt https://localhost"
+    eventually(lambda: expect("<title>" in node.run(f"{curl}/"), "the page is not served"))
+    token = node.ask("token create")["secret"]
+    expect('"nodeCount"' in node.run(f"{curl}/api/v1/status --oauth2-bearer {token}"), "the API gives no status")
+    expect(node.run("ps -o uid= -C godwit-web").strip() != "0", "the web server runs as root")
+
+
 def upgrade(setting: Setting) -> None:
     """A job of the previous release runs on through the upgrade, and is then checkpointed and restored."""
     node = setting.nodes[0]
