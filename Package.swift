@@ -253,6 +253,14 @@ let layers: [[Target]] = [
                 "LoginClient",
                 ["OpenID", "TLS", "Transport", "ControlMessages", "Methods", "ControlAPI", nio, protobuf]
             ),
+            module(
+                "WebAPI",
+                [
+                    "JobModel", "LinuxSystem", "Digests", "HTTPClient", "TLS", "RPCMessages", "Transport",
+                    "ControlMessages", "Methods", "Joining", "HTTPServer", "ForeignJobs", "Reports", "JobClient",
+                    "ControlAPI", "LoginClient", http, nio, protobuf,
+                ]
+            ),
         ]
     ),
     layer(
@@ -265,6 +273,13 @@ let layers: [[Target]] = [
                     "ClusterModel", "JobModel", "JobFile", "LinuxSystem", "YAML", "TLS", "Transport", "ControlMessages",
                     "Methods", "Joining", "ForeignJobs", "Reports", "JobClient", "ControlAPI", "LoginClient",
                     argumentParser, nio, protobuf,
+                ]
+            ),
+            program(
+                "godwit-web",
+                [
+                    "ClusterModel", "LinuxSystem", "TLS", "Transport", "HTTPServer", "ControlAPI", "WebAPI",
+                    argumentParser, nio,
                 ]
             ),
             program("godwit-shim", ["CPOSIX", "CLinux"]),
@@ -335,6 +350,7 @@ let layers: [[Target]] = [
         tests("SubsystemsTests", ["AgentTestSupport", logging, nio, protobuf]),
         tests("ControlTests", ["AgentTestSupport", nio, protobuf]),
         tests("AgentTests", ["AgentTestSupport", http, logging, nio, protobuf]),
+        tests("WebAPITests", ["WebAPI", http, nio, protobuf]),
         tests(
             "GodwitTests",
             ["AgentConfiguration", "ControlAPI", "godwitd", "godwit", argumentParser, protobuf],
@@ -350,6 +366,7 @@ let package = Package(
     products: [
         .executable(name: "godwitd", targets: ["godwitd"]),
         .executable(name: "godwit", targets: ["godwit"]),
+        .executable(name: "godwit-web", targets: ["godwit-web"]),
         .executable(name: "godwit-shim", targets: ["godwit-shim"]),
         .executable(name: "godwit-init", targets: ["godwit-init"]),
         .executable(name: "godwit-sim", targets: ["godwit-sim"]),
@@ -410,7 +427,7 @@ if let names = Context.environment["GODWIT_TARGETS"] {
 // What protoc generates is not ours to make memory-safe by annotation; it has its own targets so that all else is.
 let generated: Set = ["RPCMessages", "ControlMessages"]
 
-let shipped: Set = ["godwit", "godwitd", "godwit-init", "godwit-shim"]
+let shipped: Set = ["godwit", "godwitd", "godwit-web", "godwit-init", "godwit-shim"]
 
 // Optimised in debug builds, with their assertions: without that, the simulations in the tests take several times as
 // long as optimising these does. Each further one slows the quickstart, which shares the tests' build.

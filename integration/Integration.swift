@@ -29,7 +29,7 @@ let scenarios: [any Scenario.Type] = [
     FunctionCalls.self, FunctionModel.self, FunctionBenchmark.self, PageCostBenchmark.self, PageScaleBenchmark.self,
     Isolation.self, IsolationBenchmark.self,
     SingleSignOn.self, SingleSignOnPage.self, LoginBenchmark.self,
-    WebPage.self, WebViews.self,
+    WebPage.self, WebViews.self, WebRequests.self, WebSchema.self,
 ]
 
 let usage = """
@@ -55,7 +55,7 @@ let usage = """
                          (without them it only restarts those of --programs)
       --whole-traces     QueueTraces replays all jobs, in about seven minutes
       --keep             keeps the folders of scenarios that passed, too
-      --programs FOLDER  where godwitd, godwit, godwit-shim and godwit-init are
+      --programs FOLDER  where godwitd, godwit, godwit-web, godwit-shim and godwit-init are
                          (default: beside this program)
 
     Of several, one that ran out of time is run once more at the end, alone. When it passes

@@ -25,3 +25,24 @@ struct WebViews: BrowserScenario {
     static let nodes = ["north1", "north2", "north3", "south1", "south3"]
     static let isLong = true
 }
+
+/// Programs use the HTTP API.
+struct WebRequests: ServiceScenario {
+    static let name = "WebRequests"
+    static let promise =
+        "the HTTP API does what the manual shows, gives strangers nothing, and outlasts the loss of its agent"
+    static let folder = "web"
+    static let module = "api_use"
+    static let nodes = WebPage.nodes
+    static let settings = WebPage.settings
+}
+
+/// The OpenAPI document is held against the server.
+struct WebSchema: BrowserScenario {
+    static let name = "WebSchema"
+    static let promise =
+        "every reply fits the OpenAPI document, no input breaks the server, and slow clients are cut off"
+    static let module = "api_schema"
+    static let nodes = ["north3"]
+    static let isLong = true
+}

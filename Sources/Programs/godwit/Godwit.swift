@@ -60,6 +60,7 @@ struct Godwit: ParsableCommand {
             "cluster": ClusterGroup.self,
             "status": StatusCommand.self,
             "top": TopCommand.self,
+            "web": WebCommand.self,
             "account": AccountGroup.self,
             "usage": UsageCommand.self,
             "audit": AuditGroup.self,

@@ -1,12 +1,13 @@
 import ArgumentParser
+import ControlAPI
 import ControlMessages
 import FoundationEssentials
 import JobClient
 import LinuxSystem
-import Methods
 import Reports
 import SwiftProtobuf
 import TLS
+import Transport
 
 /// `godwit cluster backup`.
 struct ClusterBackup: GodwitCommand {
@@ -51,15 +52,15 @@ struct ClusterBackup: GodwitCommand {
         guard force || !File.exists(file) else {
             throw CommandFailure(.failure, "\(file) exists; name another file, or replace it with --force")
         }
-        var backup = WireClusterBackup()
+        let backup: WireClusterBackup
         do {
             let passphrase = try passphraseFile.map(BackupEnvelope.passphrase(in:))
-            let secret = try SecureRandom.bytes(SealingKey.byteCount)
-            backup.privateKey = Data(secret)
-            backup.content = try await fetch(for: SealingKey(secret: secret).publicKey, in: context)
-            let bytes = try BackupEnvelope.wrap(backup.serializedBytes(), passphrase: passphrase)
-            guard bytes.count <= BackupEnvelope.byteLimit else { throw Self.tooLarge }
-            try FileSystem.writeAtomically(bytes, to: file, mode: 0o600)
+            backup = try await options.withConnection(in: context) {
+                try await WireClusterBackup(fetchingFrom: $0, withRecords: !withoutRecords)
+            }
+            try FileSystem.writeAtomically(backup.file(passphrase: passphrase), to: file, mode: 0o600)
+        } catch let failure as RPCFailure {
+            throw CommandFailure(failure.wire)
         } catch let error as TLSError {
             throw CommandFailure(.failure, error.message)
         } catch let error as SystemError {
@@ -75,36 +76,5 @@ struct ClusterBackup: GodwitCommand {
             ]
         }
         return .success
-    }
-
-    private static var tooLarge: CommandFailure {
-        CommandFailure(
-            .failure,
-            "the backup is larger than 1 GiB and could not be restored; nothing was written. Give --without-records, "
-                + "and save the audit log with 'godwit audit export'"
-        )
-    }
-
-    private func fetch(for publicKey: [UInt8], in context: CommandContext) async throws -> WireClusterBackupReply {
-        var (first, state): (WireClusterBackupReply?, Data) = (nil, Data())
-        var (pages, pageBytes) = ([Data](), 0)
-        let request = WireClusterBackupRequest.with {
-            ($0.publicKey, $0.withRecords) = (Data(publicKey), !withoutRecords)
-        }
-        try await options.withConnection(in: context) { connection in
-            try await connection.follow(.clusterBackup, request) { reply in
-                pages += reply.recordPages
-                pageBytes += reply.recordPages.reduce(0) { $0 + $1.count }
-                guard pageBytes <= BackupEnvelope.byteLimit else { throw Self.tooLarge }
-                first = first ?? reply
-                state += reply.state
-                return state.count <= first?.stateBytes ?? 0
-            }
-        }
-        guard var content = first, !state.isEmpty, state.count == content.stateBytes else {
-            throw CommandFailure(.failure, "the agent sent an incomplete backup; nothing was written, try again")
-        }
-        (content.state, content.recordPages) = (state, pages)
-        return content
     }
 }

@@ -1,0 +1,45 @@
+package import ControlMessages
+import FoundationEssentials
+package import JobClient
+import Methods
+import SwiftProtobuf
+import TLS
+import Transport
+
+extension WireClusterBackup {
+    /// Asks the leader for the state, with its keys encrypted for a key that is drawn here.
+    package init(fetchingFrom agent: any AgentConnection, withRecords: Bool) async throws {
+        let secret = try SecureRandom.bytes(SealingKey.byteCount)
+        let publicKey = try SealingKey(secret: secret).publicKey
+        var (first, state): (WireClusterBackupReply?, Data) = (nil, Data())
+        var (pages, pageBytes) = ([Data](), 0)
+        let request = WireClusterBackupRequest.with { ($0.publicKey, $0.withRecords) = (Data(publicKey), withRecords) }
+        try await agent.follow(.clusterBackup, request) { reply in
+            pages += reply.recordPages
+            pageBytes += reply.recordPages.reduce(0) { $0 + $1.count }
+            first = first ?? reply
+            state += reply.state
+            return state.count <= first?.stateBytes ?? 0 && pageBytes <= BackupEnvelope.byteLimit
+        }
+        guard pageBytes <= BackupEnvelope.byteLimit else { throw Self.tooLarge }
+        guard let first, !state.isEmpty, state.count == first.stateBytes else {
+            throw RPCFailure(.internal, "the agent sent an incomplete backup; nothing was written, try again")
+        }
+        self.init()
+        (privateKey, content) = (Data(secret), first)
+        (content.state, content.recordPages) = (state, pages)
+    }
+
+    /// The content of a backup file.
+    package func file(passphrase: [UInt8]?) throws -> [UInt8] {
+        let bytes = try BackupEnvelope.wrap(serializedBytes(), passphrase: passphrase)
+        guard bytes.count <= BackupEnvelope.byteLimit else { throw Self.tooLarge }
+        return bytes
+    }
+
+    private static let tooLarge = RPCFailure(
+        .conflict,
+        "the backup is larger than 1 GiB and could not be restored; nothing was written. Give --without-records, "
+            + "and save the audit log with 'godwit audit export'"
+    )
+}

@@ -1,0 +1,116 @@
+import HTTPServer
+import NIOCore
+import NIOHTTP1
+import SwiftProtobuf
+
+/// One request to an endpoint.
+struct APICall: Sendable {
+    /// As much as an agent takes in one request.
+    static let bodyLimit = 1 << 20
+
+    let request: Request
+    let server: WebServer
+    let query: [(name: String, value: String)]
+    /// Of the path's placeholders, still percent-encoded.
+    var pathValues: [String] = []
+    /// Both are nil for a public endpoint.
+    var authenticated: (credential: Credential, agent: PooledConnection)?
+
+    var credential: Credential { get throws { try caller.credential } }
+    /// The cluster, as the caller.
+    var agent: PooledConnection { get throws { try caller.agent } }
+
+    private var caller: (credential: Credential, agent: PooledConnection) {
+        get throws {
+            guard let authenticated else { throw Sessions.missing }
+            return authenticated
+        }
+    }
+
+    var idempotencyKey: String? {
+        get throws {
+            // The IETF's draft puts the key in quotes, and most clients do not.
+            guard let key = request.headers.first(name: "idempotency-key")?.filter({ $0 != "\"" }), !key.isEmpty else {
+                return nil
+            }
+            guard key.utf8.count <= IdempotencyCache.keyLimit else {
+                throw APIError(.badRequest, "an Idempotency-Key has at most \(IdempotencyCache.keyLimit) characters")
+            }
+            return key
+        }
+    }
+
+    var contentLength: Int? { request.headers.first(name: "content-length").flatMap { Int($0) } }
+
+    /// Hands over the body piece by piece; a body that declares more than the limit is refused before it is read.
+    func forEachPiece(limit: Int, _ take: (ByteBuffer) async throws -> Void) async throws {
+        let size = limit >= 1 << 20 ? "\(limit >> 20) MiB" : "\(limit >> 10) KiB"
+        let refusal = APIError(.payloadTooLarge, "the body of this request may have at most \(size)")
+        guard contentLength ?? 0 <= limit else { throw refusal }
+        var count = 0
+        while let piece = try await request.readBody() {
+            count += piece.readableBytes
+            guard count <= limit else { throw refusal }
+            try await take(piece)
+        }
+    }
+
+    /// A caller without a credential gets less room.
+    func wholeBody(limit: Int = bodyLimit) async throws -> [UInt8] {
+        var bytes: [UInt8] = []
+        try await forEachPiece(limit: authenticated == nil ? 4 << 10 : limit) { bytes += $0.readableBytesView }
+        return bytes
+    }
+}
+
+extension Response {
+    /// One object with the fields of all the messages.
+    static func json(_ messages: any Message...) throws -> Self {
+        let members = try messages.map { try $0.json.dropFirst().dropLast() }.filter { !$0.isEmpty }
+        return Self(.ok, "{" + members.joined(separator: ",") + "}\n", type: "application/json")
+    }
+
+    /// A file that the browser saves; an error before its first byte is sent as a problem.
+    static func download(
+        named name: String,
+        type: String,
+        _ produce: @escaping @Sendable (@escaping Writer) async throws -> Void
+    ) -> Self {
+        let plain = name.unicodeScalars.map { scalar in
+            scalar.isASCII && (scalar.properties.isAlphabetic || "0123456789.-".unicodeScalars.contains(scalar))
+                ? String(scalar) : "_"
+        }
+        let disposition = "attachment; filename=\"\(plain.suffix(200).joined())\""
+        return stream(headers: ["content-type": type, "content-disposition": disposition], produce)
+    }
+
+    static func stream(
+        headers: HTTPHeaders,
+        _ produce: @escaping @Sendable (@escaping Writer) async throws -> Void
+    ) -> Self {
+        let body = Body.stream { write in
+            do { try await produce(write) } catch {
+                throw HTTPListener.Replacement(APIError(error).response.secured())
+            }
+        }
+        return Self(.ok, headers: headers, body: body)
+    }
+
+    static func redirect(to address: String) -> Self { Self(.seeOther, headers: ["location": address]) }
+
+    /// With the headers that every response carries.
+    func secured() -> Self {
+        let policy =
+            "default-src 'none'; script-src 'self'; style-src 'self'; connect-src 'self'; img-src 'self' blob:; "
+            + "media-src blob:; base-uri 'none'; form-action 'none'; frame-ancestors 'none'; "
+            + "require-trusted-types-for 'script'"
+        var response = self
+        response.headers.add(contentsOf: [
+            ("content-security-policy", policy), ("x-content-type-options", "nosniff"),
+            ("referrer-policy", "same-origin"), ("cross-origin-resource-policy", "same-origin"),
+            ("cross-origin-opener-policy", "same-origin"),
+        ])
+        if !headers.contains(name: "cache-control") { response.headers.add(name: "cache-control", value: "no-store") }
+        return response
+    }
+}

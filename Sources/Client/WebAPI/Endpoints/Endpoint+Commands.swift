@@ -1,0 +1,111 @@
+import ControlMessages
+import FoundationEssentials
+import HTTPServer
+import Methods
+import NIOCore
+import NIOHTTP1
+import SwiftProtobuf
+import Transport
+
+// Programs in a job's container: `job exec` and `job cp`.
+extension Endpoint {
+    private typealias Command = RPCExchange<WirePortConnectRequest, WirePortConnectReply>
+
+    private static let noStatus = RPCFailure(.unavailable, "the agent did not report the command's exit status")
+
+    static var commands: [Endpoint] {
+        let calls = [Method.jobExec.facts]
+        return [
+            Endpoint(
+                .POST,
+                "/jobs/{job}/exec",
+                "Run a command in a job's container",
+                calls: calls,
+                body: .json,
+                fields: ["command"],
+                output: .events(WirePortConnectReply.self),
+                answer: execute
+            ),
+            Endpoint(
+                .GET,
+                "/jobs/{job}/files",
+                "Download a container's files as a tar",
+                calls: calls,
+                output: .file(mediaType: "application/x-tar"),
+                answer: pack
+            ),
+            Endpoint(
+                .PUT,
+                "/jobs/{job}/files",
+                "Unpack a tar in a container",
+                calls: calls,
+                body: .bytes,
+                fields: ["folder"],
+                output: .json([]),
+                answer: unpack
+            ),
+        ]
+    }
+
+    private static func start(_ words: [String], in job: String, _ call: APICall) async throws -> Command {
+        let pass = try await call.agent.call(.jobExec, .with { ($0.job.nameOrID, $0.command) = (job, words) })
+        return try call.agent.exchange(.portConnect, .with { ($0.node, $0.pass) = (pass.node, pass.pass) })
+    }
+
+    /// The command gets no input and no terminal.
+    private static func execute(_ input: WireJobExecRequest, _ call: APICall) async throws -> Response {
+        guard !input.command.isEmpty else {
+            throw APIError(.badRequest, #"send the command, as in {"command": ["ls"]}"#)
+        }
+        let command = try await start(input.command, in: input.job.nameOrID, call)
+        command.finish()
+        return .events { events in
+            defer { command.cancel() }
+            for try await reply in command.replies where reply != WirePortConnectReply() {
+                try await events.send(reply)
+                if reply.isLast { return }
+            }
+            throw noStatus
+        }
+    }
+
+    private static func pack(_ request: WireContainerFolder, _ call: APICall) -> Response {
+        .download(named: request.job + ".tar", type: "application/x-tar") { write in
+            let names = request.name.isEmpty ? ["."] : request.name.map { "./" + $0 }
+            let tar = try await start(["tar", "-c", "-f", "-", "-C", request.start] + names, in: request.job, call)
+            defer { tar.cancel() }
+            tar.finish()
+            try await awaitSuccess(of: tar) { try await write(ByteBuffer(bytes: $0)) }
+        }
+    }
+
+    private static func unpack(_ request: WireContainerFolder, _ call: APICall) async throws -> Response {
+        let tar = try await start(["tar", "-x", "-o", "-f", "-", "-C", request.start], in: request.job, call)
+        defer { tar.cancel() }
+        async let end: Void = awaitSuccess(of: tar) { _ in }
+        try await call.forEachPiece(limit: .max) { piece in
+            // If tar has failed, its replies say why.
+            _ = try? await tar.send(.with { $0.data = Data(piece.readableBytesView) })
+        }
+        tar.finish()
+        try await end
+        return try .json()
+    }
+
+    private static func awaitSuccess(of tar: Command, output: (Data) async throws -> Void) async throws {
+        var complaint = Data()
+        for try await reply in tar.replies {
+            try await output(reply.data)
+            complaint = (complaint + reply.errorData).suffix(2000)
+            guard reply.isLast else { continue }
+            if reply.exitCode == 0 { return }
+            throw APIError(.conflict, "tar failed in the container: " + String(decoding: complaint, as: UTF8.self))
+        }
+        throw noStatus
+    }
+}
+
+extension WireContainerFolder {
+    /// A relative folder starts in the job's working directory.
+    fileprivate var start: String { folder.hasPrefix("/") ? folder : "./" + folder }
+}

@@ -1,0 +1,208 @@
+import ControlMessages
+import FoundationEssentials
+import HTTPServer
+import JobClient
+import Methods
+import NIOCore
+import NIOHTTP1
+import SwiftProtobuf
+import Transport
+
+extension Endpoint {
+    static var functions: [Endpoint] {
+        let function = "/functions/{function}"
+        let actions = [
+            ("pause", "Pause a function"), ("resume", "Resume a function"), ("retry", "Retry failed calls"),
+            ("discard", "Discard failed calls"),
+        ]
+        return [
+            Endpoint(.GET, "/functions", .functionList, "List functions and job templates"),
+            jobFile("/functions", "Create or update functions", [Method.functionApply.facts]) { file, _ in
+                var all = WireFunctionResults()
+                try await file.submission.applyFunctions(allowInfeasible: file.options.allowInfeasible) {
+                    all.results.append($0)
+                }
+                return all
+            },
+            Endpoint(.GET, function, .functionShow, "Show a function"),
+            Endpoint(.DELETE, function, .functionChange, "Remove a function", fields: []) { $0.action = "remove" },
+            Endpoint(.GET, function + "/calls", .functionCallList, "List a function's calls"),
+            Endpoint(
+                .POST,
+                function + "/calls",
+                "Call a function",
+                calls: [Method.functionCall.facts],
+                body: .files,
+                output: .pending([WireFunctionCallReply.self]),
+                answer: callFunction
+            ).passingIdempotencyKey(),
+            Endpoint(
+                .POST,
+                function + "/events",
+                "Tell a function that files have arrived",
+                calls: [Method.functionNotify.facts],
+                body: .bytes,
+                output: .json([WireFunctionNotifyReply.self])
+            ) { (request: WireFunctionNotifyRequest, call) in
+                // The listing is the truth, so what the storage says is not read.
+                try await call.forEachPiece(limit: 16 << 20) { _ in }
+                return try .json(await call.agent.call(.functionNotify, request))
+            },
+        ] + calls
+            + actions.map { action, summary in
+                Endpoint(.POST, function + "/" + action, .functionChange, summary, fields: ["calls"]) {
+                    $0.action = action
+                }
+            }
+    }
+
+    private static var calls: [Endpoint] {
+        let path = "/functions/{function}/calls/{call}"
+        return [
+            Endpoint(
+                .GET,
+                path,
+                "Show a call",
+                calls: [Method.functionCallShow.facts],
+                fields: ["waitSeconds"],
+                output: .json([WireFunctionCallReply.self])
+            ) {
+                (address: WireCallAddress, call) in
+                let request = WireFunctionCallShowRequest.with {
+                    ($0.call, $0.waitSeconds) = (address.name, address.waitSeconds)
+                }
+                return try .json(await call.agent.call(.functionCallShow, request))
+            },
+            Endpoint(
+                .GET,
+                path + "/results",
+                "List a call's results",
+                calls: [Method.functionResultList.facts],
+                fields: [],
+                output: .json([WireFunctionResultListReply.self])
+            ) {
+                (address: WireCallAddress, call) in
+                let id = try await address.id(call)
+                return try .json(await call.agent.call(.functionResultList, .with { $0.call = id }))
+            },
+            Endpoint(
+                .GET,
+                path + "/results/{path}",
+                "Download one result",
+                calls: [Method.functionResultFetch.facts],
+                fields: [],
+                output: .file(mediaType: "application/octet-stream")
+            ) {
+                (address: WireCallAddress, call) in
+                result(address.path, of: try await address.id(call), call)
+            },
+            Endpoint(
+                .GET,
+                path + "/result",
+                "Download all results",
+                calls: [Method.functionResultFetch.facts],
+                fields: [],
+                output: .file(mediaType: "*/*")
+            ) {
+                (address: WireCallAddress, call) in
+                try await results(of: address.id(call), call)
+            },
+        ]
+    }
+
+    private static func callFunction(_ options: WireCallOptions, _ call: APICall) async throws -> Response {
+        var request = WireFunctionCallRequest()
+        request.function = options.function
+        request.parameters = try assignments(options.parameter, parameter: "parameter")
+        request.idempotencyKey = try call.idempotencyKey ?? ""
+        request.waitSeconds = options.returnResult && options.waitSeconds == 0 ? 60 : options.waitSeconds
+        // Before the upload, which may be large.
+        guard try await call.agent.call(.functionShow, .with { $0.function = options.function }).function.mayCall else {
+            throw RPCFailure(.forbidden, "you may not call this function; its owner can add your account to `callers`")
+        }
+        request.inputs = options.sample.map { name in .with { $0.sample = name } }
+        let files = UploadedFiles(in: call.server.uploadSpace)
+        let paths = try await receiveInputs(
+            of: call,
+            into: files,
+            named: options.fileName.isEmpty ? "input" : options.fileName
+        )
+        let submitter = SubmitterContext(user: "", userName: "", files: files)
+        let reply = try await Submission(WireDocument(), by: submitter, through: call.agent).call(request, with: paths)
+        var response = try Response.json(reply)
+        if ["queued", "running"].contains(reply.call.state) {
+            response.status = .accepted
+        } else if options.returnResult {
+            guard reply.call.state == "completed" else {
+                throw APIError(.conflict, "call \(reply.call.name) is \(reply.call.state): \(reply.call.message)")
+            }
+            response = try await results(of: reply.call.id, call)
+        }
+        let location = "\(call.server.settings.basePath)api/v1/functions/\(reply.call.function)/calls/\(reply.call.id)"
+        response.headers.add(name: "location", value: location)
+        return response
+    }
+
+    /// Returns the paths of the files.
+    private static func receiveInputs(
+        of call: APICall,
+        into files: UploadedFiles,
+        named name: String
+    ) async throws -> [String] {
+        let limit = call.server.settings.uploadLimitBytes
+        var paths: [String] = []
+        func begin(_ name: String) throws {
+            try files.begin(name)
+            paths.append("/" + name)
+        }
+        if var form = try MultipartParser(call.request.headers) {
+            try await form.read(call, limit: limit) { event in
+                switch event {
+                case .part("file", let fileName): try begin(fileName ?? name)
+                case .part: throw APIError(.badRequest, "a form has only parts 'file'; parameters go into the query")
+                case .data(let bytes): try files.append(bytes)
+                }
+            }
+        } else {
+            try await call.forEachPiece(limit: limit) { piece in
+                if paths.isEmpty { try begin(name) }
+                try files.append(Array(piece.readableBytesView))
+            }
+        }
+        return paths
+    }
+
+    /// Never with a type that a browser would run.
+    private static func result(_ path: String, of name: String, _ call: APICall) -> Response {
+        .download(named: String(path.split(separator: "/").last ?? ""), type: "application/octet-stream") { write in
+            try await call.agent.forEach(.functionResultFetch, .with { ($0.call, $0.path) = (name, path) }) {
+                try await write(ByteBuffer(bytes: $0.data))
+            }
+        }
+    }
+
+    /// The only file, or else a ZIP archive of all.
+    private static func results(of name: String, _ call: APICall) async throws -> Response {
+        let paths = try await call.agent.call(.functionResultList, .with { $0.call = name }).files.map(\.path)
+        if paths.count == 1 { return result(paths[0], of: name, call) }
+        return .download(named: "results.zip", type: "application/zip") { write in
+            var zip = ZipWriter()
+            for path in paths {
+                try await write(zip.begin(path, .file, mode: 0o644))
+                try await call.agent.forEach(.functionResultFetch, .with { ($0.call, $0.path) = (name, path) }) {
+                    try await write(zip.append(Array($0.data)))
+                }
+            }
+            try await write(zip.finish())
+        }
+    }
+}
+
+extension WireCallAddress {
+    /// As agents take it; IDs are longer than any number of a call.
+    fileprivate var name: String { call.count < 10 && UInt32(call) != nil ? "\(function)[\(call)]" : call }
+
+    fileprivate func id(_ request: APICall) async throws -> String {
+        name == call ? call : try await request.agent.call(.functionCallShow, .with { $0.call = name }).call.id
+    }
+}

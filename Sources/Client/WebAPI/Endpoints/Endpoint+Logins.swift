@@ -1,0 +1,71 @@
+import ControlAPI
+import ControlMessages
+import HTTPClient
+import HTTPServer
+import LoginClient
+import NIOHTTP1
+import SwiftProtobuf
+import Transport
+
+extension Endpoint {
+    static var logins: [Endpoint] {
+        [
+            Endpoint(
+                .GET,
+                "/login",
+                "List the providers for signing in",
+                calls: [],
+                output: .json([WireLoginOptionsReply.self])
+            ) {
+                (_: WireEmpty, call) in
+                let names = try await call.server.logins.providers().map(\.name)
+                return try .json(
+                    WireLoginOptionsReply.with { $0.providers = names.map { name in .with { $0.name = name } } }
+                )
+            },
+            navigation("/login/callback", "Finish a login") { (_: WireEmpty, call) in try await finishLogin(call) },
+            navigation("/login/{provider}", "Begin a login", beginLogin),
+        ].map { $0.withoutCredential() }
+    }
+
+    /// The browser has left the page, so an error leads back to it.
+    private static func navigation<Input: Message>(
+        _ path: String,
+        _ summary: String,
+        _ answer: @escaping @Sendable (Input, APICall) async throws -> Response
+    ) -> Endpoint {
+        Endpoint(.GET, path, summary, calls: [], fields: [], status: .seeOther, output: .redirect) {
+            (input: Input, call) in
+            do { return try await answer(input, call) } catch {
+                return .redirect(
+                    to: call.server.settings.basePath + "#error=" + percentEncoded(APIError(error).details.detail)
+                )
+            }
+        }
+    }
+
+    private static func beginLogin(_ request: WireLoginStart, _ call: APICall) async throws -> Response {
+        let login = try await call.server.logins.begin(at: request.provider)
+        var response = Response.redirect(to: login.address)
+        let cookie = call.server.sessions.setting("login", to: login.state, seconds: Logins.seconds, for: call.request)
+        response.headers.add(name: "set-cookie", value: cookie)
+        return response
+    }
+
+    private static func finishLogin(_ call: APICall) async throws -> Response {
+        let (server, query) = (call.server, Dictionary(call.query.map { ($0.name, $0.value) }) { first, _ in first })
+        // Without the cookie, anybody could make a browser finish their own login.
+        guard let state = query["state"], server.sessions.cookies("login", of: call.request).contains(state[...]),
+            let login = await server.logins.take(state)
+        else { throw APIError(.badRequest, "this login was begun in another browser, or too long ago; sign in again") }
+        let reply = try await login.finish(
+            query: query,
+            at: server.pool.cluster,
+            isSession: true,
+            software: ConnectionPool.software
+        )
+        return .redirect(
+            to: server.settings.basePath + "#token=" + (try await server.sessions.link(toSession: reply.secret))
+        )
+    }
+}

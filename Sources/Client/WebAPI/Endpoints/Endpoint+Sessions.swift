@@ -1,0 +1,110 @@
+import ClusterModel
+import ControlAPI
+import ControlMessages
+import HTTPServer
+import JobClient
+import Joining
+import Methods
+import NIOHTTP1
+import SwiftProtobuf
+import TLS
+
+extension Endpoint {
+    /// The cookie may outlast its token, which then decides.
+    private static let cookieSeconds = 30 * 86400
+
+    static var sessions: [Endpoint] {
+        let output = Output.json([WireSession.self])
+        return [
+            Endpoint(
+                .POST,
+                "/session",
+                "Sign in a browser",
+                calls: [Method.sessionOpen.facts],
+                body: .json,
+                output: output,
+                answer: signIn
+            )
+            .withoutCredential(),
+            Endpoint(.GET, "/session", "Show the caller", calls: [], output: output) { (_: WireEmpty, call) in
+                try .json(await session(of: call.credential, through: call.agent, call.server))
+            },
+            Endpoint(.DELETE, "/session", "Sign out a browser", calls: [], output: .json([]), answer: signOut),
+            Endpoint(.GET, "/tokens", .tokenList, "List tokens"),
+            Endpoint(
+                .POST,
+                "/tokens",
+                "Create a token",
+                calls: [Method.tokenCreate.facts],
+                body: .json,
+                fields: ["name", "role", "lifetimeSeconds", "isLink"],
+                status: .created,
+                output: .json([WireTokenReply.self])
+            ) { (request: WireTokenCreateRequest, call) in
+                let agent = try call.agent
+                guard !request.isLink else {
+                    return try .json(await AccessToken.create(request) { try await agent.call(.tokenCreate, $0) })
+                }
+                let key = try TokenKey.random()
+                var request = request
+                request.keyHash = key.hash
+                let reply = try await agent.call(.tokenCreate, request)
+                return try .json(
+                    await call.server.pool.cluster.confirmed(reply, key: key, software: ConnectionPool.software)
+                )
+            },
+            Endpoint(.DELETE, "/tokens/{id}", .tokenRevoke, "Revoke a token"),
+            Endpoint(.GET, "/users", .userList, "List users"),
+            Endpoint(.GET, "/users/{name}", .userShow, "Show a user"),
+            Endpoint(.POST, "/users/{name}/disable", .userDisable, "Disable a user"),
+            Endpoint(.POST, "/users/{name}/enable", .userDisable, "Enable a user", fields: []) { $0.enable = true },
+            Endpoint(.GET, "/access/login", .accessLoginShow, "List login providers"),
+            Endpoint(.PUT, "/access/login/{name}", .accessLogin, "Create or change a login provider"),
+            Endpoint(.DELETE, "/access/login/{name}", .accessLogin, "Remove a login provider", fields: []) {
+                $0.remove = true
+            },
+        ]
+    }
+
+    private static func signIn(_ request: WireSignInRequest, _ call: APICall) async throws -> Response {
+        let (sessions, pool) = (call.server.sessions, call.server.pool)
+        let content = try await sessions.signIn(with: request.token, at: pool.cluster)
+        let credential = try await sessions.credential(content)
+        var reply = try await session(of: credential, through: PooledConnection(credential, from: pool), call.server)
+        let (cookie, key) = try sessions.encrypt(content)
+        reply.sessionKey = key
+        var response = try Response.json(reply)
+        let setting = sessions.setting("session", to: cookie, seconds: cookieSeconds, for: call.request)
+        response.headers.add(name: "set-cookie", value: setting)
+        return response
+    }
+
+    private static func signOut(_: WireEmpty, _ call: APICall) async throws -> Response {
+        let sessions = call.server.sessions
+        if let content = sessions.content(of: call) {
+            await sessions.signOut(content)
+            if content.kind == .session, let token = try? AccessToken(content.secret) {
+                // The agent may end the connection of the revoked session before it answers.
+                _ = try? await call.agent.call(.tokenRevoke, .with { $0.id = token.id })
+            }
+        }
+        var response = try Response.json()
+        response.headers.add(
+            name: "set-cookie",
+            value: sessions.setting("session", to: "", seconds: 0, for: call.request)
+        )
+        return response
+    }
+
+    private static func session(
+        of credential: Credential,
+        through agent: PooledConnection,
+        _ server: WebServer
+    ) async throws -> WireSession {
+        if credential.token == nil, let owner = server.pool.owner, let role = owner.right {
+            return .with { ($0.user, $0.role, $0.cluster) = (agent.user ?? "", role.rawValue, owner.cluster.rawValue) }
+        }
+        let reply = try await agent.call(.userShow)
+        return .with { ($0.user, $0.role, $0.cluster) = (reply.user.name, reply.user.role, reply.cluster) }
+    }
+}

@@ -1,0 +1,168 @@
+import ClusterModel
+import ControlAPI
+import ControlMessages
+import FoundationEssentials
+import HTTPServer
+import Methods
+import NIOCore
+import NIOHTTP1
+import SwiftProtobuf
+import TLS
+import Transport
+
+extension Endpoint {
+    static var transfers: [Endpoint] {
+        [
+            upload(.PUT, "/files/{sha256}", Method.fileUpload, "Upload a file for jobs", fields: [], uploadFile),
+            upload(.PUT, "/secrets/{name}", Method.secretSet, "Store a secret", fields: []) { input, call in
+                var request = input
+                request.value = Data(try await call.wholeBody(limit: 64 << 10))
+                return try await call.agent.call(.secretSet, request)
+            },
+            upload(
+                .POST,
+                "/checkpoints",
+                Method.checkpointImport,
+                "Import a checkpoint",
+                fields: ["into", "name"],
+                importCheckpoint
+            ),
+            download("/jobs/{job}/log", Method.jobLogs, "Download a job's log", type: "text/plain; charset=utf-8") {
+                $0.job.nameOrID + ".log"
+            } bytes: { reply in
+                Data(reply.lines.flatMap { $0.text + ($0.isPartial ? [] : [UInt8(ascii: "\n")]) })
+            },
+            download(
+                "/jobs/{job}/checkpoints/{generation}/archive",
+                Method.checkpointExport,
+                "Export a checkpoint",
+                type: "application/x-tar"
+            ) {
+                "\($0.job.nameOrID)-\($0.generation).tar"
+            } bytes: {
+                $0.data
+            },
+            Endpoint(
+                .GET,
+                "/outputs/{job}/archive",
+                "Download kept output",
+                calls: [Method.keptFetch.facts],
+                fields: [],
+                output: .file(mediaType: "application/zip"),
+                answer: fetchOutput
+            ),
+            Endpoint(
+                .POST,
+                "/cluster/backup",
+                "Back up the cluster",
+                calls: [Method.clusterBackup.facts],
+                body: .bytes,
+                output: .file(mediaType: "application/octet-stream"),
+                answer: backUp
+            ),
+        ]
+    }
+
+    private static func upload<Input, Reply>(
+        _ verb: HTTPMethod,
+        _ path: String,
+        _ method: Method<Input, Reply>,
+        _ summary: String,
+        fields: [String],
+        _ answer: @escaping @Sendable (Input, APICall) async throws -> Reply
+    ) -> Endpoint {
+        Endpoint(verb, path, summary, calls: [method.facts], body: .bytes, fields: fields, output: .json([Reply.self]))
+        {
+            try .json(await answer($0, $1))
+        }
+    }
+
+    /// Declares an endpoint that turns the replies of a method into one file.
+    static func download<Input, Reply>(
+        _ path: String,
+        _ method: Method<Input, Reply>,
+        _ summary: String,
+        type: String,
+        name: @escaping @Sendable (Input) -> String,
+        bytes: @escaping @Sendable (Reply) -> Data
+    ) -> Endpoint {
+        let output = Output.file(mediaType: String(type.prefix { $0 != ";" }))
+        return Endpoint(.GET, path, summary, calls: [method.facts], output: output) { (input: Input, call) in
+            .download(named: name(input), type: type) { write in
+                try await call.agent.forEach(method, input) { try await write(ByteBuffer(bytes: bytes($0))) }
+            }
+        }
+    }
+
+    /// Passes the body on as it arrives; what the leader has already is skipped.
+    private static func uploadFile(_ input: WireFileUploadRequest, _ call: APICall) async throws -> WireFileUploadReply
+    {
+        guard let size = call.contentLength else {
+            throw APIError(.lengthRequired, "send the file with a Content-Length")
+        }
+        let exchange = try call.agent.exchange(
+            .fileUpload,
+            .with { ($0.sha256, $0.sizeBytes) = (input.sha256, UInt64(size)) }
+        )
+        defer { exchange.cancel() }
+        for try await reply in exchange.replies {
+            if reply.isComplete {
+                // Most clients read no response before they have sent all of the body.
+                try await call.forEachPiece(limit: size) { _ in }
+                return reply
+            }
+            var skipped = Int(clamping: reply.offsetBytes)
+            try await call.forEachPiece(limit: size) { piece in
+                let rest = piece.readableBytesView.dropFirst(skipped)
+                skipped = max(0, skipped - piece.readableBytes)
+                if !rest.isEmpty { try await exchange.send(.with { $0.data = Data(rest) }) }
+            }
+            exchange.finish()
+        }
+        throw RPCFailure(.unavailable, "the agent did not confirm the upload; send it again")
+    }
+
+    private static func importCheckpoint(
+        _ input: WireCheckpointImportRequest,
+        _ call: APICall
+    ) async throws -> WireCheckpointImportReply {
+        var piece = WireCheckpointImportRequest()
+        piece.upload = try base64URL(SecureRandom.bytes(16))
+        // One piece behind, so that the last one is known to be.
+        try await call.forEachPiece(limit: .max) { bytes in
+            if piece.data.count + bytes.readableBytes > APICall.bodyLimit {
+                _ = try await call.agent.call(.checkpointImport, piece)
+                (piece.offset, piece.data) = (piece.offset + UInt64(piece.data.count), Data())
+            }
+            piece.data += bytes.readableBytesView
+        }
+        guard !piece.data.isEmpty else { throw APIError(.badRequest, "send an exported checkpoint as the body") }
+        (piece.isLast, piece.name) = (true, input.name)
+        if input.hasInto { piece.into = input.into }
+        return try await call.agent.call(.checkpointImport, piece)
+    }
+
+    private static func fetchOutput(_ request: WireKeptOutputRequest, _ call: APICall) -> Response {
+        .download(named: request.job + ".zip", type: "application/zip") { write in
+            var zip = ZipWriter()
+            try await call.agent.forEach(.keptFetch, request) { piece in
+                if piece.kind != .more {
+                    let kind: ZipWriter.Kind = piece.kind == .folder ? .folder : piece.kind == .link ? .link : .file
+                    try await write(zip.begin(piece.path, kind, mode: piece.mode))
+                }
+                try await write(zip.append(Array(piece.data)))
+            }
+            try await write(zip.finish())
+        }
+    }
+
+    /// The body is the passphrase, if the backup is to have one.
+    private static func backUp(_ request: WireClusterBackupRequest, _ call: APICall) async throws -> Response {
+        let passphrase = Array(try await call.wholeBody(limit: 4 << 10).prefix { $0 != 10 && $0 != 13 })
+        let backup = try await WireClusterBackup(fetchingFrom: call.agent, withRecords: request.withRecords)
+        let bytes = try backup.file(passphrase: passphrase.isEmpty ? nil : passphrase)
+        return .download(named: "godwit.backup", type: "application/octet-stream") {
+            try await $0(ByteBuffer(bytes: bytes))
+        }
+    }
+}

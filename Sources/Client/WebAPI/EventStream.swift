@@ -1,0 +1,71 @@
+import HTTPServer
+import NIOCore
+import NIOHTTP1
+import SwiftProtobuf
+import Synchronization
+
+/// Writes server-sent events.
+final class EventStream: Sendable {
+    /// The headers wait so long for an error, which then gets its own status.
+    fileprivate static let firstComment = Duration.seconds(1)
+    /// Keeps proxies from closing a silent stream.
+    fileprivate static let commentInterval = Duration.seconds(15)
+
+    private let writer: Response.Writer
+    fileprivate let hasBegun = Atomic(false)
+
+    fileprivate init(_ writer: @escaping Response.Writer) { self.writer = writer }
+
+    /// Several tasks may send at once.
+    func send(_ message: some Message, as name: String? = nil) async throws {
+        try await send(json: message.json, as: name)
+    }
+
+    func send(json: String, as name: String?) async throws {
+        try await write((name.map { "event: \($0)\n" } ?? "") + "data: \(json)\n\n")
+    }
+
+    /// A long event is written in pieces, and no other may come between them.
+    private let lastWrite = Mutex<Task<Void, any Error>?>(nil)
+
+    fileprivate func write(_ text: String) async throws {
+        hasBegun.store(true, ordering: .relaxed)
+        let task = lastWrite.withLock { last in
+            let task = Task(name: "web.event") { [writer, last] in
+                try await last?.value
+                try await writer(ByteBuffer(string: text))
+            }
+            last = task
+            return task
+        }
+        try await task.value
+    }
+}
+
+extension Response {
+    /// A stream whose last event is `end`, or `problem` if the function throws.
+    static func events(_ produce: @escaping @Sendable (EventStream) async throws -> Void) -> Self {
+        // nginx would otherwise hold events back.
+        stream(headers: ["content-type": "text/event-stream", "x-accel-buffering": "no"]) { write in
+            let events = EventStream(write)
+            do {
+                try await withThrowingTaskGroup { group in
+                    group.addTask { try await produce(events) }
+                    group.addTask {
+                        try await Task.sleep(for: EventStream.firstComment)
+                        while true {
+                            try await events.write(":\n\n")
+                            try await Task.sleep(for: EventStream.commentInterval)
+                        }
+                    }
+                    defer { group.cancelAll() }
+                    try await group.next()
+                }
+            } catch {
+                guard events.hasBegun.load(ordering: .relaxed) else { throw error }
+                return try await events.send(json: APIError(error).json, as: "problem")
+            }
+            try await events.send(json: "{}", as: "end")
+        }
+    }
+}

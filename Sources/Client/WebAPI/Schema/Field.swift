@@ -1,0 +1,52 @@
+import FoundationEssentials
+import SwiftProtobuf
+import Synchronization
+
+/// A field of a message, as its JSON has it.
+struct Field: Sendable {
+    enum Kind: Sendable {
+        case text, bytes, flag, number, int32, uint32, int64, uint64, enumeration
+        case message(any Message.Type)
+
+        init(_ type: Any.Type) {
+            switch type {
+            case let message as any Message.Type: self = .message(message)
+            case is String.Type: self = .text
+            case is Data.Type: self = .bytes
+            case is Bool.Type: self = .flag
+            case is Double.Type, is Float.Type: self = .number
+            case is Int32.Type: self = .int32
+            case is UInt32.Type: self = .uint32
+            case is Int64.Type: self = .int64
+            case is UInt64.Type: self = .uint64
+            default: self = .enumeration
+            }
+        }
+    }
+
+    enum Shape { case single, list, map }
+
+    /// Fields with higher numbers are not found; a test holds `proto/` to that.
+    static let numberLimit = 200
+    private static let known = Mutex([ObjectIdentifier: [Field]]())
+
+    let name: String
+    let kind: Kind
+    let shape: Shape
+
+    /// The fields of a message, by their numbers.
+    static func all(of type: any Message.Type) -> [Field] {
+        if let fields = known.withLock({ $0[ObjectIdentifier(type)] }) { return fields }
+        let fields = (1...numberLimit).compactMap { Field(number: $0, of: type) }
+        known.withLock { $0[ObjectIdentifier(type)] = fields }
+        return fields
+    }
+
+    private init?(number: Int, of type: any Message.Type) {
+        var (message, probe) = (type.init(), FieldProbe(number: number))
+        try? message.decodeMessage(decoder: &probe)
+        // Only this field is set, so the JSON begins with its name.
+        guard let kind = probe.kind, let json = try? message.jsonString() else { return nil }
+        (name, self.kind, shape) = (String(json.dropFirst(2).prefix { $0 != "\"" }), kind, probe.shape)
+    }
+}

@@ -1,0 +1,39 @@
+import ClusterModel
+import SwiftProtobuf
+
+/// JSON that is to be written.
+enum JSON: Sendable, ExpressibleByStringInterpolation, ExpressibleByArrayLiteral, ExpressibleByDictionaryLiteral {
+    case string(String)
+    /// A number or a Boolean, as it is written.
+    case literal(String)
+    case array([JSON])
+    case object([String: JSON])
+
+    static let yes = literal("true")
+
+    init(stringLiteral text: String) { self = .string(text) }
+    init(arrayLiteral elements: JSON...) { self = .array(elements) }
+    init(dictionaryLiteral members: (String, JSON)...) { self = .object(Dictionary(members) { $1 }) }
+
+    /// One line, with sorted keys.
+    var text: String {
+        switch self {
+        case .string(let text): jsonString(text)
+        case .literal(let text): text
+        case .array(let elements): "[" + elements.map(\.text).joined(separator: ",") + "]"
+        case .object(let members):
+            "{" + members.sorted { $0.key < $1.key }.map { jsonString($0) + ":" + $1.text }.joined(separator: ",") + "}"
+        }
+    }
+}
+
+extension Message {
+    /// As `godwit -o json` prints it, in one line.
+    var json: String {
+        get throws {
+            var options = JSONEncodingOptions()
+            options.useDeterministicOrdering = true
+            return try jsonString(options: options)
+        }
+    }
+}

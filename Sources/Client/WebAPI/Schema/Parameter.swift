@@ -1,0 +1,69 @@
+import ControlMessages
+import HTTPClient
+import NIOHTTP1
+import SwiftProtobuf
+
+/// A field of a request's message that is given in the path or the query.
+struct Parameter: Sendable {
+    var name: String
+    /// The JSON keys that lead to the field.
+    let keys: [String]
+    let field: Field
+
+    /// The scalar fields of a message and of the messages directly in it; a job reference counts as its name.
+    static func all(of type: any Message.Type) -> [Parameter] {
+        Field.all(of: type).flatMap { outer -> [Parameter] in
+            guard case .message(let inner) = outer.kind else {
+                return [Parameter(name: outer.name, keys: [outer.name], field: outer)]
+            }
+            guard outer.shape == .single, inner != WireDocument.self else { return [] }
+            return Field.all(of: inner).map {
+                Parameter(
+                    name: inner == WireJobReference.self ? outer.name : $0.name,
+                    keys: [outer.name, $0.name],
+                    field: $0
+                )
+            }
+        }
+        .filter {
+            switch $0.field.kind {
+            case .message, .bytes: false
+            default: $0.field.shape != .map
+            }
+        }
+    }
+
+    /// Sets the field, or appends to it.
+    func assign<Target: Message>(_ text: String, in message: inout Target) throws {
+        var (value, expected) = (JSON.string(text), "a whole number in its range")
+        switch field.kind {
+        case .flag:
+            (value, expected) = (["true", "false"].contains(text) ? .literal(text) : [], "true or false")
+        case .number:
+            (value, expected) = (Double(text).flatMap { $0.isFinite ? .literal("\($0)") : nil } ?? [], "a number")
+        case .enumeration: expected = "a known name"
+        default: break
+        }
+        let json = keys.reversed().reduce(field.shape == .list ? .array([value]) : value) { JSON.object([$1: $0]) }
+        guard let part = try? Target(jsonString: json.text) else {
+            throw APIError(.badRequest, "the parameter \(name) must be \(expected)")
+        }
+        try message.merge(serializedBytes: part.serializedBytes() as [UInt8])
+    }
+}
+
+/// Decodes a part of the request's address.
+func decoded(_ text: some StringProtocol, isQuery: Bool = false) throws -> String {
+    if let decoded = percentDecoded(text, isQuery: isQuery) { return decoded }
+    throw APIError(.badRequest, "the address is not percent-encoded UTF-8")
+}
+
+/// The names and values of a query, in their order.
+func queryItems(_ query: String) throws -> [(name: String, value: String)] {
+    try query.split(separator: "&").map { item in
+        let name = item.prefix { $0 != "=" }
+        return (
+            try decoded(name, isQuery: true), try decoded(item.dropFirst(name.count + 1), isQuery: true)
+        )
+    }
+}

@@ -1,0 +1,193 @@
+import ClusterModel
+import ControlAPI
+import ControlMessages
+import JobClient
+import Joining
+import Methods
+import NIOHTTP1
+import SwiftProtobuf
+import Synchronization
+import TLS
+import Transport
+
+/// Keeps one connection to an agent for each credential in use.
+actor ConnectionPool {
+    static let software = "godwit-web \(productVersion)"
+    static let busy = APIError(.tooManyRequests, "too many clients are signing in; try again in a second")
+    /// Beyond this the least recently used one is dropped; it closes when its last request has ended.
+    private static let capacity = 256
+    /// Handshakes at a time, so that made-up tokens cannot keep the agents busy.
+    private static let connectingLimit = 16
+    /// Agents that are tried after the configured ones.
+    private static let learnedLimit = 4
+
+    private let settings: WebSettings
+    private var open: [String: (client: ControlClient, lastUse: ContinuousClock.Instant)] = [:]
+    private var connecting: [String: Task<ControlClient, any Error>] = [:]
+    private var learned: [AgentAddress] = []
+    private var learnedAt: ContinuousClock.Instant?
+    /// Which agent is tried first; it advances when one fails.
+    private var firstAgent = 0
+
+    init(_ settings: WebSettings) { self.settings = settings }
+
+    private var agents: [AgentAddress] {
+        let all = settings.cluster.agents + learned.filter { !settings.cluster.agents.contains($0) }
+        let first = firstAgent % max(all.count, 1)
+        return Array(all[first...] + all[..<first])
+    }
+
+    /// The cluster with every agent that is known.
+    var cluster: ClusterEndpoint {
+        ClusterEndpoint(cluster: settings.cluster.cluster, authorities: settings.cluster.authorities, agents: agents)
+    }
+
+    func client(for credential: Credential) async throws -> ControlClient {
+        let id = credential.id
+        if let client = open[id]?.client {
+            open[id]?.lastUse = .now
+            learnAgents(through: client)
+            return client
+        }
+        if let attempt = connecting[id] { return try await attempt.value }
+        guard connecting.count < Self.connectingLimit else { throw Self.busy }
+        let attempt = Task(name: "web.connect") {
+            defer { connecting[id] = nil }
+            return try await connect(credential)
+        }
+        connecting[id] = attempt
+        return try await attempt.value
+    }
+
+    /// The next request of the credential connects anew, and tries another agent first.
+    func discard(_ client: ControlClient, of credential: Credential) {
+        guard open[credential.id]?.client === client else { return }
+        open[credential.id] = nil
+        firstAgent += 1
+    }
+
+    private func connect(_ credential: Credential) async throws -> ControlClient {
+        let client: ControlClient
+        do {
+            client = try await .connect(credentials(credential), software: Self.software, connectTimeout: .seconds(2))
+        } catch let failure as RPCFailure where failure.code == .forbidden {
+            let refused = "the token is unknown, has expired or was revoked; sign in again, or create another"
+            throw APIError(.unauthorized, credential.token == nil ? failure.message : refused)
+        } catch let error as TLSError {
+            throw APIError(.unauthorized, error.message)
+        }
+        if open.count >= Self.capacity, let oldest = open.min(by: { $0.value.lastUse < $1.value.lastUse }) {
+            open[oldest.key] = nil
+        }
+        let (id, identity) = (credential.id, ObjectIdentifier(client))
+        open[id] = (client, .now)
+        client.rpc.whenClosed { Task(name: "web.closed") { await self.forget(identity, of: id) } }
+        learnAgents(through: client)
+        return client
+    }
+
+    private func forget(_ client: ObjectIdentifier, of id: String) {
+        if (open[id]?.client).map(ObjectIdentifier.init) == client { open[id] = nil }
+    }
+
+    private func credentials(_ credential: Credential) throws -> Credentials {
+        if let token = credential.token { return try cluster.credentials(for: token) }
+        guard case .owner(let load) = settings.audience else { throw Sessions.missing }
+        let own = try load()
+        var credentials = Credentials(identity: own.identity, agents: agents)
+        credentials.revocations = own.revocations
+        return credentials
+    }
+
+    /// Remembers further agents, voters first, so that the server outlives the only one that it was given.
+    private func learnAgents(through client: ControlClient) {
+        guard learnedAt.map({ $0.duration(to: .now) > .seconds(60) }) ?? true else { return }
+        learnedAt = .now
+        Task(name: "web.agents") {
+            guard let members = try? await client.call(.clusterMembers).members else { return }
+            let active = members.filter { $0.state == "active" }
+            let voters = active.filter { ["leader", "voter"].contains($0.consensus) }
+            learned = (voters + active.filter { !voters.contains($0) }).prefix(Self.learnedLimit)
+                .compactMap { try? AgentAddress($0.address, place: $0.node) }
+        }
+    }
+}
+
+/// The cluster as one credential reaches it; a call that is safe to repeat survives the loss of its agent.
+final class PooledConnection: AgentConnection {
+    private let credential: Credential
+    private let pool: ConnectionPool
+    private let current: Mutex<ControlClient>
+
+    init(_ credential: Credential, from pool: ConnectionPool) async throws {
+        (self.credential, self.pool) = (credential, pool)
+        current = Mutex(try await pool.client(for: credential))
+    }
+
+    var user: String? { credential.token?.user?.rawValue ?? pool.ownerName }
+
+    private var client: ControlClient { current.withLock { $0 } }
+
+    /// The same with a connection that is open now.
+    func refreshed() async throws -> PooledConnection { try await PooledConnection(credential, from: pool) }
+
+    func call<Request, Reply>(_ method: Method<Request, Reply>, _ request: Request) async throws -> Reply {
+        try await retrying(if: { method.facts.effect == .view }) { try await $0.call(method, request) }
+    }
+
+    /// Hands over each reply; the agent sends no faster than `receive` takes them.
+    func forEach<Request, Reply>(
+        _ method: Method<Request, Reply>,
+        _ request: Request,
+        _ receive: (Reply) async throws -> Void
+    ) async throws {
+        var hasBegun = false
+        try await retrying(if: { !hasBegun && method.facts.effect == .view }) { client in
+            for try await reply in client.stream(method, request) {
+                hasBegun = true
+                try await receive(reply)
+            }
+        }
+    }
+
+    func follow<Request, Reply>(
+        _ method: Method<Request, Reply>,
+        _ request: Request,
+        while receive: (Reply) throws -> Bool
+    ) async throws {
+        for try await reply in client.stream(method, request) where try !receive(reply) { break }
+    }
+
+    func exchange<Request, Reply>(_ method: Method<Request, Reply>, _ request: Request) -> RPCExchange<Request, Reply> {
+        client.exchange(method, request)
+    }
+
+    /// The pool keeps the connection.
+    func close() {}
+
+    private func retrying<Value>(
+        if isHarmless: () -> Bool,
+        _ body: (ControlClient) async throws -> Value
+    ) async throws -> Value {
+        let first = client
+        do { return try await body(first) } catch let failure as RPCFailure where failure.code == .unavailable {
+            await pool.discard(first, of: credential)
+            guard failure.wasNotBegun || isHarmless() else { throw failure }
+            let second = try await pool.client(for: credential)
+            current.withLock { $0 = second }
+            return try await body(second)
+        }
+    }
+}
+
+extension ConnectionPool {
+    /// The identity of a private server's owner.
+    nonisolated var owner: PeerIdentity? {
+        guard case .owner(let load) = settings.audience else { return nil }
+        return try? load().identity.identity
+    }
+
+    fileprivate nonisolated var ownerName: String? {
+        if case .user(_, let user, _) = owner { user.rawValue } else { nil }
+    }
+}

@@ -1,0 +1,55 @@
+import ControlAPI
+import ControlMessages
+import LoginClient
+import NIOHTTP1
+import Transport
+
+/// The logins that browsers have begun at OpenID Connect providers.
+actor Logins {
+    /// How long a person may take at the provider.
+    static let seconds = 600
+    /// The oldest are forgotten first.
+    private static let capacity = 4096
+    /// Logins that ask a provider for its endpoints at one time.
+    private static let beginningLimit = 8
+
+    private let address: WebSettings.Address?
+    private let pool: ConnectionPool
+    private var options: (providers: Task<[WireLoginClient], any Error>, expiry: ContinuousClock.Instant)?
+    private var pending: [(login: PendingLogin, expiry: ContinuousClock.Instant)] = []
+    private var beginningCount = 0
+
+    init(_ settings: WebSettings, pool: ConnectionPool) { (address, self.pool) = (settings.address, pool) }
+
+    /// Kept for a moment, because anybody may ask; a private server offers none.
+    func providers() async throws -> [WireLoginClient] {
+        guard address != nil else { return [] }
+        if let options, options.expiry > .now { return try await options.providers.value }
+        let providers = Task(name: "web.providers") { () -> [WireLoginClient] in
+            do { return try await pool.cluster.loginOptions(software: ConnectionPool.software).providers } catch let
+                failure as RPCFailure where failure.code == .forbidden
+            {
+                return []
+            }
+        }
+        options = (providers, .now + .seconds(2))
+        return try await providers.value
+    }
+
+    func begin(at name: String) async throws -> PendingLogin {
+        guard let address, let provider = try await providers().first(where: { $0.name == name }) else {
+            throw APIError(.notFound, "the cluster has no login provider of that name")
+        }
+        guard beginningCount < Self.beginningLimit else { throw ConnectionPool.busy }
+        beginningCount += 1
+        defer { beginningCount -= 1 }
+        let login = try await PendingLogin(provider: provider, redirect: address.text + "api/v1/login/callback")
+        pending = pending.drop { $0.expiry < .now }.suffix(Self.capacity) + [(login, .now + .seconds(Self.seconds))]
+        return login
+    }
+
+    /// Each login is handed out once.
+    func take(_ state: String) -> PendingLogin? {
+        pending.firstIndex { $0.login.state == state && $0.expiry > .now }.map { pending.remove(at: $0).login }
+    }
+}

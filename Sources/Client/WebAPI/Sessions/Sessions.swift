@@ -1,0 +1,182 @@
+import ClusterModel
+import ControlAPI
+import ControlMessages
+import HTTPServer
+import Joining
+import NIOHTTP1
+import TLS
+import Transport
+
+/// As whom a request is passed on.
+struct Credential: Sendable {
+    static let owner = Credential(token: nil)
+
+    /// Nil for the certificate of a private server's owner.
+    let token: AccessToken?
+
+    /// Tells credentials apart, and is no secret.
+    var id: String { token.map { $0.key.hash + " " + ($0.user?.rawValue ?? "") } ?? "owner" }
+}
+
+/// Turns links into cookies, and cookies and bearer tokens into credentials.
+///
+/// Browsers send a cookie to every port of its host. So the cookie is encrypted, and the page keeps its key, where only
+/// its own origin can read it. That also defeats cross-site request forgery, and sessions outlive a restart.
+actor Sessions {
+    /// What a cookie holds.
+    struct Content: Sendable {
+        enum Kind: Character {
+            /// The secret is one of `ownerSessions`.
+            case owner = "o"
+            /// The secret is a token that signing out revokes.
+            case session = "s"
+            /// The secret is an API token.
+            case token = "t"
+        }
+
+        let kind: Kind
+        let secret: String
+    }
+
+    /// For addresses that the browser requests by itself: event streams and downloads.
+    static let keyParameter = "sessionKey"
+    static let missing = APIError(
+        .unauthorized,
+        "sign in, or send 'Authorization: Bearer TOKEN' with a token from 'godwit token create'"
+    )
+    /// Of an owner's sessions and of finished logins, the oldest are forgotten first.
+    private static let capacity = 256
+    /// Links that are checked with agents at one time.
+    private static let openingLimit = 16
+    /// Each key encrypts one cookie.
+    private static let nonce = [UInt8](repeating: 0, count: AuthenticatedCipher.nonceByteCount)
+
+    private let settings: WebSettings
+    private let show: @Sendable (String) -> Void
+    private var openingCount = 0
+    private var ownerLink: String?
+    private var ownerSessions: [String] = []
+    private var finishedLogins: [(link: String, session: String, expiry: ContinuousClock.Instant)] = []
+
+    init(_ settings: WebSettings, show: @escaping @Sendable (String) -> Void) {
+        (self.settings, self.show) = (settings, show)
+    }
+
+    // MARK: Signing in and out
+
+    func inviteOwner() throws {
+        let link = try base64URL(SecureRandom.bytes(32))
+        ownerLink = link
+        show(link)
+    }
+
+    /// A one-time token for a session that a login has opened; the browser's history must not get the session itself.
+    func link(toSession secret: String) throws -> String {
+        let link = try base64URL(SecureRandom.bytes(32))
+        finishedLogins = finishedLogins.suffix(Self.capacity) + [(link, secret, .now + .seconds(60))]
+        return link
+    }
+
+    /// Uses up a link, or takes an API token as it is.
+    func signIn(with text: String, at cluster: ClusterEndpoint) async throws -> Content {
+        if let ownerLink, Self.isSame(text, ownerLink) {
+            let secret = try base64URL(SecureRandom.bytes(32))
+            ownerSessions = ownerSessions.suffix(Self.capacity) + [secret]
+            try inviteOwner()
+            return Content(kind: .owner, secret: secret)
+        }
+        if let index = finishedLogins.firstIndex(where: { Self.isSame(text, $0.link) && $0.expiry > .now }) {
+            return Content(kind: .session, secret: finishedLogins.remove(at: index).session)
+        }
+        let refusal = APIError(.unauthorized, "this link was used already, has expired or is incomplete; get a new one")
+        guard let token = try? AccessToken(text) else { throw refusal }
+        guard token.user == nil else { return Content(kind: .token, secret: text) }
+        guard openingCount < Self.openingLimit else { throw ConnectionPool.busy }
+        openingCount += 1
+        defer { openingCount -= 1 }
+        // An agent learns of a link a moment after the leader has made it.
+        for pause in [0, 100, 400] {
+            try await Task.sleep(for: .milliseconds(pause))
+            do {
+                let reply = try await cluster.openSession(link: token, software: ConnectionPool.software)
+                return Content(kind: .session, secret: reply.secret)
+            } catch let failure as RPCFailure where failure.code == .forbidden {}
+        }
+        throw refusal
+    }
+
+    func signOut(_ content: Content) { ownerSessions.removeAll { $0 == content.secret } }
+
+    // MARK: Requests
+
+    func credential(of call: APICall) throws -> Credential {
+        guard let header = call.request.headers.first(name: "authorization"), header.lowercased().hasPrefix("bearer ")
+        else {
+            guard let content = content(of: call) else { throw Self.missing }
+            return try credential(content)
+        }
+        return try credential(Content(kind: .token, secret: String(header.dropFirst(7).drop { $0 == " " })))
+    }
+
+    func credential(_ content: Content) throws -> Credential {
+        guard content.kind != .owner else {
+            guard ownerSessions.contains(where: { Self.isSame($0, content.secret) }) else { throw Self.missing }
+            return .owner
+        }
+        guard let token = try? AccessToken(content.secret), token.user != nil else {
+            throw APIError(.unauthorized, "that is not an API token; copy all that 'godwit token create' printed")
+        }
+        return Credential(token: token)
+    }
+
+    /// Takes the same time wherever two secrets of one length differ.
+    private static func isSame(_ one: String, _ other: String) -> Bool {
+        one.utf8.count == other.utf8.count && zip(one.utf8, other.utf8).reduce(0) { $0 | ($1.0 ^ $1.1) } == 0
+    }
+
+    // MARK: Cookies
+
+    nonisolated func content(of call: APICall) -> Content? {
+        let text =
+            call.request.headers.first(name: "godwit-session-key")
+            ?? call.query.first { $0.name == Self.keyParameter }?.value
+        guard let text, let key = [UInt8](base64URL: text), key.count == AuthenticatedCipher.keyByteCount,
+            let cipher = try? AuthenticatedCipher(key: key)
+        else { return nil }
+        for cookie in cookies("session", of: call.request) {
+            guard var bytes = [UInt8](base64URL: cookie),
+                cipher.open(&bytes, from: 0, nonce: Self.nonce, additional: []),
+                let kind = bytes.first.flatMap({ Content.Kind(rawValue: Character(Unicode.Scalar($0))) })
+            else { continue }
+            return Content(kind: kind, secret: String(decoding: bytes.dropFirst(), as: UTF8.self))
+        }
+        return nil
+    }
+
+    /// The value of the session's cookie, and its key.
+    nonisolated func encrypt(_ content: Content) throws -> (cookie: String, key: String) {
+        let key = try SecureRandom.bytes(AuthenticatedCipher.keyByteCount)
+        var bytes = Array("\(content.kind.rawValue)\(content.secret)".utf8)
+        try AuthenticatedCipher(key: key).seal(&bytes, from: 0, nonce: Self.nonce, additional: [])
+        return (base64URL(bytes), base64URL(key))
+    }
+
+    /// A value for `Set-Cookie`; a lifetime of 0 deletes the cookie.
+    nonisolated func setting(_ purpose: String, to value: String, seconds: Int, for request: Request) -> String {
+        // A login returns from the provider's site, with which a strict cookie would not be sent.
+        "\(name(purpose, request))=\(value); Path=\(settings.basePath)api/; Max-Age=\(seconds); HttpOnly; SameSite="
+            + (purpose == "session" ? "Strict" : "Lax") + (settings.address?.isSecure == true ? "; Secure" : "")
+    }
+
+    nonisolated func cookies(_ purpose: String, of request: Request) -> [Substring] {
+        let prefix = name(purpose, request) + "="
+        return request.headers["cookie"].flatMap { $0.split(separator: ";") }.map { $0.drop { $0 == " " } }
+            .filter { $0.hasPrefix(prefix) }.map { $0.dropFirst(prefix.count) }
+    }
+
+    /// With the port, so that two servers on one host do not overwrite each other's cookies.
+    private nonisolated func name(_ purpose: String, _ request: Request) -> String {
+        let port = request.host?.split(separator: ":").last.flatMap { UInt16($0) }
+        return "godwit-\(purpose)" + (port.map { "-\($0)" } ?? "")
+    }
+}

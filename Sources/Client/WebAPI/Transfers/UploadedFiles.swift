@@ -1,0 +1,134 @@
+import ClusterModel
+import Glibc
+import JobClient
+import LinuxSystem
+import NIOHTTP1
+import Synchronization
+import TLS
+import Transport
+
+/// The disk space that all uploads share.
+final class UploadSpace: Sendable {
+    let folder: String
+    private let limitBytes: Int
+    private let usedBytes = Mutex(0)
+
+    init(folder: String, limitBytes: Int) { (self.folder, self.limitBytes) = (folder, limitBytes) }
+
+    func take(_ count: Int) throws {
+        try usedBytes.withLock { used in
+            guard used + count <= limitBytes else {
+                throw APIError(.tooManyRequests, "other uploads fill the server's space for them; try again later")
+            }
+            used += count
+        }
+    }
+
+    func release(_ count: Int) { usedBytes.withLock { $0 -= count } }
+}
+
+/// The files of one request, in a private temporary folder that is deleted with this object.
+///
+/// The cluster wants a file's digest before its content, so a file must be read twice. The folder holds only regular
+/// files and folders, and no path leads out of it.
+final class UploadedFiles: SubmitterFiles {
+    private struct State {
+        var root: String?
+        var current: String?
+        var byteCount = 0
+    }
+
+    private let space: UploadSpace
+    private let base: [String]
+    private let state = Mutex(State())
+    private let disk = LocalFiles()
+
+    /// A job file sees the files in the folder `base`.
+    init(in space: UploadSpace, seenAt base: [String] = []) { (self.space, self.base) = (space, base) }
+
+    deinit {
+        let (root, count) = state.withLock { ($0.root, $0.byteCount) }
+        if let root { try? FileSystem.removeAll(root) }
+        space.release(count)
+    }
+
+    /// Nil for a path with `..` or a NUL.
+    static func parts(of path: String) -> [String]? {
+        let parts = path.utf8.split(separator: UInt8(ascii: "/")).map { String(decoding: $0, as: UTF8.self) }
+        return parts.contains("..") || path.utf8.contains(0) ? nil : parts.filter { $0 != "." }
+    }
+
+    /// Creates the file to which ``append(_:)`` writes.
+    func begin(_ name: String) throws {
+        guard let parts = Self.parts(of: name), (1...32).contains(parts.count) else {
+            throw APIError(.badRequest, "an uploaded file needs a relative name without '..'")
+        }
+        let fresh = try space.folder + "/godwit-web-" + base64URL(SecureRandom.bytes(16))
+        let root = state.withLock { state in
+            state.root = state.root ?? fresh
+            return state.root ?? fresh
+        }
+        try storing { try FileSystem.createFolder(root, mode: 0o700) }
+        let path = ([root] + parts).joined(separator: "/")
+        do {
+            try FileSystem.createFolder(FileSystem.parent(of: path))
+            _ = try OwnedDescriptor(opening: path, O_WRONLY | O_CREAT | O_EXCL)
+        } catch {
+            throw APIError(.badRequest, "the name of an uploaded file is too long, or is used twice")
+        }
+        state.withLock { $0.current = path }
+    }
+
+    func append(_ bytes: [UInt8]) throws {
+        try space.take(bytes.count)
+        let (path, isFirst) = state.withLock { state in
+            state.byteCount += bytes.count
+            return (state.current ?? "", FileSystem.status(state.current ?? "")?.size == .zero)
+        }
+        try storing { try OwnedDescriptor(opening: path, O_WRONLY | O_APPEND).write(bytes) }
+        // A form carries no file modes.
+        if isFirst, bytes.starts(with: "#!".utf8) || bytes.starts(with: "\u{7F}ELF".utf8) { unsafe chmod(path, 0o755) }
+    }
+
+    private func storing(_ body: () throws -> Void) throws {
+        do { try body() } catch {
+            let remedy = "ask its administrator to check its temporary folder"
+            throw APIError(
+                .insufficientStorage,
+                "the web server cannot store the upload; \(remedy)",
+                code: RPCFailure.Code.exhausted.reason.code
+            )
+        }
+    }
+
+    private func onDisk(_ path: String) -> String? {
+        guard let root = state.withLock({ $0.root }), let parts = Self.parts(of: path), parts.starts(with: base) else {
+            return nil
+        }
+        return ([root] + parts.dropFirst(base.count)).joined(separator: "/")
+    }
+
+    private func existing(_ path: String) throws -> String {
+        guard let file = onDisk(path), FileSystem.exists(file) else {
+            throw RPCFailure(.invalid, "\(path) was not uploaded; add it to the form as a part 'attachment'")
+        }
+        return file
+    }
+
+    func read(_ path: String) throws -> [UInt8] { try disk.read(existing(path)) }
+
+    func names(in folder: String) -> [String] { onDisk(folder).map(disk.names) ?? [] }
+
+    func status(_ path: String) -> FileStatus? { onDisk(path).flatMap(disk.status) }
+
+    func link(at path: String) -> (text: String, destination: String)? { nil }
+
+    func stream(
+        _ path: String,
+        isFolder: Bool,
+        from offset: UInt64,
+        _ take: ([UInt8]) async throws -> Void
+    ) async throws {
+        try await disk.stream(existing(path), isFolder: isFolder, from: offset, take)
+    }
+}

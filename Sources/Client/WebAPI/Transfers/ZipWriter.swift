@@ -1,0 +1,116 @@
+import NIOCore
+import NIOHTTP1
+
+/// Writes an uncompressed ZIP archive of files whose sizes are not known beforehand, which a tar cannot hold.
+struct ZipWriter {
+    /// The file types of `st_mode`.
+    enum Kind: UInt32 {
+        case file = 0o100000
+        case folder = 0o040000
+        case link = 0o120000
+    }
+
+    private struct Entry {
+        let name: String
+        let mode: UInt32
+        let offset: UInt64
+        var size: UInt64 = 0
+        var checksum = UInt32.max
+    }
+
+    /// The directory is kept in memory until the end.
+    private static let directoryLimit = 32 << 20
+    private static let table = (0..<256).map { byte in
+        (0..<8).reduce(UInt32(byte)) { value, _ in value >> 1 ^ (value & 1 == 0 ? 0 : 0xEDB8_8320) }
+    }
+
+    private var current: Entry?
+    private var directory = ByteBuffer()
+    private var entryCount: UInt64 = 0
+    private var offset: UInt64 = 0
+
+    /// Each function returns the next bytes of the archive.
+    mutating func begin(_ path: String, _ kind: Kind, mode: UInt32) throws -> ByteBuffer {
+        guard let parts = UploadedFiles.parts(of: path), path.utf8.count < 0xFFFF,
+            directory.readableBytes < Self.directoryLimit
+        else { throw APIError(.conflict, "these files do not fit into a ZIP archive; fetch them with the CLI") }
+        var bytes = endEntry()
+        guard !parts.isEmpty else { return bytes }
+        let name = parts.joined(separator: "/") + (kind == .folder ? "/" : "")
+        current = Entry(name: name, mode: kind.rawValue | mode & 0o777, offset: offset)
+        var header = ByteBuffer()
+        header.put(4, 0x0403_4B50)
+        header.putFormat()
+        header.put(4, 0, 0, 0)
+        header.put(2, UInt64(name.utf8.count), 0)
+        header.writeString(name)
+        offset += UInt64(header.readableBytes)
+        bytes.writeBuffer(&header)
+        return bytes
+    }
+
+    mutating func append(_ data: [UInt8]) -> ByteBuffer {
+        guard var checksum = current?.checksum else { return ByteBuffer() }
+        let table = Self.table
+        for byte in data { checksum = table[Int(UInt8(truncatingIfNeeded: checksum) ^ byte)] ^ checksum >> 8 }
+        current?.checksum = checksum
+        current?.size += UInt64(data.count)
+        offset += UInt64(data.count)
+        return ByteBuffer(bytes: data)
+    }
+
+    mutating func finish() -> ByteBuffer {
+        var bytes = endEntry()
+        let size = UInt64(directory.readableBytes)
+        bytes.writeBuffer(&directory)
+        if entryCount >= 0xFFFF || offset >= 0xFFFF_FFFF {
+            bytes.put(4, 0x0606_4B50)
+            bytes.put(8, 44)
+            bytes.put(2, 45, 45)
+            bytes.put(8, 0, entryCount, entryCount, size, offset)
+            bytes.put(4, 0x0706_4B50, 0)
+            bytes.put(8, offset + size)
+            bytes.put(4, 1)
+        }
+        bytes.put(4, 0x0605_4B50, 0)
+        bytes.put(2, entryCount, entryCount)
+        bytes.put(4, size, offset)
+        bytes.put(2, 0)
+        return bytes
+    }
+
+    /// Returns the data descriptor, and adds the entry to the directory.
+    private mutating func endEntry() -> ByteBuffer {
+        guard let entry = current.take() else { return ByteBuffer() }
+        var descriptor = ByteBuffer()
+        descriptor.put(4, 0x0807_4B50, UInt64(~entry.checksum))
+        descriptor.put(entry.size >= 0xFFFF_FFFF ? 8 : 4, entry.size, entry.size)
+        offset += UInt64(descriptor.readableBytes)
+        let large = [entry.size, entry.size, entry.offset].filter { $0 >= 0xFFFF_FFFF }
+        directory.put(4, 0x0201_4B50)
+        // Made on Unix, so that the mode counts.
+        directory.put(2, 3 << 8 | 45)
+        directory.putFormat(isLarge: !large.isEmpty)
+        directory.put(4, UInt64(~entry.checksum), entry.size, entry.size)
+        directory.put(2, UInt64(entry.name.utf8.count), large.isEmpty ? 0 : UInt64(4 + 8 * large.count), 0, 0, 0)
+        directory.put(4, UInt64(entry.mode) << 16, entry.offset)
+        directory.writeString(entry.name)
+        if !large.isEmpty { directory.put(2, 1, UInt64(8 * large.count)) }
+        for value in large { directory.put(8, value) }
+        entryCount += 1
+        return descriptor
+    }
+}
+
+extension ByteBuffer {
+    /// Little-endian; a value that does not fit becomes the largest, which tells readers to look for ZIP64 fields.
+    fileprivate mutating func put(_ width: Int, _ values: UInt64...) {
+        for value in values {
+            let fitting = Swift.min(value, .max >> (64 - 8 * width))
+            writeBytes((0..<width).map { UInt8(truncatingIfNeeded: fitting >> (8 * $0)) })
+        }
+    }
+
+    /// The version, the flags for a data descriptor and UTF-8, no compression, and the time 1980-01-01 00:00.
+    fileprivate mutating func putFormat(isLarge: Bool = false) { put(2, isLarge ? 45 : 20, 0x0808, 0, 0, 0x21) }
+}

@@ -1,0 +1,96 @@
+import ClusterModel
+package import HTTPServer
+import NIOCore
+import NIOHTTP1
+
+/// Answers the requests of browsers and programs: the API below `/api/v1`, and the page's files.
+package final class WebServer: Sendable {
+    /// What the listener must enforce.
+    package static var limits: HTTPListener.Limits {
+        var limits = HTTPListener.Limits()
+        (limits.methods, limits.connections, limits.idle) = (nil, 512, .seconds(75))
+        return limits
+    }
+
+    let settings: WebSettings
+    let pool: ConnectionPool
+    let sessions: Sessions
+    let logins: Logins
+    let idempotency = IdempotencyCache()
+    let uploadSpace: UploadSpace
+    private let pages: PageFiles
+
+    /// `show` receives the token of a one-time link for the owner of a private server: now, and after each use.
+    package init(_ settings: WebSettings, show: @escaping @Sendable (_ token: String) -> Void = { _ in }) {
+        self.settings = settings
+        pool = ConnectionPool(settings)
+        sessions = Sessions(settings, show: show)
+        logins = Logins(settings, pool: pool)
+        uploadSpace = UploadSpace(folder: settings.temporaryFolder, limitBytes: settings.uploadLimitBytes)
+        pages = PageFiles(folder: settings.pages)
+    }
+
+    /// Connects with the owner's credentials, so that a wrong address or certificate is reported at the start.
+    package func checkOwner() async throws { _ = try await pool.client(for: .owner) }
+
+    /// Prints the owner's first link; the listener must be ready for it.
+    package func inviteOwner() async throws { try await sessions.inviteOwner() }
+
+    /// Answers one request.
+    package func respond(to request: HTTPListener.Request) async -> HTTPListener.Response {
+        do { return try await route(request).secured() } catch { return APIError(error).response.secured() }
+    }
+
+    private func route(_ request: Request) async throws -> Response {
+        try checkOrigin(of: request)
+        let base = settings.address?.path ?? []
+        guard request.path.starts(with: base) else {
+            throw APIError(.notFound, "Godwit is at \(settings.basePath); a proxy must pass the whole path on")
+        }
+        let path = Array(request.path.dropFirst(base.count))
+        // The page's addresses are relative.
+        if path.isEmpty, !request.hasTrailingSlash { return .redirect(to: settings.basePath) }
+        guard path.first == "api" else { return try pages.response(for: path, to: request) }
+
+        let rest = Array(path.dropFirst(2))
+        let candidates = path.starts(with: ["api", "v1"]) ? Endpoint.all.filter { $0.match(rest) != nil } : []
+        let endpoint = candidates.first { $0.verb == request.method }
+        var call = APICall(request: request, server: self, query: try queryItems(request.query))
+        if endpoint?.isPublic != true {
+            let credential = try await sessions.credential(of: call)
+            call.authenticated = (credential, try await PooledConnection(credential, from: pool))
+        }
+        guard !candidates.isEmpty else {
+            throw APIError(.notFound, "no such path; \(settings.basePath)api/v1/openapi.json lists them")
+        }
+        guard let endpoint else {
+            let verbs = Set(candidates.map(\.verb.rawValue)).sorted().joined(separator: ", ")
+            var refusal = APIError(.methodNotAllowed, "this path takes \(verbs)")
+            refusal.headers.add(name: "allow", value: verbs)
+            throw refusal
+        }
+        call.pathValues = endpoint.match(rest) ?? []
+        return try await endpoint.answer(endpoint, call)
+    }
+
+    /// Refuses other host names, against DNS rebinding, and whatever another site's page asks for.
+    private func checkOrigin(of request: Request) throws {
+        let host = request.host?.lowercased() ?? ""
+        // A tunnel may give a private server another port.
+        let isKnown =
+            settings.address.map { WebSettings.Address.withoutUsualPort(host, isSecure: $0.isSecure) == $0.host }
+            ?? WebSettings.isLoopback(host)
+        guard isKnown else {
+            throw APIError(
+                .misdirectedRequest,
+                "this server does not answer for that host name; use its own address, and let a proxy pass Host on",
+                code: .foreignHost
+            )
+        }
+        let origin = settings.address?.origin ?? "http://" + host
+        let isNavigation = request.method == .GET && request.headers["sec-fetch-mode"] == ["navigate"]
+        guard request.headers["origin"].allSatisfy({ $0 == origin }),
+            isNavigation || request.headers["sec-fetch-site"].allSatisfy(["same-origin", "none"].contains)
+        else { throw APIError(.forbidden, "requests from other sites' pages are refused", code: .foreignOrigin) }
+    }
+}

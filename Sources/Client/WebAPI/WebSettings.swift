@@ -1,0 +1,69 @@
+package import ControlAPI
+import Transport
+
+/// What a web server serves, and to whom.
+package struct WebSettings: Sendable {
+    /// The address under which browsers reach a shared server.
+    package struct Address: Sendable, Equatable {
+        let isSecure: Bool
+        /// With the port, unless that is the scheme's own.
+        let host: String
+        let path: [String]
+
+        var origin: String { (isSecure ? "https://" : "http://") + host }
+        /// With a slash at its end.
+        package var text: String { origin + path.map { "/" + $0 }.joined() + "/" }
+
+        /// Reads `https://HOST[:PORT][/PATH]`; `http` is accepted only for the loopback.
+        package init(_ text: String) throws {
+            isSecure = text.hasPrefix("https://")
+            let rest = text.dropFirst(isSecure ? 8 : 7)
+            let parts = rest.split(separator: "/").map(String.init)
+            guard isSecure || text.hasPrefix("http://"), let name = parts.first?.lowercased(),
+                rest.allSatisfy({ $0.isASCII && ($0.isLetter || $0.isNumber || "-._~:/[]".contains($0)) })
+            else { throw RPCFailure(.invalid, "write the address as https://HOST[:PORT][/PATH]") }
+            guard isSecure || WebSettings.isLoopback(name) else {
+                throw RPCFailure(.invalid, "tokens would cross the network unencrypted; use an https:// address")
+            }
+            (host, path) = (Self.withoutUsualPort(name, isSecure: isSecure), Array(parts.dropFirst()))
+        }
+
+        static func withoutUsualPort(_ host: String, isSecure: Bool) -> String {
+            let port = isSecure ? ":443" : ":80"
+            return host.hasSuffix(port) ? String(host.dropLast(port.count)) : host
+        }
+    }
+
+    /// Whom the server is for.
+    package enum Audience: Sendable {
+        /// One user on the loopback; the function reads that user's credentials, which may be renewed.
+        case owner(@Sendable () throws -> Credentials)
+        /// Everybody who has a token.
+        case everybody(at: Address)
+    }
+
+    package var audience: Audience
+    package var cluster: ClusterEndpoint
+    /// The folder with the page's files.
+    package var pages: String
+    /// Where uploads wait until their digests are known.
+    package var temporaryFolder = "/tmp"
+    /// Of all uploads that wait there together.
+    package var uploadLimitBytes = 4 << 30
+
+    package init(audience: Audience, cluster: ClusterEndpoint, pages: String) {
+        (self.audience, self.cluster, self.pages) = (audience, cluster, pages)
+    }
+
+    var address: Address? { if case .everybody(let address) = audience { address } else { nil } }
+
+    /// With a slash at both ends.
+    var basePath: String { (address?.path ?? []).map { "/" + $0 }.joined() + "/" }
+
+    /// Whether a host, with or without a port, is this machine's loopback under one of its usual names.
+    package static func isLoopback(_ host: String) -> Bool {
+        ["127.0.0.1", "localhost", "[::1]"].contains { name in
+            host == name || host.hasPrefix(name + ":") && UInt16(host.dropFirst(name.count + 1)) != nil
+        }
+    }
+}

@@ -1,0 +1,201 @@
+import ArgumentParser
+import ClusterModel
+import ControlAPI
+import Glibc
+import HTTPServer
+import LinuxSystem
+import NIOCore
+import NIOPosix
+import Synchronization
+import TLS
+import Transport
+import WebAPI
+
+/// The web server's command line; what it serves is in `WebAPI`.
+@main
+struct GodwitWeb: AsyncParsableCommand {
+    static let configuration = CommandConfiguration(
+        commandName: "godwit-web",
+        abstract: "Serve Godwit's web page and HTTP API.",
+        discussion: """
+            With --url it serves everybody who has a token or a login, and needs no identity of its own. With --local \
+            it serves only you; 'godwit web' starts it that way. See operating/web.md in the manual, in \
+            /usr/share/doc/godwit.
+
+              godwit-web --url https://godwit.example.org --listen 0.0.0.0:443 --ca ca.crt --certificate web.crt --key web.key
+            """,
+        version: productVersion
+    )
+
+    @Option(help: ArgumentHelp("The address at which browsers reach it, with the path of a proxy.", valueName: "url"))
+    var url: String?
+
+    @Flag(help: "Serve only this user, on the loopback, and print a one-time link.")
+    var local = false
+
+    @Option(help: ArgumentHelp("Where to listen. Default: 127.0.0.1:7480.", valueName: "host:port"))
+    var listen: String?
+
+    @Option(help: ArgumentHelp("An agent to connect to; may be repeated.", valueName: "host:port"))
+    var agent: [String] = []
+
+    @Option(help: ArgumentHelp("With --url: the cluster's CA certificate.", valueName: "file"))
+    var ca: String?
+
+    @Option(help: ArgumentHelp("With --url: the server's certificate and its chain, in PEM.", valueName: "file"))
+    var certificate: String?
+
+    @Option(help: ArgumentHelp("The key of that certificate. Default: the same file.", valueName: "file"))
+    var key: String?
+
+    @Flag(help: "Listen without TLS beyond the loopback, for a proxy on a trusted network.")
+    var allowPlainHttp = false
+
+    @Option(help: ArgumentHelp("With --local: the user's identity file.", valueName: "file"))
+    var identity: String?
+
+    @Flag(help: "With --local: open the link in the browser.")
+    var open = false
+
+    @Option(
+        help: ArgumentHelp("The page's files. Default: ../share/godwit/web beside the program.", valueName: "folder")
+    )
+    var pages: String?
+
+    @Option(help: ArgumentHelp("The disk space for uploads in progress, in $TMPDIR.", valueName: "MiB"))
+    var uploadLimit: UInt32 = 4096
+
+    mutating func validate() throws {
+        // The systemd unit passes the files of /etc/godwit/web, of which these two are optional.
+        if !local, certificate == nil, let folder = environmentVariable("CREDENTIALS_DIRECTORY"),
+            FileSystem.exists(folder + "/web_tls.crt")
+        {
+            (certificate, key) = (folder + "/web_tls.crt", folder + "/web_tls.key")
+        }
+        guard local != (url != nil) else { throw ValidationError("Give --url for a shared server, or --local") }
+        if local, ca != nil || certificate != nil || allowPlainHttp {
+            throw ValidationError("--ca, --certificate and --allow-plain-http are for a shared server, with --url")
+        }
+        if !local, identity != nil || open { throw ValidationError("--identity and --open are for --local") }
+        if !local, ca == nil { throw ValidationError("Name the cluster's CA certificate with --ca") }
+        if key != nil, certificate == nil { throw ValidationError("--key needs --certificate") }
+        if certificate != nil, url?.hasPrefix("https://") == false {
+            throw ValidationError("With --certificate, --url begins with https://")
+        }
+    }
+
+    func run() async throws {
+        // A reader of the links may have gone.
+        _ = signal(SIGPIPE, SIG_IGN)
+        do { try await serve() } catch {
+            report("\((error as? TLSError)?.message ?? "\(error)")")
+            throw ExitCode.failure
+        }
+    }
+
+    private func serve() async throws {
+        let (settings, link) = (try makeSettings(), OwnerLink(opensBrowser: open))
+        let server = WebServer(settings, show: link.show)
+        if local { try await server.checkOwner() }
+        let channel = try await startListening(for: server)
+        if case .everybody(let address) = settings.audience {
+            report("serving \(address.text)")
+        } else if let address = channel.localAddress {
+            link.listens(at: address)
+            report("each link below signs one browser in; Ctrl-C stops the server")
+            try await server.inviteOwner()
+        }
+        try await channel.closeFuture.get()
+    }
+
+    private func makeSettings() throws -> WebSettings {
+        var settings: WebSettings
+        if let url, let ca {
+            let agents = try (agent.isEmpty ? ["127.0.0.1"] : agent).flatMap { $0.split(separator: ",") }
+                .map { try AgentAddress($0, place: "--agent") }
+            let cluster = try ClusterEndpoint(
+                authorities: readAuthorities(pem: FileSystem.read(ca), place: ca),
+                agents: agents
+            )
+            settings = WebSettings(audience: .everybody(at: try .init(url)), cluster: cluster, pages: try pageFolder())
+        } else {
+            let load: @Sendable () throws -> Credentials = { [identity, agent] in
+                try .load(identityPath: identity, agents: agent)
+            }
+            let own = try load()
+            let cluster = try ClusterEndpoint(authorities: own.identity.authorities, agents: own.agents)
+            settings = WebSettings(audience: .owner(load), cluster: cluster, pages: try pageFolder())
+        }
+        // /tmp is often in memory.
+        settings.temporaryFolder = environmentVariable("TMPDIR") ?? "/var/tmp"
+        settings.uploadLimitBytes = Int(uploadLimit) << 20
+        return settings
+    }
+
+    private func pageFolder() throws -> String {
+        let program = FileSystem.parent(of: FileSystem.linkTarget("/proc/self/exe") ?? "/usr/bin/godwit-web")
+        // The second is that of a program in a checkout's .build/PLATFORM/CONFIGURATION.
+        let candidates = pages.map { [$0] } ?? [program + "/../share/godwit/web", program + "/../../../agents/web"]
+        guard let folder = candidates.first(where: { FileSystem.exists($0 + "/index.html") }) else {
+            throw RPCFailure(.invalid, "\(candidates[0]) has no index.html; name the page's folder with --pages")
+        }
+        return folder
+    }
+
+    private func startListening(for server: WebServer) async throws -> any Channel {
+        let text = listen ?? "127.0.0.1:7480"
+        guard let colon = text.lastIndex(of: ":"), let port = UInt16(text[colon...].dropFirst()),
+            colon > text.startIndex
+        else { throw RPCFailure(.invalid, "write --listen as HOST:PORT, for example 127.0.0.1:7480") }
+        guard certificate != nil || allowPlainHttp || WebSettings.isLoopback(text) else {
+            let remedy =
+                local ? "listen on 127.0.0.1, and use an SSH tunnel" : "add --certificate, or --allow-plain-http"
+            throw RPCFailure(.invalid, "tokens would reach \(text) unencrypted; \(remedy)")
+        }
+        let renewing = try certificate.map { try RenewingCertificate(file: $0, keyFile: key ?? $0) }
+        func bind(_ port: UInt16) async throws -> any Channel {
+            try await HTTPListener(
+                host: text[..<colon].filter { !"[]".contains($0) },
+                port: Int(port),
+                group: MultiThreadedEventLoopGroup(numberOfThreads: 1),
+                security: renewing.map { .server($0.current) },
+                limits: WebServer.limits,
+                respond: server.respond
+            ).listen()
+        }
+        do { return try await bind(port) } catch  where local && listen == nil {
+            // Another user of this machine has the usual port.
+            return try await bind(0)
+        }
+    }
+}
+
+/// Writes one line to standard error.
+func report(_ message: String) { send("godwit-web: \(message)\n", to: STDERR_FILENO) }
+
+/// Unbuffered, because a program may be waiting for the line.
+func send(_ text: String, to descriptor: Int32) { _ = unsafe write(descriptor, text, text.utf8.count) }
+
+/// The server's certificate, read again when its files have changed.
+private final class RenewingCertificate: Sendable {
+    private let files: [String]
+    private let state: Mutex<(certificate: ServerCertificate, stamps: [FileSystem.Status?])>
+
+    init(file: String, keyFile: String) throws {
+        files = [file, keyFile]
+        let stamps = files.map { FileSystem.status($0, followingLinks: true) }
+        state = Mutex((try ServerCertificate(certificateFile: file, keyFile: keyFile), stamps))
+    }
+
+    @Sendable func current() -> ServerCertificate {
+        let stamps = files.map { FileSystem.status($0, followingLinks: true) }
+        return state.withLock { state in
+            guard stamps != state.stamps else { return state.certificate }
+            state.stamps = stamps
+            do { state.certificate = try ServerCertificate(certificateFile: files[0], keyFile: files[1]) } catch {
+                report("keeping the previous certificate: \(error)")
+            }
+            return state.certificate
+        }
+    }
+}

@@ -1,0 +1,40 @@
+import ControlAPI
+import Glibc
+import LinuxSystem
+import NIOCore
+import Synchronization
+
+/// Shows the one-time links of a private server.
+final class OwnerLink: Sendable {
+    private let state: Mutex<(base: String, opensBrowser: Bool, file: String?)>
+
+    init(opensBrowser: Bool) { state = Mutex(("", opensBrowser, nil)) }
+
+    func listens(at address: SocketAddress) {
+        let host = address.protocol == .inet6 ? "[::1]" : "127.0.0.1"
+        state.withLock { $0.base = "http://\(host):\(address.port ?? 0)/" }
+    }
+
+    @Sendable func show(token: String) {
+        state.withLock { state in
+            let link = state.base + "#token=" + token
+            send(link + "\n", to: STDOUT_FILENO)
+            if let used = state.file.take() { try? FileSystem.removeAll(used) }
+            if state.opensBrowser { state.file = Self.open(link) }
+            state.opensBrowser = false
+        }
+    }
+
+    /// Other users can read a program's arguments, so the browser gets a private file that redirects.
+    private static func open(_ link: String) -> String? {
+        // Browsers in a snap can read the home folder, but none of its hidden files and no temporary ones.
+        guard let home = environmentVariable("HOME"),
+            ["DISPLAY", "WAYLAND_DISPLAY", "BROWSER"].contains(where: { environmentVariable($0) != nil })
+        else { return nil }
+        let file = home + "/godwit-web-open.html"
+        let page = #"<!doctype html><title>Godwit</title><meta http-equiv="refresh" content="0;url=\#(link)">"#
+        guard (try? FileSystem.writeAtomically(page, to: file, mode: 0o600)) != nil else { return nil }
+        ProcessRunner.openBrowser(file)
+        return file
+    }
+}

@@ -1,0 +1,79 @@
+import ArgumentParser
+import ControlMessages
+import Glibc
+import JobClient
+import Joining
+import LinuxSystem
+import Methods
+import Reports
+import SwiftProtobuf
+
+/// `godwit web`.
+struct WebCommand: GodwitCommand {
+    static let configuration = CommandConfiguration.ofCommand(
+        commandName: "web",
+        abstract: "Open the cluster's web page.",
+        discussion: """
+            Runs godwit-web on the loopback with your identity until Ctrl-C, and opens a one-time link to it in the \
+            browser. If your site runs godwit-web for everybody, --link prints a one-time link to that server \
+            instead, which is valid for five minutes. JSON, with --link: TokenReply.
+
+              godwit web
+              godwit web --no-open --port 8000
+              godwit web --link https://godwit.example.org
+            """
+    )
+
+    @Flag(help: "Only print the link.")
+    var noOpen = false
+
+    @Option(help: ArgumentHelp("The port on 127.0.0.1. Default: 7480, or a free one.", valueName: "port"))
+    var port: UInt16?
+
+    @Option(help: ArgumentHelp("Serve the page's files from this folder.", valueName: "folder"), completion: .directory)
+    var pages: String?
+
+    @Option(help: ArgumentHelp("Print a link that signs you in at this shared server.", valueName: "url"))
+    var link: String?
+
+    @OptionGroup(title: "Global options") var options: ClusterOptions
+
+    func validate() throws {
+        guard let link else { return }
+        if port != nil || pages != nil {
+            throw ValidationError("--link starts no server; leave out --port and --pages")
+        }
+        guard link.hasPrefix("https://") || link.hasPrefix("http://"), !link.contains("#") else {
+            throw ValidationError("Write --link as https://HOST[:PORT][/PATH]")
+        }
+    }
+
+    func run(in context: CommandContext) async throws -> ExitStatus {
+        guard let link else { throw becomeServer() }
+        let reply = try await options.withConnection(in: context) { agent in
+            try await AccessToken.create(.with { $0.isLink = true }) { try await agent.call(.tokenCreate, $0) }
+        }
+        try options.print(reply, in: context) { _ in
+            [printable(link) + (link.hasSuffix("/") ? "" : "/") + "#token=" + reply.secret]
+        }
+        return .success
+    }
+
+    /// Replaces this process with godwit-web; returns only why it could not.
+    private func becomeServer() -> CommandFailure {
+        let program =
+            FileSystem.parent(of: FileSystem.linkTarget("/proc/self/exe") ?? "/usr/bin/godwit") + "/godwit-web"
+        var words = [program, "--local"] + (noOpen ? [] : ["--open"]) + options.agents.map { "--agent=\($0)" }
+        if let identity = options.identity { words.append("--identity=\(identity)") }
+        if let port { words.append("--listen=127.0.0.1:\(port)") }
+        if let pages { words.append("--pages=\(pages)") }
+        // The mask and ignored signals would be inherited, and Ctrl-C must end the server.
+        var none = sigset_t()
+        unsafe sigemptyset(&none)
+        unsafe pthread_sigmask(SIG_SETMASK, &none, nil)
+        for number in [SIGINT, SIGTERM] { _ = signal(number, SIG_DFL) }
+        _ = unsafe execv(program, words.map { unsafe strdup($0) } + [nil])
+        let reason = unsafe String(cString: strerror(errno))
+        return CommandFailure(.failure, "cannot start \(program): \(reason); it comes with Godwit's package")
+    }
+}
