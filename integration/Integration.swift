@@ -24,6 +24,7 @@ let scenarios: [any Scenario.Type] = [
     FilesInAndOut.self, RegistryRequests.self, TrustedImages.self, PrivateWork.self, MachineShutdown.self,
     LeaseLoss.self,
     BackupAndRestore.self, LogsAcrossRestart.self, GatewayInterfaces.self,
+    FunctionFolders.self, FunctionBurst.self,
     ServiceUpdates.self, ServiceFailures.self, ServiceFeatures.self, ServiceScaling.self,
     ServiceLatency.self, ServiceAutoscaling.self, ServiceBenchmark.self,
     FunctionCalls.self, FunctionModel.self, FunctionBenchmark.self, PageCostBenchmark.self, PageScaleBenchmark.self,

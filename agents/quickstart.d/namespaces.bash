@@ -1,4 +1,4 @@
-# What the acts `sites` and `service` share: agents on machines that are made of network namespaces.
+# What the acts `sites`, `service` and `function` share: agents on machines that are made of network namespaces.
 
 on() { nsenter "--net=/run/netns/$name-$1" "${@:2}" 9>&-; }
 # The user sits in the north.

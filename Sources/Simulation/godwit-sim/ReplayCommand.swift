@@ -162,7 +162,7 @@ private struct ReplayTrace: ParsableCommand {
 private struct ReplayPublished: ParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "published",
-        abstract: "Replay three published runs, by their policy and by Godwit's.",
+        abstract: "Replay four published runs, by their policy and by Godwit's.",
         discussion: """
             Each has a trace NAME.csv and a table NAME.classes.csv, whose comments say what was published and what is assumed. \
             Godwit chooses its idle times itself.
