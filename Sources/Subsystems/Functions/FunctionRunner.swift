@@ -76,6 +76,8 @@ actor FunctionRunner {
             calls.wake()
         } catch {
             guard !Task.isCancelled else { return .zero }
+            // Calls could not fetch their files either, so none are made until a listing succeeds.
+            planner = CallPlanner()
             report.listingError = String("\(error)".prefix(500))
         }
         let (duration, hasFailed) = (began.duration(to: .now), report.listingError != nil)
@@ -105,9 +107,7 @@ actor FunctionRunner {
         guard let function = state.job(id), let settings = function.specification.function else { return nil }
         let steps = planner.steps(for: function, in: state, now: now)
         report.backlog = planner.pending
-        // While a source is down, only events and the interval cause listings.
-        let isWanted = planner.wantsListing(for: settings, hasEvent: hasEvent)
-        if isWanted, !isListing, hasEvent || report.listingError == nil { listings.wake() }
+        if !isListing, planner.wantsListing(for: settings, hasEvent: hasEvent) { listings.wake() }
         do {
             if !steps.isEmpty { try await propose(steps, of: function, now: now) }
             report.callError = nil
