@@ -25,11 +25,7 @@ package struct UsageRecord: Sendable, Codable, Equatable {
         let endsInside = period.contains(end)
         let length = end.seconds - start.seconds
         let share = length > 0 ? max(0, overlap) / length : endsInside ? 1 : 0
-        let (all, ends) = (amounts, endsInside ? 1.0 : 0)
-        var part = UsageAmounts()
-        for field in UsageAmounts.resources { part[keyPath: field] = all[keyPath: field] * share }
-        for field in UsageAmounts.outcomes { part[keyPath: field] = all[keyPath: field] * ends }
-        return part
+        return amounts.scaled(resources: share, outcomes: endsInside ? 1 : 0)
     }
 }
 
@@ -54,19 +50,37 @@ package struct UsageAmounts: Sendable, Codable, Equatable {
     /// Those of them that missed it.
     package var deadlinesMissed = 0.0
 
-    /// A figure.
-    package typealias Field = any WritableKeyPath<UsageAmounts, Double> & Sendable
-
-    static let resources: [Field] = [\.cpuHours, \.cpuUsedHours, \.memoryHours, \.gpuHours, \.cost]
-    static let outcomes: [Field] = [\.jobs, \.failedJobs, \.deadlinesMet, \.deadlinesMissed]
-    /// Every figure, in the order of declaration.
-    package static let fields = resources + outcomes
-
     /// Nothing was used.
     package init() {}
 
+    /// Takes each figure by its position in ``figures``.
+    package init(figure: (Int32) -> Double) {
+        (cpuHours, cpuUsedHours, memoryHours, gpuHours, cost) = (figure(0), figure(1), figure(2), figure(3), figure(4))
+        (jobs, failedJobs, deadlinesMet, deadlinesMissed) = (figure(5), figure(6), figure(7), figure(8))
+    }
+
+    /// Every figure, in the order of declaration.
+    package var figures: [Double] {
+        [cpuHours, cpuUsedHours, memoryHours, gpuHours, cost, jobs, failedJobs, deadlinesMet, deadlinesMissed]
+    }
+
+    /// Multiplies the hours and the cost by one factor, and the counts of jobs by another.
+    package func scaled(resources: Double, outcomes: Double) -> Self {
+        let all = figures
+        return Self { all[Int($0)] * ($0 < 5 ? resources : outcomes) }
+    }
+
+    /// Adds each figure by name, which is fast enough for the hundreds of thousands of rows of a report.
     package static func += (left: inout Self, right: Self) {
-        for field in fields { left[keyPath: field] += right[keyPath: field] }
+        left.cpuHours += right.cpuHours
+        left.cpuUsedHours += right.cpuUsedHours
+        left.memoryHours += right.memoryHours
+        left.gpuHours += right.gpuHours
+        left.cost += right.cost
+        left.jobs += right.jobs
+        left.failedJobs += right.failedJobs
+        left.deadlinesMet += right.deadlinesMet
+        left.deadlinesMissed += right.deadlinesMissed
     }
 }
 

@@ -5,7 +5,7 @@ import StateCore
 ///
 /// A report reads the sums of its whole days, and single records only for the parts of days at its two ends.
 enum UsageTable {
-    /// In the order of ``UsageAmounts/fields``.
+    /// In the order of ``UsageAmounts/figures``.
     private static let figures = [
         "cpuHours", "cpuUsedHours", "memoryHours", "gpuHours", "cost", "jobs", "failedJobs", "deadlinesMet",
         "deadlinesMissed",
@@ -78,7 +78,7 @@ enum UsageTable {
         // The sums include records that were written after the caller took its state.
         try database.forEachRow("SELECT * FROM usage WHERE number >= ?", [.number(number)]) { row in
             var late = record(row)
-            for field in UsageAmounts.fields { late.amounts[keyPath: field].negate() }
+            late.amounts = late.amounts.scaled(resources: -1, outcomes: -1)
             report.add(late, in: Timestamp(day: days.lowerBound)..<Timestamp(day: days.upperBound))
         }
         let ends =
@@ -108,7 +108,7 @@ enum UsageTable {
     }
 
     private static func values(_ names: [String], _ amounts: UsageAmounts) -> [Database.Value] {
-        names.map { .text($0) } + UsageAmounts.fields.map { .real(amounts[keyPath: $0]) }
+        names.map { .text($0) } + amounts.figures.map { .real($0) }
     }
 
     private static func record(_ row: borrowing Database.Row) -> UsageRecord {
@@ -123,8 +123,6 @@ enum UsageTable {
     }
 
     private static func amounts(_ row: borrowing Database.Row, from first: Int32) -> UsageAmounts {
-        var amounts = UsageAmounts()
-        for (column, field) in zip(first..., UsageAmounts.fields) { amounts[keyPath: field] = row.real(column) }
-        return amounts
+        UsageAmounts { row.real(first + $0) }
     }
 }
