@@ -23,6 +23,7 @@ let scenarios: [any Scenario.Type] = [
     DayCommands.self,
     FilesInAndOut.self, RegistryRequests.self, TrustedImages.self, PrivateWork.self, MachineShutdown.self,
     LeaseLoss.self,
+    AuditAndUsage.self, RecordBenchmark.self, TriggerFolders.self, TriggerServers.self,
     BackupAndRestore.self, LogsAcrossRestart.self, GatewayInterfaces.self,
     FunctionFolders.self, FunctionBurst.self,
     ServiceUpdates.self, ServiceFailures.self, ServiceFeatures.self, ServiceScaling.self,

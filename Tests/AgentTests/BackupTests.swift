@@ -28,11 +28,13 @@ struct BackupTests {
         let secret = try SecureRandom.bytes(SealingKey.byteCount)
         let request = try WireClusterBackupRequest.with {
             $0.publicKey = Data(try SealingKey(secret: secret).publicKey)
+            $0.withRecords = true
         }
         let replies = try await ClusterBench.oncePossible { try await agent.listen(.clusterBackup, request) }
         var backup = WireClusterBackup()
         (backup.content, backup.privateKey) = (try #require(replies.first), Data(secret))
         backup.content.state = Data(replies.flatMap(\.state))
+        backup.content.recordPages = replies.flatMap(\.recordPages)
         return backup
     }
 
@@ -82,6 +84,29 @@ struct BackupTests {
             #expect(began.duration(to: bench.clock.now) >= bench.fencing.lossDelay)
             let container = try #require(restored.host.running.first.flatMap(restored.host.container))
             #expect(container.plan.specification.environment.map(\.value) == [Self.value])
+            await restored.kill()
+            try await store.close()
+        }
+    }
+
+    @Test func `Usage records and the audit log come back, and count once`() async throws {
+        try await ClusterBench.with(["a"]) { bench, agents in
+            let job = try await agents[0].submit("counted")
+            try await agents[0].replica.propose(
+                .job(.requestCancel(job: job, grace: .zero, by: UserID(rawValue: "ada"), time: agents[0].base.now()))
+            )
+            let request = WireUsageRequest.with { ($0.sinceUnixSeconds, $0.untilUnixSeconds) = (1, 8e9) }
+            try await ClusterBench.until { try await agents[0].ask(.usage, request).total.jobs == 1 }
+            let backup = try await Self.backup(asking: agents[0])
+            await agents[0].kill()
+
+            let folder = "\(bench.folder)/a"
+            try FileSystem.removeAll("\(folder)/\(OwnKeys.fileName)")
+            try await Self.restore(backup, as: "a", in: folder, probing: ["a"])
+            let (store, _) = try await StateStore.open(folder: folder + "/state")
+            #expect(try await store.records.search(AuditQuery()).entries.contains { $0.what.contains("'counted'") })
+            let restored = try await bench.agent("a", store: store)
+            #expect(try await ClusterBench.oncePossible { try await restored.ask(.usage, request) }.total.jobs == 1)
             await restored.kill()
             try await store.close()
         }

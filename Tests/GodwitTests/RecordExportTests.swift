@@ -1,0 +1,19 @@
+import ControlMessages
+import Reports
+import SwiftProtobuf
+import Testing
+
+struct RecordExportTests {
+    @Test func `A cell of an export stays text in a spreadsheet`() {
+        let event = WireClusterEvent.with { ($0.by, $0.job, $0.sentence) = ("=1+1", " @a", "Said \"a, b\"\n\u{1B}[2J") }
+        #expect(event.csvLine == "0,1970-01-01T00:00:00.000Z,'=1+1,,' @a,,,,,,\"Said \"\"a, b\"\" \u{FFFD}[2J\"\r\n")
+    }
+
+    @Test func `Each currency has its own column`() {
+        var reply = WireUsageReply.with { ($0.by, $0.total.cost) = (["user", "month"], ["EUR": 1, "USD": 2]) }
+        reply.rows = [.with { ($0.period, $0.user, $0.cost, $0.jobs) = ("2026-11", "ada", ["USD": 2], 3) }]
+        let lines = reply.csv.split(separator: "\r\n")
+        #expect(lines[0].hasPrefix("month,user,cpu_hours,") && lines[0].contains(",cost_EUR,cost_USD,jobs,"))
+        #expect(lines[1].hasPrefix("2026-11,ada,0.000000,") && lines[1].hasSuffix(",0.000000,2.000000,3,0,0,0"))
+    }
+}
