@@ -15,7 +15,12 @@ struct UsageRecordTests {
         return bench.apply(.job(.ledger(readings: [reading], time: Bench.at(seconds))))?.usage ?? []
     }
 
-    private static func exit(_ exit: ContainerExit, consumed: Int, at seconds: Double, on bench: inout Bench) -> [UsageRecord] {
+    private static func exit(
+        _ exit: ContainerExit,
+        consumed: Int,
+        at seconds: Double,
+        on bench: inout Bench
+    ) -> [UsageRecord] {
         let command = JobCommand.exited(
             job: Bench.id(1),
             incarnation: bench.job.incarnation,

@@ -82,7 +82,9 @@ struct RecordStoreTests {
 
     @Test func `A search matches whole words, and goes on at its cursor`() async throws {
         let store = InMemoryStateStore().records
-        try await store.write(Self.audit(["Submitted job 'web'.", "Cancelled job 'web-2'.", "Node Web may use /data."]))
+        try await store.write(
+            Self.audit(["Submitted job 'web'.", "Cancelled job 'web-2'.", "Node Web may use /data."])
+        )
         func numbers(_ change: (inout AuditQuery) -> Void) async throws -> [UInt64] {
             var query = AuditQuery()
             change(&query)

@@ -84,7 +84,8 @@ struct TriggerSourceTests {
         return try await LocalSources(http: server) { _, _ in nil }.list(order, login: login, under: nil)
     }
 
-    @Test func `A bucket is listed in pages, without folders and keys that would leave the input folder`() async throws {
+    @Test func `A bucket is listed in pages, without folders and keys that would leave the input folder`() async throws
+    {
         let bucket = FunctionTrigger.Source.storage(try #require(StoragePlace(text: "s3://inbox/in")))
         let server = Server(
             Self.page(["in/", "in/a+b%2Bc", "in/d/", "in/.uploads/1"], next: "t/1="),

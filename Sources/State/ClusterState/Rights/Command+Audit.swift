@@ -9,6 +9,12 @@ extension Command {
         case .steer, .migration: .jobChanged
         case .checkpoint: .checkpointRequested
         case .service: .serviceChanged
+        case .function(.callFunction): .functionCalled
+        case .function: .functionChanged
+        case .user(.logIn), .user(.openSession): .signedIn
+        case .user(.createKey), .user(.revokeKey): .tokenChanged
+        case .user(.setLoginProvider), .user(.removeLoginProvider): .accessChanged
+        case .user: .userChanged
         case .share(.setQueue), .share(.removeQueue), .share(.reserve), .share(.unreserve): .queueChanged
         case .share(.labelNode): .nodeLabelled
         case .share: .accountChanged
@@ -32,6 +38,11 @@ extension Reason.Code {
     static let jobChanged = Self(rawValue: "jobChanged")
     static let checkpointRequested = Self(rawValue: "checkpointRequested")
     static let serviceChanged = Self(rawValue: "serviceChanged")
+    static let functionCalled = Self(rawValue: "functionCalled")
+    static let functionChanged = Self(rawValue: "functionChanged")
+    static let signedIn = Self(rawValue: "signedIn")
+    static let tokenChanged = Self(rawValue: "tokenChanged")
+    static let userChanged = Self(rawValue: "userChanged")
     static let queueChanged = Self(rawValue: "queueChanged")
     static let nodeLabelled = Self(rawValue: "nodeLabelled")
     static let accountChanged = Self(rawValue: "accountChanged")
