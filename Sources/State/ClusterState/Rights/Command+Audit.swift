@@ -11,8 +11,6 @@ extension Command {
         case .service: .serviceChanged
         case .function(.callFunction): .functionCalled
         case .function: .functionChanged
-        case .user(.logIn), .user(.openSession): .signedIn
-        case .user(.createKey), .user(.revokeKey): .tokenChanged
         case .user(.setLoginProvider), .user(.removeLoginProvider): .accessChanged
         case .user: .userChanged
         case .share(.setQueue), .share(.removeQueue), .share(.reserve), .share(.unreserve): .queueChanged
@@ -40,9 +38,6 @@ extension Reason.Code {
     static let serviceChanged = Self(rawValue: "serviceChanged")
     static let functionCalled = Self(rawValue: "functionCalled")
     static let functionChanged = Self(rawValue: "functionChanged")
-    static let signedIn = Self(rawValue: "signedIn")
-    static let tokenChanged = Self(rawValue: "tokenChanged")
-    static let userChanged = Self(rawValue: "userChanged")
     static let queueChanged = Self(rawValue: "queueChanged")
     static let nodeLabelled = Self(rawValue: "nodeLabelled")
     static let accountChanged = Self(rawValue: "accountChanged")
