@@ -158,8 +158,9 @@ extension JobRunner {
         logger.info("container.ended", metadata: ["container": "\(key)", "exit": "\(cause.sentence)"])
         let moment = time ?? now()
         // The last point of its history, so that the history reaches to the end.
-        if let last, let settled = await newestState.job(job)?.ledger.settled {
-            runtimeStatus?.consumed = settled + last.cpuTime
+        // After a migration, the ledger includes this container already.
+        if let last, let record = await newestState.job(job), record.incarnation == key.incarnation {
+            runtimeStatus?.consumed = record.ledger.settled + last.cpuTime
         }
         recordSample(at: moment)
         // A short program can end before its start is reported. The job would then have no start time.
