@@ -1,0 +1,121 @@
+// Questions before an action, and the reports of its result.
+
+import {asProblem} from "./api.js";
+import {byId, h, render} from "./dom.js";
+import {capitalized, message} from "./format.js";
+import {refresh} from "./live.js";
+import {button, input, notice} from "./parts.js";
+
+const dialog = /** @type {HTMLDialogElement} */ (byId("dialog"));
+
+/**
+ * Reports a result. A failure stays until it is dismissed.
+ * @param {string} text
+ * @param {Tone} tone
+ */
+export function toast(text, tone = "good") {
+  const element = document.createElement("div");
+  render(element, [notice(tone, message(capitalized(text))), button("Dismiss", () => element.remove(), "quiet")]);
+  byId("toasts").append(element);
+  if (byId("toasts").childElementCount > 3) byId("toasts").firstChild?.remove();
+  if (tone === "good") setTimeout(() => element.remove(), 8000);
+}
+
+/**
+ * Runs an action, and reports the text that it returns or its failure.
+ * @param {() => Promise<string | void>} action
+ */
+export async function attempt(action) {
+  try {
+    const result = await action();
+    if (result) toast(result);
+  } catch (error) {
+    toast(asProblem(error).message, "bad");
+  }
+  refresh();
+}
+
+/**
+ * Shows something until the user closes it.
+ * @param {string} title
+ * @param {Child} content
+ */
+export function show(title, content) {
+  const footer = h("footer.actions", null, button("Close", closeDialog));
+  open(h("div", null, h("h2", {id: "dialog-title"}, title), content, footer));
+}
+
+/** @param {Child} content */
+function open(content) {
+  closeDialog();
+  render(dialog, content);
+  dialog.showModal();
+}
+
+export function closeDialog() {
+  dialog.close();
+  dialog.replaceChildren();
+}
+
+// A dialog may have shown a secret.
+dialog.onclose = () => dialog.open || dialog.replaceChildren();
+
+/**
+ * A button that asks before it acts. A refusal is shown in the dialog, which keeps what was typed.
+ * @param {string} label
+ * @param {{title: string, text?: string, fields?: Field[], verb?: string, danger?: boolean, style?: string}} question
+ * @param {(values: Record<string, string>) => Promise<string | void>} action
+ */
+export function askButton(label, {title, text, fields = [], verb = label, danger, style}, action) {
+  /**
+   * @param {boolean} isBusy
+   * @param {string} [failure]
+   * @returns {Tag}
+   */
+  const form = (isBusy, failure) =>
+    h(
+      "form",
+      {onsubmit: (/** @type {SubmitEvent} */ event) => submit(event, isBusy)},
+      h("h2", {id: "dialog-title"}, title),
+      text && h("p.muted", null, message(text)),
+      fields.map((field) => input(field)),
+      h("div", {role: "alert"}, failure && notice("bad", message(capitalized(failure)))),
+      h(
+        "footer.actions",
+        null,
+        button("Close", closeDialog),
+        h(
+          "button.button.primary",
+          {class: danger && "danger", "aria-disabled": `${isBusy}`},
+          isBusy ? "Working…" : verb,
+        ),
+      ),
+    );
+  /**
+   * @param {SubmitEvent} event
+   * @param {boolean} isBusy
+   */
+  async function submit(event, isBusy) {
+    event.preventDefault();
+    if (isBusy) return;
+    const element = /** @type {HTMLFormElement} */ (event.target);
+    render(dialog, form(true));
+    try {
+      const result = await action(Object.fromEntries(/** @type {any} */ (new FormData(element))));
+      if (element.isConnected) closeDialog();
+      if (result) toast(result);
+    } catch (error) {
+      if (element.isConnected) render(dialog, form(false, asProblem(error).message));
+      else toast(asProblem(error).message, "bad");
+    }
+    refresh();
+  }
+  return button(label, () => open(form(false)), style ?? (danger ? "danger" : ""));
+}
+
+/**
+ * A button that acts at once.
+ * @param {string} label
+ * @param {() => Promise<string | void>} action
+ */
+export const actButton = (label, action, style = "") => button(label, () => attempt(action), style);

@@ -1,0 +1,355 @@
+// Functions and job templates, for people who only have files to process.
+
+import {asProblem, downloadAddress, idempotencyKey, path, queryText, request, send} from "../api.js";
+import {actButton, askButton} from "../dialog.js";
+import {h, redraw} from "../dom.js";
+import {bytes, capitalized, count, duration, fullMoment, message, moment, none, number} from "../format.js";
+import {keep, read} from "../live.js";
+import {
+  badge,
+  button,
+  card,
+  dropTarget,
+  empty,
+  facts,
+  filePicker,
+  input,
+  link,
+  loaded,
+  notice,
+  tile,
+  tiles,
+} from "../parts.js";
+import {address, addressWith, setQuery} from "../route.js";
+import {tableCard} from "../table.js";
+import {hasEnded} from "./job-parts.js";
+
+const freshness = {topics: ["jobs"], seconds: 15};
+const [fileLimit, previewCount, imageLimit, textLimit] = [100, 6, 16 << 20, 64 << 10];
+
+/** @returns {View} */
+export function catalogue() {
+  /** @param {Wire.Function} one */
+  const entry = (one) =>
+    h(
+      "a.card.entry",
+      {key: one.id, href: address("catalogue", one.id)},
+      h("h2", null, one.title ?? one.name),
+      h("p.muted", null, one.description),
+      h(
+        "div.actions",
+        null,
+        h("small", null, `${one.input === "none" ? "Job template" : "Function"} by ${one.user}`),
+        one.state !== "active" && badge(one.state, "warning"),
+      ),
+    );
+  const nothing = empty(
+    "The catalogue is empty",
+    "It lists the functions and job templates that you own or may call. Add one with 'godwit function apply FILE'.",
+  );
+  return {
+    title: "Catalogue",
+    note: "Pick a tool, give it your files, and get the results.",
+    body: loaded(read("functions", {}, freshness), ({functions}) =>
+      functions ? h("div.shelf", null, functions.map(entry)) : card("Tools", nothing),
+    ),
+  };
+}
+
+/**
+ * @param {Wire.Function.Parameter} parameter
+ * @returns {Field}
+ */
+function field({name = "", type, description, defaultValue, minimum, maximum, choices}) {
+  const common = {
+    name,
+    label: capitalized(name.toLowerCase().replaceAll("_", " ")),
+    hint: description,
+    value: defaultValue,
+  };
+  if (type === "boolean")
+    return {
+      ...common,
+      options: [
+        ["false", "No"],
+        ["true", "Yes"],
+      ],
+    };
+  if (choices) return {...common, options: choices.map((choice) => [choice, choice])};
+  const required = defaultValue === undefined;
+  return type === "text" ? {...common, required} : {...common, required, type: "number", min: minimum, max: maximum};
+}
+
+/** @typedef {{name: string, file?: File, sample?: string, key: string, failure?: string}} Input */
+
+/**
+ * Makes one call for each input. Inputs that were refused stay in the list.
+ * @param {Wire.Function} tool
+ */
+function runCard(tool) {
+  const form = keep(`inputs ${tool.id}`, () => ({
+    inputs: /** @type {Input[]} */ ([]),
+    progress: "",
+    failure: "",
+    key: idempotencyKey(),
+  }));
+  /** @param {Omit<Input, "key">[]} more */
+  const add = (more) => {
+    form.failure = form.inputs.length + more.length > fileLimit ? `Choose at most ${fileLimit} files at a time.` : "";
+    if (!form.failure) form.inputs.push(...more.map((one) => ({...one, key: idempotencyKey()})));
+    redraw();
+  };
+  /** @param {File[]} files */
+  const addFiles = (files) => add(files.map((file) => ({name: file.name, file})));
+  /** @param {Input} one */
+  const remove = (one) => {
+    form.inputs = form.inputs.filter((other) => other !== one);
+    redraw();
+  };
+  /** @param {SubmitEvent} event */
+  async function onsubmit(event) {
+    event.preventDefault();
+    if (form.progress) return;
+    const values = [...new FormData(/** @type {HTMLFormElement} */ (event.target))].filter(([, value]) => value);
+    const parameter = values.map((pair) => pair.join("="));
+    const view = location.hash.split("?")[0];
+    form.failure = !form.inputs.length && tool.input === "required" ? "Choose at least one file." : "";
+    /** @type {Input[]} */
+    const inputs = form.inputs.length || form.failure ? [...form.inputs] : [{name: "", key: form.key}];
+    for (const [index, one] of inputs.entries()) {
+      form.progress = one.file ? `Uploading ${index + 1} of ${inputs.length}…` : "Starting…";
+      redraw();
+      try {
+        const resource =
+          path`functions/${tool.id}/calls` + queryText({parameter, sample: one.sample, fileName: one.file?.name});
+        const {call} = await send("POST", resource, one.file, {headers: {"Idempotency-Key": one.key}});
+        form.key = idempotencyKey();
+        remove(one);
+        if (location.hash.split("?")[0] === view) setQuery({call: call.id});
+      } catch (error) {
+        (one.name ? one : form).failure = asProblem(error).message;
+      }
+    }
+    form.progress = "";
+    redraw();
+  }
+  const samples = tool.samples?.map((sample) => button(sample, () => add([{name: sample, sample}])));
+  const files = tool.input !== "none" && [
+    h(
+      "div.drop",
+      null,
+      h("strong", null, "Drop files here"),
+      h("span.muted", null, "Each file is processed on its own."),
+      filePicker("Choose files", addFiles),
+    ),
+    samples && h("div.actions", null, h("span.muted", null, "Or try a sample:"), samples),
+  ];
+  const chosen = form.inputs.map((one) =>
+    h(
+      "li",
+      {key: one.key},
+      h(
+        "span",
+        null,
+        one.name,
+        one.file && h("small", null, ` ${bytes(one.file.size)}`),
+        one.failure && h("div.tone.bad", {role: "alert"}, capitalized(one.failure)),
+      ),
+      button("Remove", () => remove(one), "quiet"),
+    ),
+  );
+  const parameters = tool.parameters?.map((one) => input(field(one), one.type === "integer" ? {step: 1} : {}));
+  const failure = h("div", {role: "alert"}, form.failure && notice("bad", message(capitalized(form.failure))));
+  const run = h(
+    "button.button.primary",
+    {"aria-disabled": `${!!form.progress}`},
+    form.inputs.length > 1 ? `Run ${form.inputs.length} files` : "Run",
+  );
+  return h(
+    "form",
+    {onsubmit, ...(files && dropTarget(addFiles))},
+    card("Input", [
+      h("div.fields.padded", null, files, chosen.length > 0 && h("ul.files", null, chosen), parameters, failure),
+      h("footer.actions", null, h("span.muted", {role: "status"}, form.progress), run),
+    ]),
+  );
+}
+
+/**
+ * Shows small pictures and texts. A result is never interpreted as a document.
+ * @param {string} resource
+ * @param {string} name
+ * @param {number} size
+ */
+function preview(resource, name, size) {
+  const format = /\.(png|jpe?g|gif|webp)$/i.exec(name)?.[1];
+  if (format ? size > imageLimit : size > textLimit || !/\.(json|txt|csv|tsv|log|md|ya?ml|xml)$/i.test(name)) return;
+  const shown = keep(`preview ${resource}`, (signal) => {
+    const state = {content: /** @type {Child} */ (h("small", null, "Loading…"))};
+    const load = async () => {
+      const blob = await (await request(resource, {signal})).blob();
+      if (!format) return h("pre", {tabindex: 0}, await blob.text());
+      const src = URL.createObjectURL(new Blob([blob], {type: `image/${format.toLowerCase().replace("jpg", "jpeg")}`}));
+      signal.addEventListener("abort", () => URL.revokeObjectURL(src));
+      return h("img", {src, alt: name});
+    };
+    load()
+      .catch((error) => h("small", null, asProblem(error).message))
+      .then((content) => Object.assign(state, {content}))
+      .then(redraw);
+    return state;
+  });
+  return shown.content;
+}
+
+/** @param {Wire.FunctionCall} call */
+function results(call) {
+  if (call.output) return notice("good", "The results are stored", h("code", null, call.output));
+  const resource = path`functions/${call.function}/calls/${call.id}/results`;
+  return loaded(read(resource), (/** @type {Wire.FunctionResultListReply} */ {files}) => {
+    const items = files?.slice(0, fileLimit).map(({path: name = "", sizeBytes = "0"}, index) => {
+      const file = `${resource}/${name.split("/").map(encodeURIComponent).join("/")}`;
+      const download = h(
+        "a.button",
+        {href: downloadAddress(file), download: "", "aria-label": `Download ${name}`},
+        "Download",
+      );
+      const title = h(
+        "div",
+        null,
+        h("span", null, h("strong", null, name), h("small", null, ` ${bytes(sizeBytes)}`)),
+        download,
+      );
+      return h("li", {key: name}, title, index < previewCount && preview(file, name, Number(sizeBytes)));
+    });
+    const rest =
+      files &&
+      files.length > fileLimit &&
+      notice("plain", `Only the first ${fileLimit} of ${number(files.length)} files are listed.`);
+    const all =
+      (files?.length ?? 0) > 1 &&
+      h("a.button", {href: downloadAddress(resource.replace(/s$/, "")), download: ""}, "Download all");
+    return items ? [h("ul.results", null, items), rest, all] : empty("The run has made no files");
+  });
+}
+
+/** @param {Wire.FunctionCall} call */
+const inputsOf = ({inputs, inputCount = 0, name}) =>
+  inputs ? inputs[0] + (inputCount > 1 ? ` and ${count(inputCount - 1, "other")}` : "") : name;
+
+/**
+ * @param {Wire.Function} tool
+ * @param {string | undefined} id
+ */
+function resultCard(tool, id) {
+  if (!id) return card("Result", empty("No result yet", "Start a run, or choose an earlier one below."));
+  /** @param {Wire.FunctionCallReply} reply */
+  const content = ({call = {}}) =>
+    h(
+      "div.fields.padded",
+      null,
+      h("div.actions", {role: "status"}, badge(call.state), inputsOf(call)),
+      call.state === "completed" && results(call),
+      call.state !== "completed" &&
+        notice(
+          hasEnded(call) ? "bad" : "notice",
+          hasEnded(call) ? "This run did not complete" : "Working on it",
+          message(capitalized(call.message)),
+        ),
+      tool.mayManage && link("jobs", call.id, "Show the job and its log"),
+    );
+  return card("Result", loaded(read(path`functions/${tool.id}/calls/${id}`, {}, {...freshness, job: id}), content));
+}
+
+/** @type {Column<Wire.FunctionCall>[]} */
+const callColumns = [
+  {
+    title: "Input",
+    cell: (call) => h("a", {href: addressWith({call: call.id}), onclick: () => scrollTo(0, 0)}, inputsOf(call)),
+  },
+  {title: "State", cell: (call) => badge(call.state)},
+  {title: "Arrived", cell: (call) => moment(call.arrivedUnixSeconds)},
+  {
+    title: "Took",
+    kind: "number",
+    minor: true,
+    cell: (call) => (call.endedUnixSeconds ? duration(call.endedUnixSeconds - (call.arrivedUnixSeconds ?? 0)) : none),
+  },
+  {title: "Started by", minor: true, cell: (call) => call.caller ?? "The trigger"},
+  {
+    title: "Note",
+    kind: "text",
+    minor: true,
+    cell: (call) => call.state !== "completed" && message(capitalized(call.message)),
+  },
+];
+
+/** @param {Wire.Function} tool */
+function ownerActions({id, name, state, counts}) {
+  /**
+   * @param {string} verb
+   * @param {string} result
+   */
+  const post = (verb, result) => send("POST", path`functions/${id}/${verb}`).then(() => result);
+  return [
+    counts?.failed && actButton("Retry failed runs", () => post("retry", "The failed runs are started again.")),
+    state === "paused"
+      ? actButton("Resume", () => post("resume", `${name} is resumed.`))
+      : actButton("Pause", () => post("pause", `${name} is paused.`)),
+    askButton("Remove", {title: `Remove ${name}?`, danger: true}, async () => {
+      await send("DELETE", path`functions/${id}`);
+      location.hash = address("catalogue");
+      return `${name} is being removed.`;
+    }),
+  ];
+}
+
+/**
+ * What only the owner and administrators see.
+ * @param {Wire.Function} tool
+ */
+const ownerDetails = ({counts = {}, trigger, ...tool}) => [
+  tiles(
+    tile("Running", number(counts.running)),
+    tile("Waiting", number((counts.waiting ?? 0) + Number(trigger?.backlog ?? 0))),
+    tile("Completed", number(counts.completed)),
+    tile("Failed", number(counts.failed)),
+  ),
+  card(
+    "Details",
+    facts({
+      Name: tool.name,
+      Version: tool.version,
+      Trigger: trigger?.source,
+      "Last listing": fullMoment(trigger?.lastListingUnixSeconds),
+      Output: tool.output,
+      Service: link("services", tool.service),
+      "At once": tool.atOnce,
+      Callers: tool.callers?.join(", "),
+    }),
+  ),
+];
+
+/**
+ * @param {Route} route
+ * @returns {View}
+ */
+export function functionView({name, query}) {
+  const shown = read(path`functions/${name}`, {}, freshness);
+  /** @type {Wire.Function | undefined} */
+  const one = shown.data?.function;
+  return {
+    title: one?.title ?? one?.name ?? name,
+    status: one?.state !== "active" && badge(one?.state, "warning"),
+    note: one?.description,
+    actions: one?.mayManage && ownerActions(one),
+    body: loaded(shown, ({function: tool}) => [
+      tool.message && notice("warning", message(capitalized(tool.message))),
+      h("div.halves.editor", null, tool.mayCall && runCard(tool), resultCard(tool, query.call)),
+      loaded(read(path`functions/${tool.id}/calls`, {}, freshness), ({calls}) =>
+        tableCard("Recent runs", callColumns, calls),
+      ),
+      tool.mayManage && ownerDetails(tool),
+    ]),
+  };
+}

@@ -1,0 +1,136 @@
+// How jobs appear in several views.
+
+import {h} from "../dom.js";
+import {capitalized, duration, message, moment, none, now, number, words} from "../format.js";
+import {badge, gauge, link} from "../parts.js";
+
+/** @param {{state?: string}} job */
+export const hasEnded = ({state = ""}) => ["completed", "failed", "cancelled"].includes(state);
+
+/**
+ * The state, or `held`, `paused` or `scheduled`.
+ * @param {Wire.JobSummary} job
+ */
+function stateOf(job) {
+  if (job.halt && job.state !== "unknown" && !hasEnded(job)) return job.halt;
+  return job.state === "queued" && job.counts?.nextTurnUnixSeconds ? "scheduled" : job.state;
+}
+
+/** @param {Wire.JobSummary} job */
+export const stateBadge = (job) =>
+  job.nodeSuspect ? badge(`${stateOf(job)}, node suspect`, "warning") : badge(stateOf(job));
+
+/** @type {Record<string, [string, Tone]>} */
+const conditions = {
+  ontime: ["on time", "good"],
+  overprogress: ["ahead", "good"],
+  underprogress: ["behind", "warning"],
+  atrisk: ["at risk", "bad"],
+  missed: ["missed", "bad"],
+  met: ["met", "good"],
+};
+
+/**
+ * How a job stands to its deadline.
+ * @param {Wire.JobSummary} job
+ * @returns {[string, Tone]}
+ */
+export const conditionOf = (job) => conditions[job.condition?.toLowerCase() ?? ""] ?? ["", "plain"];
+
+/**
+ * Links by ID, since names are used again.
+ * @param {Wire.JobSummary} job
+ */
+export const jobLink = (job) =>
+  link((!job.parentId && {service: "services", function: "catalogue"}[job.kind ?? ""]) || "jobs", job.id, job.name);
+
+/** @param {Wire.JobCounts} counts */
+export function countsText({done = 0, failed = 0, skipped = 0, left = 0}) {
+  const parts = Object.entries({done, failed, skipped, left}).filter(([, amount]) => amount);
+  return parts.map(([name, amount]) => `${number(amount)} ${name}`).join(", ");
+}
+
+/** @param {Wire.JobSummary} job */
+export function progress(job) {
+  if (job.kind === "service" || job.kind === "function") return none;
+  if (job.counts) {
+    const {done = 0, failed = 0, skipped = 0, left = 0, nextTurnUnixSeconds: next} = job.counts;
+    const all = done + failed + skipped + left;
+    if (next) return ["Next ", moment(next)];
+    return all ? gauge(done / all, `${number(done)} of ${number(all)}`, 1 - left / all) : none;
+  }
+  return (job.progress ?? 0) < 0 || !job.startedUnixSeconds || hasEnded(job)
+    ? none
+    : gauge(Math.min(1, job.progress ?? 0));
+}
+
+/** @param {Wire.JobSummary} job */
+export function deadline(job) {
+  const [text, tone] = conditionOf(job);
+  if (!job.deadlineUnixSeconds) return none;
+  if (hasEnded(job)) return h(`span.tone.${tone}`, null, capitalized(text) || none);
+  return [moment(job.deadlineUnixSeconds), text && h(`span.tone.${tone}`, null, ` · ${text}`)];
+}
+
+/** @param {Wire.Estimate | undefined} estimate */
+export function expectedStart(estimate) {
+  if (!estimate) return "";
+  if (!estimate.startUnixSeconds) return "Not as things are";
+  return estimate.startUnixSeconds <= now()
+    ? "Now"
+    : [estimate.isRough && "roughly ", moment(estimate.startUnixSeconds)];
+}
+
+/** @param {Wire.JobSummary} job */
+export const runTime = ({startedUnixSeconds: start, endedUnixSeconds: end}) =>
+  start && (end ?? Math.max(start, now())) - start;
+
+/** @type {Record<string, Column<Wire.JobSummary>>} */
+export const column = {
+  name: {title: "Name", cell: jobLink, sort: "name"},
+  state: {title: "State", cell: stateBadge},
+  progress: {title: "Progress", cell: progress, minor: true},
+  deadline: {title: "Deadline", cell: deadline, minor: true},
+  user: {title: "User", cell: (job) => job.user, minor: true},
+  node: {title: "Node", cell: (job) => link("nodes", job.node) || none, minor: true},
+  vcpus: {
+    title: "vCPUs",
+    kind: "number",
+    minor: true,
+    cell: (job) => (job.allocationVcpus && !hasEnded(job) ? number(job.allocationVcpus) : none),
+  },
+  time: {
+    title: "Run time",
+    kind: "number",
+    minor: true,
+    cell: (job) => (runTime(job) ? duration(runTime(job)) : none),
+  },
+  submitted: {title: "Submitted", cell: (job) => moment(job.submittedUnixSeconds), sort: "submitted"},
+};
+
+/** @type {Record<string, Tone>} */
+const tones = {
+  completed: "good",
+  deadlineMet: "good",
+  deadlineSafe: "good",
+  failed: "bad",
+  refused: "bad",
+  deadlineMissed: "bad",
+  deadlineAtRisk: "warning",
+  warned: "warning",
+  retried: "warning",
+  preempted: "warning",
+  migrated: "notice",
+  restored: "notice",
+  checkpointed: "notice",
+};
+
+/**
+ * @param {(time: number) => string} write
+ * @returns {Column<Wire.Decision>[]}
+ */
+export const decisionColumns = (write) => [
+  {title: "Time", cell: (decision) => moment(decision.timeUnixSeconds, write)},
+  {title: "Event", minor: true, cell: ({kind = ""}) => badge(words(kind), tones[kind] ?? "plain")},
+  {title: "What happened, and why", kind: "text", cell: (decision) => message(decision.sentence)},
+];

@@ -1,0 +1,366 @@
+// One job.
+
+import {downloadAddress, mayChange, path, send, stream, timeout} from "../api.js";
+import {lineChart} from "../charts.js";
+import {actButton, askButton} from "../dialog.js";
+import {h} from "../dom.js";
+import {
+  bytes,
+  capitalized,
+  count,
+  dateTime,
+  duration,
+  fullMoment,
+  message,
+  moment,
+  none,
+  now,
+  number,
+  percent,
+  words,
+} from "../format.js";
+import {graph} from "../graph.js";
+import {read} from "../live.js";
+import {logCard} from "../log.js";
+import {badge, card, empty, facts, link, links, loaded, meter, notice, tabs, tile, tiles} from "../parts.js";
+import {address} from "../route.js";
+import {tableCard} from "../table.js";
+import {jobActions} from "./job-actions.js";
+import {
+  conditionOf,
+  countsText,
+  decisionColumns,
+  expectedStart,
+  hasEnded,
+  progress,
+  runTime,
+  stateBadge,
+} from "./job-parts.js";
+import {jobList} from "./jobs.js";
+
+/**
+ * Why the job waits, what went wrong, or where it is going.
+ * @param {Wire.JobShowReply} reply
+ */
+function situation({job = {}, migration, exit}) {
+  const {estimate, waitsFor, outputWarning} = job;
+  const waits = !hasEnded(job) && (waitsFor || (job.state === "queued" && !job.counts?.nextTurnUnixSeconds));
+  const outlook = estimate && [
+    `Position ${estimate.position} in the queue. Expected start: `,
+    expectedStart(estimate),
+    ".",
+  ];
+  const overtaken = estimate?.overtakenBy && `Overtaken by ${estimate.overtakenBy.join(", ")}.`;
+  const since =
+    !job.startedUnixSeconds && ` for ${duration(Math.max(1, Math.round(now() - (job.submittedUnixSeconds ?? 0))))}`;
+  return [
+    waits && notice("notice", ["Waiting", since], message(capitalized(waitsFor || job.message)), outlook, overtaken),
+    job.state === "failed" && notice("bad", "The job has failed", message(capitalized(job.message || exit))),
+    migration &&
+      notice("notice", `Migrating from ${migration.from} to ${migration.to}`, capitalized(words(migration.phase))),
+    outputWarning && notice("warning", "Some output was not stored", message(outputWarning)),
+  ];
+}
+
+/** @param {Wire.JobShowReply} reply */
+function figures({job = {}, memoryLimitBytes: limit, memoryPeakBytes: peak}) {
+  if (job.counts) {
+    const {done = 0, failed = 0, skipped = 0, left = 0} = job.counts;
+    return tiles(
+      tile("Done", number(done)),
+      tile("Failed", number(failed)),
+      tile("Skipped", number(skipped)),
+      tile("Running or waiting", number(left)),
+    );
+  }
+  if (!job.startedUnixSeconds) return;
+  const {
+    consumedCpuSeconds: consumed = 0,
+    desiredCpuSeconds: desired,
+    slackSeconds: slack = 0,
+    progress: done = 0,
+  } = job;
+  const [condition, tone] = conditionOf(job);
+  const isLive = !hasEnded(job);
+  const memory = isLive ? job.memoryBytes : peak;
+  const required = isLive && desired && job.deadlineUnixSeconds ? `${duration(desired)} required by now` : "consumed";
+  const margin = job.predictedEndUnixSeconds && `${duration(slack)} ${slack < 0 ? "late" : "to spare"}`;
+  return tiles(
+    tile(
+      "CPU time",
+      duration(consumed),
+      done < 0 || !isLive ? required : `${percent(Math.min(1, done))} done, ${required}`,
+      done >= 0 && isLive && meter(done),
+    ),
+    job.deadlineUnixSeconds
+      ? tile("Deadline", h(`span.tone.${tone}`, null, capitalized(condition) || none), [
+          "Due ",
+          moment(job.deadlineUnixSeconds),
+          margin && `, ${margin}`,
+        ])
+      : tile(
+          "Run time",
+          duration(runTime(job)),
+          job.longestRunSeconds ? `limit ${duration(job.longestRunSeconds)}` : "no deadline",
+        ),
+    isLive && tile("Allocation", `${number(job.allocationVcpus)} vCPUs`, `${number(job.usageVcpus)} used`),
+    memory &&
+      tile(
+        isLive ? "Memory" : "Peak memory",
+        bytes(memory),
+        limit ? `of ${bytes(limit)}` : "no limit",
+        limit && meter(Number(memory) / Number(limit)),
+      ),
+  );
+}
+
+/** @param {Wire.Decision} decision */
+const isMigration = ({kind, reason}) => kind === "migrated" && reason?.code !== "migrationCompleted";
+
+/** @param {Wire.JobExplainReply} reply */
+function charts({job = {}, samples = [], decisions = []}) {
+  if (samples.length < 2) return;
+  /** @param {(sample: Wire.Sample) => number | undefined} value */
+  const points = (value, scale = 1) =>
+    samples.map((sample) => [sample.timeUnixSeconds ?? 0, (value(sample) ?? 0) / scale]);
+  const events = decisions
+    .filter((one) => isMigration(one) || one.kind === "checkpointed" || one.kind === "restored")
+    .map(({kind = "", timeUnixSeconds: time = 0}) => ({time, name: capitalized(kind), style: kind}));
+  const consumed = job.consumedCpuSeconds ?? 0;
+  const [unit, scale] = consumed > 36_000 ? ["h", 3600] : consumed > 600 ? ["min", 60] : ["s", 1];
+  const time = [{name: "Consumed", style: "series-0", points: points((one) => one.consumedCpuSeconds, scale)}];
+  if (job.deadlineUnixSeconds)
+    time.push({name: "Required", style: "plan", points: points((one) => one.desiredCpuSeconds, scale)});
+  const cpus = [
+    {name: "Used", style: "series-0", points: points((one) => one.usageVcpus)},
+    {name: "Allocated", style: "series-1", stepped: true, points: points((one) => one.allocationVcpus)},
+  ];
+  return h(
+    "div.halves",
+    null,
+    card("CPU time", lineChart(unit, time, events)),
+    card("Allocation", lineChart("vCPUs", cpus, events)),
+  );
+}
+
+/** @param {Wire.JobGraphReply} reply */
+function dependencies({jobs = [], isCut}) {
+  /** @type {Column<Wire.GraphJob>[]} */
+  const columns = [
+    {title: "Job", cell: (job) => link("jobs", job.id, job.name) || job.name},
+    {title: "State", cell: (job) => badge(job.state)},
+    {
+      title: "Waits for",
+      kind: "text",
+      cell: ({after = []}) => after.map(({job, on}) => `${job} (${on})`).join(", ") || none,
+    },
+    {title: "Tasks", minor: true, cell: (job) => (job.counts ? countsText(job.counts) : none)},
+  ];
+  if (!jobs.some((job) => job.after)) return;
+  return [
+    card("Graph", graph(jobs), isCut && h("small", null, "Only the first 1,000 jobs")),
+    tableCard("Dependencies", columns, jobs),
+  ];
+}
+
+/**
+ * @param {Wire.JobShowReply} reply
+ * @param {Wire.JobExplainReply | undefined} history
+ */
+function details({job = {}, exit, admission, checkpoints}, history) {
+  const moves = history?.decisions?.filter(isMigration) ?? [];
+  return facts({
+    ID: h("code", null, job.id),
+    "Part of": link("jobs", job.parentId),
+    User: job.user,
+    Account: job.account,
+    Queue: job.queue,
+    Reservation: job.reservation,
+    Priority: job.priority,
+    Node: link("nodes", job.node),
+    Address: job.address,
+    Submitted: fullMoment(job.submittedUnixSeconds),
+    Started: fullMoment(job.startedUnixSeconds),
+    Ended: fullMoment(job.endedUnixSeconds),
+    Deadline: fullMoment(job.deadlineUnixSeconds),
+    "Predicted end": !hasEnded(job) && fullMoment(job.predictedEndUnixSeconds),
+    "Next run": fullMoment(job.counts?.nextTurnUnixSeconds),
+    Progress: job.counts && !job.counts.nextTurnUnixSeconds && progress(job),
+    "Time limit": job.longestRunSeconds && duration(job.longestRunSeconds),
+    Iterations: job.totalIterations && `${job.completedIterations ?? 0} of ${job.totalIterations}`,
+    Retries: job.retries,
+    Checkpoints: checkpoints?.length,
+    Migrations: moves.length && [`${moves.length}, the last `, moment(moves.at(-1)?.timeUnixSeconds)],
+    Status: message(capitalized(job.message)),
+    Exit: capitalized(exit),
+    Admission: job.deadlineUnixSeconds && admission?.reason && message(admission.reason),
+  });
+}
+
+/**
+ * @param {Wire.JobSummary} job
+ * @returns {Column<Wire.Checkpoint>[]}
+ */
+function checkpointColumns(job) {
+  /** @param {Wire.Checkpoint} checkpoint */
+  const actions = ({generation}) => {
+    const resource = path`jobs/${job.id}/checkpoints/${generation}`;
+    const verify = async () => {
+      /** @type {Wire.HolderCheck[]} */
+      let holders = [];
+      /** @param {Wire.CheckpointVerifyReply} reply */
+      const receive = (reply) => {
+        holders = reply.holders ?? [];
+      };
+      await stream(`${resource}/verify`, timeout(3600), receive, "POST");
+      const bad = holders.filter(({state}) => state !== "good");
+      if (bad.length) throw new Error(bad.map(({node, state, problem}) => `${node}: ${problem ?? state}`).join(" "));
+      return `Checkpoint ${generation} is intact on ${count(holders.length, "node")}.`;
+    };
+    const question = {title: `Delete checkpoint ${generation}?`, danger: true, style: "quiet"};
+    return [
+      actButton("Verify", verify, "quiet"),
+      h("a.button.quiet", {href: downloadAddress(`${resource}/archive`), download: ""}, "Export"),
+      askButton("Delete", question, async () => (await send("DELETE", resource)).message),
+    ];
+  };
+  return [
+    {title: "Number", cell: (one) => one.generation},
+    {title: "State", cell: (one) => badge(one.state)},
+    {title: "Taken", cell: (one) => moment(one.takenUnixSeconds)},
+    {title: "CPU time", kind: "number", minor: true, cell: (one) => duration(one.cpuSeconds)},
+    {title: "Frozen for", kind: "number", minor: true, cell: (one) => duration(one.frozenSeconds)},
+    {title: "Size", kind: "number", cell: (one) => bytes(one.storedBytes), csv: (one) => Number(one.storedBytes ?? 0)},
+    {title: "Copies", minor: true, cell: (one) => links("nodes", one.holders ?? [one.node ?? ""])},
+    {title: "Actions", kind: "actions", cell: (one) => mayChange(job) && actions(one)},
+  ];
+}
+
+/** @type {Column<Wire.KeptOutput>[]} */
+const keptColumns = [
+  {title: "Name", cell: (output) => output.name},
+  {title: "Size", kind: "number", minor: true, cell: (output) => bytes(output.sizeBytes)},
+  {title: "Why", kind: "text", minor: true, cell: (output) => message(capitalized(output.reason))},
+  {
+    title: "Actions",
+    kind: "actions",
+    cell: ({id}) => [
+      h("a.button.quiet", {href: downloadAddress(path`outputs/${id}/archive`), download: ""}, "Download"),
+      actButton(
+        "Store again",
+        () =>
+          send("POST", path`outputs/${id}/retry`).then((reply) => reply.warnings?.join(" ") ?? "The output is stored."),
+        "quiet",
+      ),
+      askButton("Discard", {title: "Discard this output?", danger: true, style: "quiet"}, () =>
+        send("DELETE", path`outputs/${id}`).then(() => "The output is discarded."),
+      ),
+    ],
+  },
+];
+
+/** @type {Column<Wire.FailedTasks>[]} */
+const failureColumns = [
+  {title: "End", cell: (tasks) => capitalized(tasks.end)},
+  {title: "Count", kind: "number", cell: (tasks) => tasks.count},
+  {title: "Indices", kind: "text", cell: (tasks) => tasks.indices},
+];
+
+/**
+ * @param {Wire.JobShowReply} reply
+ * @param {string} tab
+ * @param {import("../live.js").Freshness} freshness
+ */
+function part(reply, tab, freshness) {
+  const {job = {}} = reply;
+  const history = () => read(path`jobs/${job.id}/explain`, {}, {...freshness, seconds: hasEnded(job) ? 60 : 5});
+  switch (tab) {
+    case "log":
+      return logCard(path`jobs/${job.id}/logs`, !hasEnded(job), downloadAddress(path`jobs/${job.id}/log`));
+    case "children":
+      return jobList("Children", job.id);
+    case "history":
+      return loaded(history(), (/** @type {Wire.JobExplainReply} */ {decisions = [], silentNodes, cutOff}) => [
+        cutOff && notice("warning", message(capitalized(cutOff))),
+        silentNodes &&
+          notice("warning", `The history is incomplete, because ${silentNodes.join(", ")} did not answer.`),
+        tableCard("History", decisionColumns(dateTime), [...decisions].reverse(), empty("Nothing has happened yet")),
+      ]);
+    case "checkpoints": {
+      /** @type {Wire.JobExplainReply} */
+      const {checkpointRule, decisions = []} = history().data ?? {};
+      const moves = decisions.filter(({kind}) => kind === "migrated" || kind === "restored").reverse();
+      return [
+        checkpointRule && notice("plain", message(checkpointRule)),
+        tableCard(
+          "Checkpoints",
+          checkpointColumns(job),
+          reply.checkpoints,
+          empty("No checkpoints", "A job's checkpoints are deleted when it ends."),
+        ),
+        tableCard(
+          "Migrations and restores",
+          decisionColumns(dateTime),
+          moves,
+          empty("The job has not been migrated or restored"),
+        ),
+      ];
+    }
+    case "file":
+      return card(
+        "Job file",
+        h("pre.padded", null, JSON.stringify(JSON.parse(reply.specificationJson || "{}"), null, 2)),
+      );
+    default: {
+      const measured = job.counts ? undefined : history().data;
+      const steps = read(path`jobs/${job.id}/graph`, {}, {topics: ["jobs"]}).data;
+      return [
+        figures(reply),
+        measured && charts(measured),
+        steps && dependencies(steps),
+        tableCard("Failed tasks", failureColumns, reply.failedTasks),
+        job.state === "failed" &&
+          mayChange(job) &&
+          tableCard("Output that could not be stored", keptColumns, read("outputs", {job: job.id}).data?.outputs),
+        card("Details", details(reply, measured)),
+      ];
+    }
+  }
+}
+
+/**
+ * @param {Route} route
+ * @returns {View}
+ */
+export function job({name, query: {tab = ""}}) {
+  const shown = read(path`jobs/${name}`);
+  /** @type {Wire.JobSummary | undefined} */
+  const summary = shown.data?.job;
+  const isRunning = summary?.state === "running";
+  shown.freshness = {
+    topics: ["jobs"],
+    job: summary?.id,
+    seconds: isRunning ? 3 : summary && hasEnded(summary) ? 60 : 10,
+  };
+  const parts = summary?.counts
+    ? {"": "Summary", children: "Children", history: "History", file: "Job file"}
+    : {"": "Summary", log: "Log", history: "History", checkpoints: "Checkpoints", file: "Job file"};
+  return {
+    title: summary?.name ?? name,
+    status: summary && stateBadge(summary),
+    note: summary && [
+      `Submitted by ${summary.user} `,
+      moment(summary.submittedUnixSeconds),
+      summary.node && [" · on ", link("nodes", summary.node)],
+    ],
+    actions: summary && mayChange(summary) && jobActions(shown.data),
+    body: loaded(shown, (reply) => [
+      situation(reply),
+      tabs(
+        tab,
+        Object.entries(parts).map(([id, label]) => [id, label, address("jobs", name, {tab: id})]),
+      ),
+      part(reply, tab, shown.freshness),
+    ]),
+  };
+}

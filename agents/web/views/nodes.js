@@ -1,0 +1,264 @@
+// Nodes, and one node.
+
+import {isAdmin, path, queryText, send} from "../api.js";
+import {actButton, askButton} from "../dialog.js";
+import {h} from "../dom.js";
+import {
+  bytes,
+  capitalized,
+  count,
+  duration,
+  fullMoment,
+  labelChanges,
+  labelText,
+  message,
+  none,
+  number,
+  percent,
+} from "../format.js";
+import {read} from "../live.js";
+import {logCard} from "../log.js";
+import {badge, card, empty, facts, gauge, link, loaded, menu, meter, notice, tabs, tile, tiles} from "../parts.js";
+import {address} from "../route.js";
+import {filters, tableCard} from "../table.js";
+import {column} from "./job-parts.js";
+
+const freshness = {topics: ["nodes"], seconds: 10};
+
+/** @param {Wire.Node} node */
+const cpuShares = ({usedVcpus = 0, allocatedVcpus = 0, capacityVcpus = 0}) => [
+  usedVcpus / capacityVcpus || 0,
+  allocatedVcpus / capacityVcpus || 0,
+];
+
+/** @param {{memoryBytes?: string, memoryUsedBytes?: string}} owner */
+const memoryShare = (owner) => Number(owner.memoryUsedBytes) / Number(owner.memoryBytes) || 0;
+
+/** @type {Column<Wire.Node>[]} */
+export const nodeColumns = [
+  {title: "Name", cell: (node) => link("nodes", node.name)},
+  {title: "State", cell: (node) => badge(node.state)},
+  {title: "Site", minor: true, cell: (node) => link("sites", node.site)},
+  {title: "Role", minor: true, cell: (node) => capitalized(node.role)},
+  {
+    title: "CPU",
+    cell: (node) =>
+      gauge(cpuShares(node)[0], `${number(node.usedVcpus, 1)} of ${number(node.capacityVcpus, 1)}`, cpuShares(node)[1]),
+  },
+  {
+    title: "Memory",
+    minor: true,
+    cell: (node) => gauge(memoryShare(node), `${bytes(node.memoryUsedBytes)} of ${bytes(node.memoryBytes)}`),
+  },
+  {title: "GPUs", kind: "number", minor: true, cell: (node) => node.gpus?.length ?? none},
+  {title: "Jobs", kind: "number", minor: true, cell: (node) => node.runningJobs ?? 0},
+  {title: "Version", minor: true, cell: (node) => node.version},
+];
+
+/** @returns {{data?: Wire.NodeListReply, problem?: import("../api.js").Problem}} */
+export const readNodes = () => read("nodes", {}, freshness);
+
+/**
+ * @param {Route} route
+ * @returns {View}
+ */
+export function nodes({query: {find = "", state}}) {
+  const states = ["alive", "joining", "cordoned", "draining", "suspect", "lost", "left"];
+  /** @type {[string, string][]} */
+  const options = [["", "All"], ...states.map((one) => /** @type {[string, string]} */ ([one, capitalized(one)]))];
+  /** @param {Wire.Node} node */
+  const matches = (node) =>
+    (!state || node.state === state) &&
+    `${node.name} ${node.site} ${labelText(node.labels)}`.toLowerCase().includes(find.toLowerCase());
+  return {
+    title: "Nodes",
+    note: message("Add a machine with 'godwit node invite'."),
+    body: [
+      filters([
+        {name: "find", label: "Name, site or label"},
+        {name: "state", label: "State", options},
+      ]),
+      loaded(readNodes(), (reply) =>
+        tableCard(
+          "All nodes",
+          nodeColumns,
+          reply.nodes?.filter(matches),
+          empty("No node matches", "Change or clear the filters."),
+        ),
+      ),
+    ],
+  };
+}
+
+/** @param {Wire.Node} node */
+function actions({name, state = "", labels}) {
+  /**
+   * @param {string} verb
+   * @param {string} result
+   * @param {object} [body]
+   */
+  const post = (verb, result, body) =>
+    send("POST", path`nodes/${name}/${verb}`, body).then(() => `Node ${name} ${result}.`);
+  const takesNoJobs = ["cordoned", "draining"].includes(state);
+  /** @type {Field} */
+  const abandon = {name: "abandonCheckpoints", label: "Give up checkpoints that only this node has", type: "checkbox"};
+  return [
+    takesNoJobs
+      ? actButton("Undrain", () => post("undrain", "takes jobs again"))
+      : actButton("Cordon", () => post("cordon", "takes no new jobs")),
+    askButton(
+      "Drain",
+      {
+        title: `Drain ${name}?`,
+        text: "It takes no new jobs, and its jobs migrate to other nodes.",
+        fields: [{name: "now", label: "Stop the jobs at once, without a checkpoint", type: "checkbox"}],
+      },
+      (values) => post("drain", "is being drained", {now: !!values.now}),
+    ),
+    menu([
+      askButton(
+        "Edit labels",
+        {
+          title: `Labels of ${name}`,
+          verb: "Save",
+          fields: [{name: "text", label: "Labels", value: labelText(labels), hint: "KEY=VALUE, separated by commas."}],
+        },
+        async ({text}) => {
+          await send("PATCH", path`nodes/${name}/labels`, labelChanges(text, labels));
+          return "The labels are saved.";
+        },
+      ),
+      takesNoJobs &&
+        askButton(
+          "Leave the cluster",
+          {
+            title: `Make ${name} leave the cluster?`,
+            text: "Its agent stops, and cannot come back without joining anew.",
+            fields: [abandon],
+            danger: true,
+          },
+          (values) => post("leave", "is leaving", {abandonCheckpoints: !!values.abandonCheckpoints}),
+        ),
+      askButton(
+        "Remove",
+        {
+          title: `Remove ${name}?`,
+          text: "This is for a node that will not come back.",
+          fields: [abandon, {name: "revoke", label: "Revoke its certificates", type: "checkbox"}],
+          danger: true,
+        },
+        async (values) => {
+          await send(
+            "DELETE",
+            path`nodes/${name}` + queryText({abandonCheckpoints: !!values.abandonCheckpoints, revoke: !!values.revoke}),
+          );
+          location.hash = address("nodes");
+          return `Node ${name} is removed.`;
+        },
+      ),
+    ]),
+  ];
+}
+
+/** @type {Column<Wire.Device>[]} */
+const gpuColumns = [
+  {title: "GPU", cell: (gpu) => `${gpu.index ?? 0}: ${gpu.name}`},
+  {title: "Utilization", cell: ({utilization = 0}) => (utilization < 0 ? none : gauge(utilization))},
+  {
+    title: "Memory",
+    cell: (gpu) => gauge(memoryShare(gpu), `${bytes(gpu.memoryUsedBytes)} of ${bytes(gpu.memoryBytes)}`),
+  },
+  {title: "Temperature", kind: "number", minor: true, cell: (gpu) => `${number(gpu.temperatureCelsius, 0)} °C`},
+  {title: "Power", kind: "number", minor: true, cell: (gpu) => `${number(gpu.powerWatts, 0)} W`},
+];
+
+/** @type {Column<Wire.Capability>[]} */
+const featureColumns = [
+  {title: "Feature", cell: (one) => one.name},
+  {title: "State", cell: (one) => (one.isPresent ? badge("present", "good") : badge("missing", "warning"))},
+  {
+    title: "Details",
+    kind: "text",
+    cell: (one) => message([one.detail, one.cost, one.remedy].filter(Boolean).join(" · ")),
+  },
+];
+
+/** @param {Wire.NodeShowReply} reply */
+function summary({node = {}, jobs}) {
+  const [used, allocated] = cpuShares(node);
+  return [
+    tiles(
+      tile(
+        "CPU",
+        percent(used),
+        `${number(node.usedVcpus, 1)} of ${number(node.capacityVcpus, 1)} vCPUs used, ${number(node.allocatedVcpus, 1)} allocated`,
+        meter(used, allocated),
+      ),
+      tile(
+        "Memory",
+        percent(memoryShare(node)),
+        `${bytes(node.memoryUsedBytes)} of ${bytes(node.memoryBytes)} used`,
+        meter(memoryShare(node)),
+      ),
+      tile(
+        "Running",
+        count(node.runningJobs ?? 0, "job"),
+        h("a", {href: address("jobs", "", {node: node.name})}, "Also past jobs"),
+      ),
+    ),
+    tableCard(
+      "Jobs",
+      [column.name, column.state, column.progress, column.deadline, column.user, column.vcpus, column.time],
+      jobs,
+      empty("No job runs here"),
+    ),
+    tableCard("GPUs", gpuColumns, node.gpus),
+    card(
+      "Details",
+      facts({
+        Site: link("sites", node.site),
+        Role: capitalized(node.role),
+        Address: node.address,
+        Version: node.version,
+        Kernel: node.kernel,
+        Architecture: node.processor?.architecture,
+        Uptime: node.uptimeSeconds && duration(node.uptimeSeconds),
+        "Certificate expires": fullMoment(node.certificateNotAfterUnixSeconds),
+        Labels: labelText(node.labels),
+      }),
+    ),
+  ];
+}
+
+/**
+ * @param {Route} route
+ * @returns {View}
+ */
+export function node({name, query: {tab = ""}}) {
+  const shown = read(path`nodes/${name}`, {}, {topics: ["nodes", "jobs"], seconds: 5});
+  const parts = Object.entries({"": "Summary", features: "Features", ...(isAdmin() && {log: "Agent's log"})});
+  return {
+    title: name,
+    status: badge(shown.data?.node.state),
+    actions: isAdmin() && shown.data && actions(shown.data.node),
+    body: loaded(shown, (/** @type {Wire.NodeShowReply} */ reply) => [
+      reply.departures
+        ?.slice(0, 10)
+        .map((one) => notice(one.isBlocked ? "warning" : "notice", one.name, message(one.message))),
+      tabs(
+        tab,
+        parts.map(([id, label]) => [id, label, address("nodes", name, {tab: id})]),
+      ),
+      tab === "log"
+        ? logCard(path`nodes/${name}/logs`, true)
+        : tab === "features"
+          ? tableCard(
+              "Features",
+              featureColumns,
+              reply.node?.capabilities,
+              empty("The node has not reported its features"),
+            )
+          : summary(reply),
+    ]),
+  };
+}
