@@ -1,0 +1,157 @@
+"""A godwit-web in front of a scenario's agents, and the browser's tabs that show its page."""
+
+import contextlib
+import os
+import re
+import shutil
+import subprocess
+from collections.abc import Iterator
+from pathlib import Path
+from typing import Any
+
+from axe_playwright_python.sync_playwright import Axe
+from browser import chromium
+from cluster import Cluster
+from expectations import Failure, Late, expect
+from playwright.sync_api import Browser, ConsoleMessage, Locator, Page
+from playwright.sync_api import TimeoutError as BrowserTimeout
+
+PAGES = Path(__file__).parent / "../../agents/web"
+PORT = 17480
+ORIGIN = f"http://127.0.0.1:{PORT}/"
+
+
+def add_shell(cluster: Cluster) -> None:
+    """Copies a shell and a few programs into the jobs' root file system."""
+    for program in ("/bin/sh", "/bin/sleep", "/bin/cp", "/usr/bin/wc"):
+        libraries = re.findall(r"/\S+", subprocess.check_output(["ldd", program], text=True))
+        for path in (program, *libraries):
+            copy = cluster.root / path[1:]
+            if not copy.exists():
+                copy.parent.mkdir(parents=True, exist_ok=True)
+                shutil.copy(path, copy)
+
+
+def script(cluster: Cluster, text: str, **keys: Any) -> dict[str, Any]:
+    """A job that runs a shell script."""
+    image = {"rootfs": str(cluster.root)}
+    return {"image": image, "command": ["/bin/sh", "-c", text], "stop": {"grace": "1s"}} | keys
+
+
+class Window:
+    """Tabs that share cookies and storage. It notes their errors, and their requests to other servers."""
+
+    def __init__(self, browser: Browser, **options: Any) -> None:
+        self.context = browser.new_context(**{"viewport": {"width": 1360, "height": 860}} | options)
+        self.context.set_default_timeout(40_000)
+        self.faults: list[str] = []
+        self.context.on("console", self._note)
+        self.context.on("weberror", lambda error: self.faults.append(str(error.error)))
+        self.context.on("request", lambda request: self._check_address(request.url))
+
+    def _note(self, message: ConsoleMessage) -> None:
+        # Chromium also reports each refusal of the API, which the page handles.
+        if message.type == "error" and not message.text.startswith("Failed to load resource"):
+            self.faults.append(message.text)
+
+    def _check_address(self, url: str) -> None:
+        if not url.removeprefix("blob:").startswith(ORIGIN):
+            self.faults.append(f"a request to {url}")
+
+    def open(self, address: str) -> Page:
+        """Opens a link, or a view such as `jobs/NAME`, in a new tab."""
+        page = self.context.new_page()
+        page.goto(address if "://" in address else f"{ORIGIN}#/{address}")
+        page.get_by_role("heading", level=1).wait_for()
+        return page
+
+
+class Web:
+    """Runs on the loopback with the administrator's certificate, as `godwit web` starts it."""
+
+    def __init__(self, cluster: Cluster, browser: Browser) -> None:
+        self.cluster, self.browser = cluster, browser
+        self.windows: list[Window] = []
+        command = [cluster.programs / "godwit-web", "--local", "--listen", f"127.0.0.1:{PORT}", "--pages", PAGES]
+        self.process = subprocess.Popen(command, env=cluster.environment(), stdout=subprocess.PIPE, text=True)
+
+    def link(self) -> str:
+        """The next one-time link."""
+        for line in self.process.stdout or []:
+            if found := re.search(r"http\S+#token=\S+", line):
+                return found[0]
+        raise Failure("godwit-web has ended")
+
+    def window(self, **options: Any) -> Window:
+        self.windows.append(Window(self.browser, **options))
+        return self.windows[-1]
+
+    def sign_in(self, **options: Any) -> Page:
+        page = self.window(**options).open(self.link())
+        page.get_by_role("heading", name="Overview").wait_for()
+        return page
+
+
+@contextlib.contextmanager
+def web(cluster: Cluster) -> Iterator[Web]:
+    """Fails if a tab has had an error, also against its content security policy."""
+    add_shell(cluster)
+    with chromium() as browser:
+        server = Web(cluster, browser)
+        try:
+            yield server
+        except BrowserTimeout as error:
+            pages = [page for window in server.windows for page in window.context.pages]
+            shown = pages[-1].locator("body").inner_text() if pages else ""
+            raise Late(f"{error}; faults: {[window.faults for window in server.windows]}; shown: {shown!r}") from error
+        finally:
+            server.process.terminate()
+            server.process.wait()
+        faults = [fault for window in server.windows for fault in window.faults]
+        expect(not faults, f"the page has had errors: {faults}")
+
+
+def visit(page: Page, view: str) -> None:
+    """Goes to a view without reloading, and waits until nothing in it is loading."""
+    page.evaluate(
+        """view => new Promise(drawn => {
+            location.hash = `#/${view}`;
+            setTimeout(() => requestAnimationFrame(() => requestAnimationFrame(drawn)));
+        })""",
+        view,
+    )
+    page.locator("main:not(:has([aria-busy=true]))").wait_for()
+
+
+def state_in_title(page: Page, state: str) -> Locator:
+    return page.locator(".title").get_by_text(state, exact=True)
+
+
+def confirm(page: Page, button: str, verb: str | None = None, **fields: str) -> None:
+    """Presses a button, fills in its dialog by the fields' names, and waits until that has been accepted."""
+    page.get_by_role("main").get_by_role("button", name=button, exact=True).click()
+    dialog = page.get_by_role("dialog")
+    for name, value in fields.items():
+        dialog.locator(f"[name={name}]").fill(value)
+    dialog.get_by_role("button", name=verb or button, exact=True).click()
+    dialog.wait_for(state="hidden")
+
+
+def accessibility_faults(page: Page) -> list[str]:
+    """What axe finds, and whether the page is wider than its window."""
+    violations = Axe().run(page).response["violations"]
+    faults = [f"{rule['id']} at {[node['html'] for node in rule['nodes'][:2]]}" for rule in violations]
+    if page.evaluate("document.documentElement.scrollWidth > document.documentElement.clientWidth"):
+        faults.append("it scrolls sideways")
+    return [f"{page.url}: {fault}" for fault in faults]
+
+
+def expect_accessible(page: Page) -> None:
+    faults = accessibility_faults(page)
+    expect(not faults, "\n".join(faults))
+
+
+def photograph(page: Page, name: str) -> None:
+    """Saves a screenshot if GODWIT_SCREENSHOTS names a folder."""
+    if folder := os.environ.get("GODWIT_SCREENSHOTS"):
+        page.screenshot(path=Path(folder, f"{name}.png"), full_page=True)
