@@ -46,6 +46,7 @@ const sections = {
 const root = document.documentElement;
 let isMenuOpen = false;
 let shownView = "";
+let shownUser = "";
 
 /** @param {string} theme `light`, `dark`, or `system`. */
 function setTheme(theme) {
@@ -151,6 +152,9 @@ function frame() {
 
 function draw() {
   if (session.state !== "in") closeDialog();
+  // Nothing that one user has typed or read may remain for the next.
+  if (session.user && shownUser && session.user !== shownUser) return location.reload();
+  shownUser ||= session.user;
   render(byId("app"), session.state === "in" ? frame() : signInView());
   settle();
   const view = `${route().section}/${route().name}`;

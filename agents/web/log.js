@@ -65,7 +65,8 @@ function withStream(work, slot = 0) {
  * @param {AbortSignal} signal
  */
 async function follow(log, resource, isGrowing, signal) {
-  do {
+  for (let mayChange = true; mayChange && !signal.aborted; ) {
+    mayChange = isGrowing;
     let isFirst = true;
     try {
       await withStream((hasStream) =>
@@ -81,11 +82,12 @@ async function follow(log, resource, isGrowing, signal) {
     } catch (error) {
       if (signal.aborted) return;
       log.failure = asProblem(error).message;
+      mayChange ||= asProblem(error).isTransient;
     }
     log.isLoaded = true;
     redraw();
     await pause(2);
-  } while (!signal.aborted && (isGrowing || log.failure));
+  }
 }
 
 /**
@@ -170,7 +172,7 @@ export function logCard(resource, isGrowing, download, choices = []) {
     "Log",
     [
       filters([...choices, {name: "filter", label: "Filter"}, ...(download ? [outputs] : [])]),
-      log.failure && h("div.padded", null, notice("warning", capitalized(log.failure), "Trying again.")),
+      log.failure && h("div.padded", null, notice("warning", capitalized(log.failure))),
       rows.length ? [lines, h("footer.muted", null, `Showing ${number(rows.length)} of ${scope}`)] : empty(absent),
     ],
     [toggle, saver],

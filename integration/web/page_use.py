@@ -7,7 +7,8 @@ from pathlib import Path
 from cluster import Cluster
 from expectations import eventually, expect
 from playwright.sync_api import Page
-from tabs import ORIGIN, PAGES, Web, confirm, expect_accessible, script, state_in_title, visit, web
+from server import PAGES, create_token, free_port, shared_server
+from tabs import Web, confirm, expect_accessible, script, state_in_title, visit, web
 
 TICKS = 'i=0; while :; do i=$((i + 1)); echo "tick $i"; /bin/sleep 0.5; done'
 MARKUP = "<img src=x id=planted><script>document.title='planted'</script><b id=\"planted\">&amp;"
@@ -87,7 +88,7 @@ def ten_tabs(cluster: Cluster, server: Web, page: Page) -> None:
         state_in_title(tab, "Cancelled").wait_for()
     for tab in tabs:
         tab.close()
-    page.goto(f"{ORIGIN}#/jobs")
+    page.goto(f"{server.windows[0].url}#/jobs")
 
 
 def leader_is_killed(cluster: Cluster, page: Page) -> None:
@@ -109,15 +110,18 @@ def leader_is_killed(cluster: Cluster, page: Page) -> None:
 
 
 def token_is_revoked(cluster: Cluster, server: Web) -> None:
-    made = cluster.ask("token", "create", "kiosk", "--role", "read")
-    page = server.window().open("jobs/ticks")
-    page.get_by_label("Link or token").fill(made["secret"])
-    page.keyboard.press("Enter")
-    state_in_title(page, "Cancelled").wait_for()
-    expect(page.get_by_role("button", name="Restart").count() == 0, "a reader is offered a button")
-    cluster.godwit("token", "revoke", made["token"]["id"])
-    page.get_by_role("heading", name="Sign in").wait_for()
-    expect("ticks" not in page.locator("body").inner_text(), "the job is still shown")
+    """On a shared server, below a path, and with an address that somebody has shared."""
+    made, port = create_token(cluster, "administrator", "kiosk", "--role", "read"), free_port()
+    with shared_server(cluster, port=port, url=f"http://127.0.0.1:{port}/godwit/") as shared:
+        page = server.window(shared.url).open("jobs/ticks")
+        page.get_by_label("Link or token").fill(made["secret"])
+        page.keyboard.press("Enter")
+        state_in_title(page, "Cancelled").wait_for()
+        expect(page.get_by_role("button", name="Restart").count() == 0, "a reader is offered a button")
+        cluster.godwit("token", "revoke", made["token"]["id"])
+        page.get_by_role("heading", name="Sign in").wait_for()
+        expect("ticks" not in page.locator("body").inner_text(), "the job is still shown")
+        page.close()
 
 
 def size(_: Cluster) -> None:

@@ -8,6 +8,7 @@ from client import Load
 from cluster import Cluster
 from expectations import eventually, expect
 from playwright.sync_api import Page
+from server import shared_server
 from tabs import accessibility_faults, confirm, photograph, script, state_in_title, visit, web
 
 # Each view, with a text that it must show.
@@ -104,10 +105,23 @@ def every_view(cluster: Cluster) -> None:
                     photograph(page, f"{look}-{view.replace('/', '-').replace('?tab=', '-').split('&')[0]}")
                     faults += [f"{look}: {fault}" for fault in accessibility_faults(page)]
                 page.close()
-                page = server.window(**options).open("overview")
+                page = server.window(server.windows[0].url, **options).open("overview")
                 photograph(page, f"{look}-sign-in")
                 faults += accessibility_faults(page)
         expect(not faults, "\n".join(faults))
+
+
+def ordinary_user(cluster: Cluster) -> None:
+    """With the role submit, no list fails to load, and none names the work of another user."""
+    with web(cluster) as server, shared_server(cluster) as shared:
+        busy_cluster.submit(cluster, script(cluster, "/bin/sleep 600", name="confidential"), "administrator")
+        link = cluster.godwit("web", "--link", shared.url, user="ada").strip()
+        page = server.window(shared.url).open(link)
+        for view in [view for view in VIEWS if "/" not in view and view != "users"] + ["nodes/north3", "sites/south"]:
+            visit(page, view)
+            text = page.get_by_role("main").inner_text()
+            expect("confidential" not in text and not page.locator(".failure").count(), f"{view} shows {text!r}")
+        page.close()
 
 
 def catalogue(cluster: Cluster) -> None:
@@ -274,4 +288,4 @@ def other_buttons(cluster: Cluster) -> None:
         page.get_by_role("heading", name="Sign in").wait_for()
 
 
-CHECKS = [every_view, catalogue, keyboard, job_buttons, other_buttons]
+CHECKS = [every_view, ordinary_user, catalogue, keyboard, job_buttons, other_buttons]

@@ -12,13 +12,10 @@ from typing import Any
 from axe_playwright_python.sync_playwright import Axe
 from browser import chromium
 from cluster import Cluster
-from expectations import Failure, Late, expect
+from expectations import Late, expect
 from playwright.sync_api import Browser, ConsoleMessage, Locator, Page
 from playwright.sync_api import TimeoutError as BrowserTimeout
-
-PAGES = Path(__file__).parent / "../../agents/web"
-PORT = 17480
-ORIGIN = f"http://127.0.0.1:{PORT}/"
+from server import private_server
 
 
 def add_shell(cluster: Cluster) -> None:
@@ -41,7 +38,8 @@ def script(cluster: Cluster, text: str, **keys: Any) -> dict[str, Any]:
 class Window:
     """Tabs that share cookies and storage. It notes their errors, and their requests to other servers."""
 
-    def __init__(self, browser: Browser, **options: Any) -> None:
+    def __init__(self, browser: Browser, url: str, **options: Any) -> None:
+        self.url = url
         self.context = browser.new_context(**{"viewport": {"width": 1360, "height": 860}} | options)
         self.context.set_default_timeout(40_000)
         self.faults: list[str] = []
@@ -55,39 +53,31 @@ class Window:
             self.faults.append(message.text)
 
     def _check_address(self, url: str) -> None:
-        if not url.removeprefix("blob:").startswith(ORIGIN):
+        if not url.removeprefix("blob:").startswith(self.url):
             self.faults.append(f"a request to {url}")
 
     def open(self, address: str) -> Page:
         """Opens a link, or a view such as `jobs/NAME`, in a new tab."""
         page = self.context.new_page()
-        page.goto(address if "://" in address else f"{ORIGIN}#/{address}")
+        page.goto(address if "://" in address else f"{self.url}#/{address}")
         page.get_by_role("heading", level=1).wait_for()
         return page
 
 
 class Web:
-    """Runs on the loopback with the administrator's certificate, as `godwit web` starts it."""
+    """A browser, and the one-time links of the administrator's `godwit web`."""
 
-    def __init__(self, cluster: Cluster, browser: Browser) -> None:
-        self.cluster, self.browser = cluster, browser
+    def __init__(self, browser: Browser, links: Iterator[str]) -> None:
+        self.browser, self.links = browser, links
         self.windows: list[Window] = []
-        command = [cluster.programs / "godwit-web", "--local", "--listen", f"127.0.0.1:{PORT}", "--pages", PAGES]
-        self.process = subprocess.Popen(command, env=cluster.environment(), stdout=subprocess.PIPE, text=True)
 
-    def link(self) -> str:
-        """The next one-time link."""
-        for line in self.process.stdout or []:
-            if found := re.search(r"http\S+#token=\S+", line):
-                return found[0]
-        raise Failure("godwit-web has ended")
-
-    def window(self, **options: Any) -> Window:
-        self.windows.append(Window(self.browser, **options))
+    def window(self, url: str, **options: Any) -> Window:
+        self.windows.append(Window(self.browser, url, **options))
         return self.windows[-1]
 
     def sign_in(self, **options: Any) -> Page:
-        page = self.window(**options).open(self.link())
+        link = next(self.links)
+        page = self.window(link.partition("#")[0], **options).open(link)
         page.get_by_role("heading", name="Overview").wait_for()
         return page
 
@@ -96,17 +86,14 @@ class Web:
 def web(cluster: Cluster) -> Iterator[Web]:
     """Fails if a tab has had an error, also against its content security policy."""
     add_shell(cluster)
-    with chromium() as browser:
-        server = Web(cluster, browser)
+    with private_server(cluster, "administrator") as links, chromium() as browser:
+        server = Web(browser, links)
         try:
             yield server
         except BrowserTimeout as error:
             pages = [page for window in server.windows for page in window.context.pages]
             shown = pages[-1].locator("body").inner_text() if pages else ""
             raise Late(f"{error}; faults: {[window.faults for window in server.windows]}; shown: {shown!r}") from error
-        finally:
-            server.process.terminate()
-            server.process.wait()
         faults = [fault for window in server.windows for fault in window.faults]
         expect(not faults, f"the page has had errors: {faults}")
 
