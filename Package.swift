@@ -317,7 +317,7 @@ let layers: [[Target]] = [
             data: [
                 "Benchmarks", "workloads", "LateTasks", "ThreadSanitizer", "late-tasks", "library", "providers",
                 "login", "machines", "monitoring", "services", "sites", "slurm", "test", "traces", "tutorials",
-                "README.md",
+                "functions", "isolation", "records", "triggers", "web", "README.md",
             ]
         ),
         tests("ClusterModelTests", ["JobFile"]),
