@@ -55,7 +55,13 @@ function situation({job = {}, migration, exit}) {
     !job.startedUnixSeconds && ` for ${duration(Math.max(1, Math.round(now() - (job.submittedUnixSeconds ?? 0))))}`;
   return [
     waits && notice("notice", ["Waiting", since], message(capitalized(waitsFor || job.message)), outlook, overtaken),
-    job.state === "failed" && notice("bad", "The job has failed", message(capitalized(job.message || exit))),
+    job.state === "failed" &&
+      notice(
+        "bad",
+        "The job has failed",
+        message(capitalized(job.message || exit)),
+        !job.counts && h("a", {href: address("jobs", job.id, {tab: "log"})}, "Show its output"),
+      ),
     migration &&
       notice("notice", `Migrating from ${migration.from} to ${migration.to}`, capitalized(words(migration.phase))),
     outputWarning && notice("warning", "Some output was not stored", message(outputWarning)),
@@ -191,7 +197,7 @@ function details({job = {}, exit, admission, checkpoints}, history) {
     Retries: job.retries,
     Checkpoints: checkpoints?.length,
     Migrations: moves.length && [`${moves.length}, the last `, moment(moves.at(-1)?.timeUnixSeconds)],
-    Status: message(capitalized(job.message)),
+    Status: job.state !== "failed" && !job.waitsFor && message(capitalized(job.message)),
     Exit: capitalized(exit),
     Admission: job.deadlineUnixSeconds && admission?.reason && message(admission.reason),
   });

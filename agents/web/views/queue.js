@@ -112,10 +112,10 @@ function reserveButton() {
 
 /** @type {Column<Wire.JobSummary>[]} */
 const waitingColumns = [
-  {title: "Position", kind: "number", cell: (job) => job.estimate?.position ?? none},
+  {title: "Position", kind: "number", minor: true, cell: (job) => job.estimate?.position ?? none},
   column.name,
-  {title: "Expected start", cell: (job) => badge(job.halt) || expectedStart(job.estimate) || none},
-  {title: "Why it waits", kind: "text", minor: true, cell: (job) => message(capitalized(job.waitsFor ?? job.message))},
+  {title: "Expected start", minor: true, cell: (job) => badge(job.halt) || expectedStart(job.estimate) || none},
+  {title: "Why it waits", kind: "text", cell: (job) => message(capitalized(job.waitsFor ?? job.message))},
   column.user,
   {title: "Priority", kind: "number", minor: true, cell: (job) => job.priority ?? 0},
   {...column.submitted, minor: true},
