@@ -216,7 +216,7 @@ package enum FileSystem {
         var raw = stat()
         let failed = unsafe followingLinks ? stat(path, &raw) : lstat(path, &raw)
         guard failed == 0 else { return nil }
-        return Status(raw)
+        return .converting(raw)
     }
 
     /// Where a symbolic link leads; nil when there is none.
@@ -334,7 +334,8 @@ extension String {
 }
 
 extension FileSystem.Status {
-    init(_ raw: stat) {
+    /// Not an initializer: every user of the type would then see `stat` as a type of CLinux.
+    static func converting(_ raw: stat) -> Self {
         let kind: Kind =
             switch raw.st_mode & S_IFMT {
             case S_IFREG: .file
@@ -342,7 +343,7 @@ extension FileSystem.Status {
             case S_IFLNK: .symbolicLink
             default: .other
             }
-        self.init(
+        return Self(
             kind: kind,
             size: .bytes(Int64(raw.st_size)),
             mode: raw.st_mode & 0o7777,
@@ -350,15 +351,15 @@ extension FileSystem.Status {
             group: raw.st_gid,
             device: UInt64(raw.st_dev),
             inode: UInt64(raw.st_ino),
-            modified: Timestamp(raw.st_mtim)
+            modified: Timestamp(fileSeconds: raw.st_mtim.tv_sec, nanoseconds: raw.st_mtim.tv_nsec)
         )
     }
 }
 
 extension Timestamp {
     /// Users can give their files times that nanoseconds cannot hold.
-    init(_ time: timespec) {
-        let seconds = min(max(Int64(time.tv_sec), -9_000_000_000), 9_000_000_000)
-        self.init(rawValue: seconds * 1_000_000_000 + Int64(time.tv_nsec))
+    init(fileSeconds: Int, nanoseconds: Int) {
+        let seconds = min(max(Int64(fileSeconds), -9_000_000_000), 9_000_000_000)
+        self.init(rawValue: seconds * 1_000_000_000 + Int64(nanoseconds))
     }
 }

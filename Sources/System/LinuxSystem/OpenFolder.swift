@@ -66,7 +66,8 @@ package final class OpenFolder {
             }
             if failure == ENOENT || failure == ESTALE || name == "." || name == ".." { continue }
             guard failure == 0 else { throw SystemError("list a folder", "", code: failure) }
-            entries.append(Entry(name: name, status: FileSystem.Status(raw), changed: Timestamp(raw.st_ctim)))
+            let changed = Timestamp(fileSeconds: raw.st_ctim.tv_sec, nanoseconds: raw.st_ctim.tv_nsec)
+            entries.append(Entry(name: name, status: .converting(raw), changed: changed))
         }
     }
 
