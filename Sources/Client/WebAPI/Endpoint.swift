@@ -127,7 +127,9 @@ struct Endpoint: Sendable {
     private func read<Input: Message>(_ call: APICall) async throws -> Input {
         var message = Input()
         if body == .json, case let bytes = try await call.wholeBody(), !bytes.isEmpty {
-            do { message = try Input(jsonUTF8Bytes: bytes) } catch {
+            // Windows programs write a byte order mark.
+            let json = bytes.starts(with: "\u{FEFF}".utf8) ? Array(bytes.dropFirst(3)) : bytes
+            do { message = try Input(jsonUTF8Bytes: json) } catch {
                 let names = bodyFields.map(\.name).joined(separator: ", ")
                 let expected = names.isEmpty ? "empty" : "a JSON object with some of the fields \(names)"
                 throw APIError(.badRequest, "the body must be \(expected): \(error)")
