@@ -58,6 +58,23 @@ def events(cluster: Cluster) -> None:
             copier.await_result(name, b"content")
 
 
+def existing(cluster: Cluster) -> None:
+    """`existing: skip` leaves alone a file that was written just before, and a new source gets no old backlog."""
+    first, second = inbox(cluster, "first"), inbox(cluster, "second")
+    (first / "old").write_bytes(b"old")
+    with Copier(cluster, "skipping", folder=str(first), existing="skip", settle="3s") as copier:
+        (first / "empty").touch()
+        copier.await_result("empty")
+        copier.expect_calls(1)
+        cluster.godwit("function", "pause", "skipping")
+        (first / "waiting").write_bytes(b"waiting")
+        eventually("the backlog", lambda: copier.trigger().get("backlog"))
+        copier.document["trigger"]["folder"] = str(second)
+        copier.apply()
+        cluster.godwit("function", "resume", "skipping")
+        copier.expect_calls(1)
+
+
 def marker(cluster: Cluster) -> None:
     """The files of a run wait for its marker."""
     folder = inbox(cluster, "runs")
@@ -117,4 +134,4 @@ def permissions(cluster: Cluster) -> None:
         eventually("the refusal", lambda: "may not use" in copier.trigger().get("error", ""))
 
 
-CHECKS = [arrivals, events, marker, outage, permissions]
+CHECKS = [arrivals, events, existing, marker, outage, permissions]

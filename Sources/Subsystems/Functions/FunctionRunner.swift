@@ -24,6 +24,8 @@ package struct TriggerReport: Sendable, Equatable {
 actor FunctionRunner {
     /// The wait after a failure, unless the trigger's interval is shorter.
     private static let failurePause = Duration.seconds(2)
+    /// The longest wait for the next listing after a failed one, since its event will not come again.
+    private static let outageInterval = Duration.seconds(10)
 
     private(set) var report = TriggerReport()
     private let id: JobID
@@ -45,7 +47,7 @@ actor FunctionRunner {
     func run(_ function: JobRecord) async {
         let events = AsyncStream<Void>.makeStream(bufferingPolicy: .bufferingNewest(1))
         await withDiscardingTaskGroup { group in
-            group.addTask(name: "function.calls") { await self.calls.run { await self.makeCalls() } }
+            group.addTask(name: "function.calls") { await self.calls.run { await self.makeCalls(of: function) } }
             guard let trigger = function.specification.files.trigger else { return }
             group.addTask(name: "function.list") { await self.listings.run { await self.list(function, trigger) } }
             group.addTask(name: "function.events") { for await _ in events.stream { await self.hint() } }
@@ -87,7 +89,8 @@ actor FunctionRunner {
         isListing = false
         calls.wake()
         let regular = max(trigger.interval, duration * 9)
-        return hasFailed ? trigger.interval : min(regular, report.summary.settlesIn ?? regular)
+        return hasFailed
+            ? min(trigger.interval, Self.outageInterval) : min(regular, report.summary.settlesIn ?? regular)
     }
 
     /// Adds the beginning or the end of an outage to the function's history.
@@ -102,9 +105,12 @@ actor FunctionRunner {
 
     // MARK: Calling
 
-    private func makeCalls() async -> Duration? {
+    private func makeCalls(of listed: JobRecord) async -> Duration? {
         let (state, now) = (await dependencies.replica.state, dependencies.now())
-        guard let function = state.job(id), let settings = function.specification.function else { return nil }
+        // The backlog is of this version's source, and a newer version gets a runner of its own.
+        guard let function = state.job(id), function.function?.version == listed.function?.version,
+            let settings = function.specification.function
+        else { return nil }
         let steps = planner.steps(for: function, in: state, now: now)
         report.backlog = planner.pending
         if !isListing, planner.wantsListing(for: settings, hasEvent: hasEvent) { listings.wake() }

@@ -74,6 +74,11 @@ extension JobTable {
 
     private mutating func remember(_ objects: [HandledObjects.Key], for function: JobID) {
         for key in objects { handled[function, default: HandledObjects()].insert(key) }
+        boundHandledObjects()
+    }
+
+    /// Folds the largest sets of fingerprints until all of them fit the cluster's limit.
+    mutating func boundHandledObjects() {
         while handled.values.reduce(0, { $0 + $1.count }) > HandledObjects.clusterLimit,
             let largest = handled.max(by: { ($0.value.count, $0.key) < ($1.value.count, $1.key) })?.key
         {

@@ -50,6 +50,7 @@ extension JobTable {
             first.flow?.function = FunctionStatus(triggerSince: time)
             let acceptance = try submit(first, in: cluster)
             handled[submission.id] = skipped
+            boundHandledObjects()
             return acceptance
         }
         let version = try liveFunction(known.id).status.version + 1
@@ -60,6 +61,7 @@ extension JobTable {
         change.record.flow?.function?.version = version
         if new.files.trigger?.source != known.specification.files.trigger?.source {
             handled[known.id] = skipped
+            boundHandledObjects()
             change.record.flow?.function?.triggerSince = time
             // A retry would look for their files in the new source.
             let outdated = callsForRetry(of: known.id).filter { $0.caller == nil }

@@ -83,6 +83,9 @@ struct FunctionHandler: Sendable {
         isForced: Bool,
         into reply: inout WireFunctionApplyReply
     ) async throws -> HandledObjects? {
+        // A file that was written a moment ago exists too; if it changes, it is a new version.
+        var submission = submission
+        submission.specification.files.trigger?.settleTime = .zero
         do {
             let (count, objects) = try await sources.triggers.survey(JobRecord(submission))
             (reply.existingFiles, reply.skipsExisting) = (UInt64(count), trigger.existing == .skip)
