@@ -49,6 +49,14 @@ struct TokenKeyTests {
         }
     }
 
+    @Test func `A link is refused while an invitation has its ID`() throws {
+        register { $0.keys[key.hash] = holder.identity }
+        list.bind(invitations: [])
+        #expect(try admitted(holder) == holder.identity)
+        list.bind(invitations: [key.hash.prefix(12) + String(repeating: "0", count: 52)])
+        #expect(try admitted(holder) == nil)
+    }
+
     @Test func `No client takes the holder for an agent`() throws {
         let pair = try connect(TLSContext(.client, cluster.node, revocations: list), TLSContext(.server, holder))
         #expect(pair.client.witness.peers.isEmpty)

@@ -131,8 +131,10 @@ package final class RevocationList: Sendable {
         guard certificate.isSelfIssued, let claimed = try? certificate.identity else { return false }
         let hash = certificate.keyHash
         return contents.withLock { contents in
-            if contents.users.keys[hash]?.uri == claimed.uri { return true }
-            guard case .invitee(_, let id) = claimed else { return false }
+            let isRegistered = contents.users.keys[hash]?.uri == claimed.uri
+            guard case .invitee(_, let id) = claimed else { return isRegistered }
+            // IDs are short enough to search for, and any user can register the key of a link.
+            if isRegistered { return !contents.invitations.contains { InvitationID(keyHash: $0) == id } }
             if id == .login { return contents.users.admitsVisitors }
             return contents.invitations.contains(hash) && id == InvitationID(keyHash: hash)
         }

@@ -9,7 +9,7 @@ actor Logins {
     /// How long a person may take at the provider.
     static let seconds = 600
     /// The oldest are forgotten first.
-    private static let capacity = 4096
+    private static let capacity = 1024
     /// Logins that ask a provider for its endpoints at one time.
     private static let beginningLimit = 8
 
