@@ -18,6 +18,11 @@ import Testing
         #expect(CRIULog.explain(["Error (criu/x.c:1): something new"]) == nil)
     }
 
+    @Test func `CRIU's errors do not name the files of a call`() {
+        let log = "Error (criu/files-reg.c:1): Can't stat /godwit/input/Doe Jane.dcm: No such file"
+        #expect(CRIULog.errors(in: log) == ["Error (criu/files-reg.c:1): Can't stat /godwit/input/..."])
+    }
+
     @Test func `runc's last error is found among its other lines`() {
         let log = """
             {"level":"warning","msg":"unable to get oom kill count","time":"2026-01-01T00:00:00Z"}

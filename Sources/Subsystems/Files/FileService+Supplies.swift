@@ -113,7 +113,9 @@ extension FileService: JobSupplier {
         let all = try await tryOnThread { try FileSystem.tree(at: folder) }
         let files = all.filter { $0.status.kind == .file }
         let total = files.reduce(0) { min($0 + min($1.status.size.rawValue, 1 << 60), 1 << 60) }
-        try await Progress.telling({ await self.tell(id, .storingOutput(in: "\(place)", progress: $0)) }) { progress in
+        // The place of a call's result has the name of its input.
+        let shown = await replica.state.job(id)?.call == nil ? "\(place)" : "s3://\(place.bucket)"
+        try await Progress.telling({ await self.tell(id, .storingOutput(in: shown, progress: $0)) }) { progress in
             var done: Int64 = 0
             for file in files {
                 try await storage.put(

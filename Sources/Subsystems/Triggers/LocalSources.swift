@@ -23,7 +23,10 @@ final class LocalSources: Sendable {
     private static let timeLimit = Duration.seconds(600)
     /// What is remembered of a source is dropped when it was not listed for this long after its interval.
     private static let memoryTime = Duration.seconds(3600)
+    /// Each takes a thread and an inotify instance, and all of root's programs share 128 of those by default.
+    private static let watchLimit = 64
 
+    private let watchCount = Atomic(0)
     private let http: any HTTPClient
     private let open: @Sendable (String, SecurityContext?) throws -> HeldFile?
     private let entries = Mutex<[JobID: Entry]>([:])
@@ -56,6 +59,8 @@ final class LocalSources: Sendable {
 
     /// Returns at once for a source without events.
     func watch(_ order: ListingOrder, hint: @escaping @Sendable () -> Void) async {
+        defer { watchCount.subtract(1, ordering: .relaxed) }
+        guard watchCount.add(1, ordering: .relaxed).newValue <= Self.watchLimit else { return }
         if case .folder(let folder) = source(of: order) { await folder.watch(hint) }
     }
 

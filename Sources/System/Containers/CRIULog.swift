@@ -1,3 +1,4 @@
+internal import JobModel
 internal import LinuxSystem
 
 /// Reads why CRIU failed out of its log.
@@ -14,6 +15,11 @@ enum CRIULog {
             }
             // CRIU cannot raise limits without a capability that it does not need, and says so each time.
             guard line.contains("Error ("), !line.contains("RLIMIT_NOFILE") else { continue }
+            // The files of a function's call may be named after patients, and a name can contain any character.
+            let hidden = [FunctionCall.inputFolder, FunctionCall.outputFolder].compactMap {
+                line.firstRange(of: $0.dropFirst() + "/")?.upperBound
+            }
+            let line = hidden.min().map { line[..<$0] + "..." } ?? line
             found.append(line.hasSuffix("Address already in use") ? "\(line) (\(port))" : String(line))
             if found.count == limit { break }
         }

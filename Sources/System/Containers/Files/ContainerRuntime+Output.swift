@@ -132,7 +132,12 @@ extension ContainerRuntime {
                     guard file.status?.kind == .file, file.realPath == "\(real == "/" ? "" : real)/\(name)" else {
                         throw refusal("it is not a regular file, or its path has a link")
                     }
+                    // It was finished when it was listed, but may be overwritten while its call waits.
+                    let before = file.status
                     try OwnedDescriptor(opening: file.path, O_RDONLY).copy(to: copy, path: target)
+                    guard try !OpenFolder(root).isBeingWritten(name), file.status == before else {
+                        throw refusal("it is being written again, and its new version gets a call of its own")
+                    }
                 }
             } catch let error as SystemError { throw refusal(error.reason) }
         }
