@@ -259,6 +259,12 @@ extension ClusterState {
     ) throws(Refusal) {
         guard var account = shares.account(name), account.members.contains(user) != isMember else { return }
         account.members = (account.members.filter { $0 != user } + (isMember ? [user] : [])).sorted()
-        _ = try accept(ShareCommand.setAccountShare(account, by: actor, time: time))
+        do { _ = try accept(ShareCommand.setAccountShare(account, by: actor, time: time)) } catch {
+            throw Refusal(
+                .exhausted,
+                "Account '\(name)' cannot take more members. An administrator can remove former ones with `godwit "
+                    + "account set`, or map the group to a quota of each user's own."
+            )
+        }
     }
 }
