@@ -213,6 +213,19 @@ struct RefusalTests {
         #expect(told?.code == .deadlineExceeded)
     }
 
+    @Test func `One user cannot take all connections`() async throws {
+        let cluster = try TestCluster()
+        var limits = RPCLimits.agent.patient
+        limits.maximumConnections = 4
+        try await withServer(cluster, configuration: RPCServerConfiguration(software: "x", limits: limits)) { _, port in
+            let user = try cluster.user(.submit)
+            let first = try await connect(user, port)
+            let second = try await RawClient(user, port)
+            #expect(try goodbye(await second.readToEnd())?.code == .exhausted)
+            let _: WireEchoReply = try await first.call(.echo, WireEchoRequest(), timeout: .seconds(240))
+        }
+    }
+
     @Test func `A flood of connections is turned away before it costs anything, and passes`() async throws {
         let cluster = try TestCluster()
         var limits = RPCLimits.agent.patient

@@ -273,7 +273,7 @@ extension ConfigurationField {
             \.limits.connections,
             1...65536,
             "connections",
-            "The maximum number of control plane connections; further ones are refused."
+            "The maximum number of control plane connections; a user without the admin role may have a quarter."
         ),
         .integer(
             .limits,

@@ -202,6 +202,14 @@ package final class RPCServer: Sendable {
         {
             queue?.push(.disconnect(RPCFailure(.unavailable, "too many people are logging in at once; try again")))
         }
+        // One user must not take the connections that agents and other users need.
+        let limit = max(1, configuration.limits.maximumConnections / 4)
+        if case .user(_, let user, let right) = certificate?.identity, right != .admin,
+            certificates.count(where: { $0.identity == certificate?.identity }) > limit
+        {
+            let message = "user \(user) has \(limit) connections to this agent, which is the limit; close some"
+            queue?.push(.disconnect(RPCFailure(.exhausted, message)))
+        }
     }
 
     /// Connections of people who come to log in; anybody can open one, so they must not use up those of users.
