@@ -6,8 +6,9 @@ package import StateCore
 extension JobTable {
     /// The live job that keeps a user from giving a new job this name.
     package func holder(ofName name: String, for user: UserID, in cluster: JobContext) -> JobRecord? {
-        records.jobs(named: name).prefix(while: \.isLive).first { !cluster.isPrivate || $0.owner == user }
-            .flatMap { records[$0.mark.id] }
+        let live = records.jobs(named: name).prefix(while: \.isLive)
+        // After privacy was relaxed several users may still have the name.
+        return (live.first { $0.owner == user } ?? (cluster.isPrivate ? nil : live.first)).flatMap { records[$0.mark.id] }
     }
 
     /// The job that `NAME` or `USER/NAME` means: the viewer's own, else a live one, else the newest.
