@@ -31,10 +31,14 @@ import Testing
         for (query, numbers) in queries {
             #expect(try await archive.jobs(query, limit: 2) == batch.archived.filter { numbers.contains($0.number) })
         }
-        let first = try await archive.summaries(after: nil, in: [.completed], of: nil, limit: 2)
-        let next = try await archive.summaries(after: first.last?.mark, in: [.completed], of: nil, limit: 2)
-        let tasks = try await archive.summaries(after: nil, in: [.completed, .failed], of: id(1), limit: 2)
-        #expect((first + next + tasks).map(\.mark.id) == [7, 3, 1, 6].map(id))
+        var list = ArchiveSearch(order: JobOrder(.submitted))
+        list.states = [.completed]
+        let first = try await archive.summaries(list, limit: 2)
+        list.after = first.last?.key
+        let next = try await archive.summaries(list, limit: 2)
+        (list.after, list.states, list.array) = (nil, [.completed, .failed], id(1))
+        let tasks = try await archive.summaries(list, limit: 2)
+        #expect((first + next + tasks).map(\.key.mark.id) == [7, 3, 1, 6].map(id))
         let orders: [(JobOrder, [UInt64])] = [
             (JobOrder(.submitted, isDescending: true), [1, 2, 3, 7]), (JobOrder(.name), [2, 7, 3, 1]),
             (JobOrder(.ended, isDescending: true), [7, 3, 2, 1]),

@@ -8,7 +8,9 @@ extension JobTable {
     package func holder(ofName name: String, for user: UserID, in cluster: JobContext) -> JobRecord? {
         let live = records.jobs(named: name).prefix(while: \.isLive)
         // After privacy was relaxed several users may still have the name.
-        return (live.first { $0.owner == user } ?? (cluster.isPrivate ? nil : live.first)).flatMap { records[$0.mark.id] }
+        return (live.first { $0.owner == user } ?? (cluster.isPrivate ? nil : live.first)).flatMap {
+            records[$0.mark.id]
+        }
     }
 
     /// The job that `NAME` or `USER/NAME` means: the viewer's own, else a live one, else the newest.

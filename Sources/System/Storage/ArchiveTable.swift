@@ -102,28 +102,6 @@ struct ArchiveTable: JobArchive {
         }
     }
 
-    func summaries(
-        after mark: JobMark?,
-        in states: Set<JobState>,
-        of array: JobID?,
-        limit: Int
-    ) async throws -> [(mark: JobMark, summary: Data)] {
-        let sql = """
-            SELECT submitted, id, summary FROM archive
-            WHERE array IS ? AND (submitted, id) > (?, ?) AND instr(?, state) ORDER BY submitted, id LIMIT ?
-            """
-        let (time, id) = (mark?.time.rawValue ?? .min, mark?.id.rawValue ?? "")
-        let names = states.map(\.rawValue).joined(separator: " ")
-        return try await store.reading { database in
-            try database.rows(
-                sql,
-                [.text(array?.rawValue), .integer(time), .text(id), .text(names), Self.value(limit)]
-            ) {
-                (JobMark(time: Timestamp(rawValue: $0.integer(0)), id: JobID(rawValue: $0.text(1))), $0.data(2))
-            }
-        }
-    }
-
     func summaries(_ search: ArchiveSearch, limit: Int) async throws -> [(key: JobOrder.Key, summary: Data)] {
         let order = search.order
         let columns = (order.field == .name ? ["name"] : []) + [order.field == .ended ? "ended" : "submitted", "id"]

@@ -42,14 +42,6 @@ package protocol JobArchive: Sendable {
     /// At most `limit` jobs.
     func jobs(_ query: ArchiveQuery, limit: Int) async throws -> [ArchivedJob]
 
-    /// The next summaries by rising submission time: of the tasks of an array, or of the jobs that are no tasks.
-    func summaries(
-        after mark: JobMark?,
-        in states: Set<JobState>,
-        of array: JobID?,
-        limit: Int
-    ) async throws -> [(mark: JobMark, summary: Data)]
-
     /// The first `limit` summaries that a search selects.
     func summaries(_ search: ArchiveSearch, limit: Int) async throws -> [(key: JobOrder.Key, summary: Data)]
 

@@ -33,16 +33,6 @@ final class InMemoryArchive: JobArchive {
         return Array(found.prefix(limit))
     }
 
-    func summaries(
-        after mark: JobMark?,
-        in states: Set<JobState>,
-        of array: JobID?,
-        limit: Int
-    ) -> [(mark: JobMark, summary: Data)] {
-        all.filter { job in job.array == array && states.contains(job.state) && mark.map { job.mark > $0 } ?? true }
-            .sorted { $0.mark < $1.mark }.prefix(limit).map { ($0.mark, $0.summary) }
-    }
-
     func summaries(_ search: ArchiveSearch, limit: Int) -> [(key: JobOrder.Key, summary: Data)] {
         let order = search.order
         let jobs = all.filter { job in

@@ -105,18 +105,19 @@ struct JobListHandler: Sendable {
         limit: Int
     ) async throws -> [JobRow] {
         let viewer = await replica.visibility
-        var (rows, mark) = ([JobRow](), mark)
+        var (rows, search) = ([JobRow](), ArchiveSearch(order: JobOrder(.submitted)))
+        (search.after, search.states, search.array) = (mark.map { JobOrder.Key(mark: $0) }, states, array)
+        try search.narrow(to: viewer)
         // A page's token names its last job, so a page cannot end at a hidden one.
-        let batch = viewer.isRestricted ? Self.pageLimits.jobs : limit
         while rows.count < limit {
             try Task.checkCancellation()
-            let found = try await replica.archive().summaries(after: mark, in: states, of: array, limit: batch)
-            for (mark, bytes) in found {
+            let found = try await replica.archive().summaries(search, limit: limit)
+            for (mark, bytes) in found.map({ ($0.key.mark, $0.summary) }) {
                 let summary = try await replica.summary(ofArchived: mark.id, stored: bytes, now: now())
                 if viewer.includes(summary) { rows.append(JobRow(mark: mark, summary: summary)) }
             }
-            guard found.count == batch else { break }
-            mark = found.last?.mark
+            guard found.count == limit else { break }
+            search.after = found.last?.key
         }
         return Array(rows.prefix(limit))
     }

@@ -111,19 +111,31 @@ struct JobQuery {
         var search = ArchiveSearch(order: order)
         (search.after, search.states, search.name) = (after, states, name)
         (search.array, search.omitsChildren) = (isOfArray ? parent : nil, parent == nil)
-        // An encoded summary contains the encoding of each of its fields.
-        func field(_ path: WritableKeyPath<WireJobSummary, String>, _ value: String) throws -> Data {
-            try WireJobSummary.with { $0[keyPath: path] = value }.serializedBytes()
-        }
-        func account(_ name: String) throws -> [Data] { try [field(\.account, name), field(\.user, name)] }
-        if let parent { search.fragments.append([try field(\.parentID, parent.rawValue)]) }
-        if !request.user.isEmpty { search.fragments.append([try field(\.user, request.user)]) }
-        if !request.node.isEmpty { search.fragments.append([try field(\.node, request.node)]) }
-        if !request.account.isEmpty { search.fragments.append(try account(request.account)) }
-        if visible.isRestricted, let user = visible.user {
-            search.fragments.append(try ([user.rawValue] + visible.sharedAccounts.map(\.rawValue)).flatMap(account))
-        }
+        if let parent { search.fragments.append([try ArchiveSearch.fragment(\.parentID, parent.rawValue)]) }
+        if !request.user.isEmpty { search.fragments.append([try ArchiveSearch.fragment(\.user, request.user)]) }
+        if !request.node.isEmpty { search.fragments.append([try ArchiveSearch.fragment(\.node, request.node)]) }
+        if !request.account.isEmpty { search.fragments.append(try ArchiveSearch.fragments(account: request.account)) }
+        try search.narrow(to: visible)
         return search
+    }
+}
+
+extension ArchiveSearch {
+    /// Leaves out nearly all jobs that a viewer may not see.
+    mutating func narrow(to viewer: Visibility) throws {
+        guard viewer.isRestricted, let user = viewer.user else { return }
+        fragments.append(
+            try ([user.rawValue] + viewer.sharedAccounts.map(\.rawValue)).flatMap(Self.fragments(account:))
+        )
+    }
+
+    /// An encoded summary contains the encoding of each of its fields.
+    fileprivate static func fragment(_ path: WritableKeyPath<WireJobSummary, String>, _ value: String) throws -> Data {
+        try WireJobSummary.with { $0[keyPath: path] = value }.serializedBytes()
+    }
+
+    fileprivate static func fragments(account name: String) throws -> [Data] {
+        try [fragment(\.account, name), fragment(\.user, name)]
     }
 }
 
