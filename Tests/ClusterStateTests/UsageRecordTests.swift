@@ -1,6 +1,8 @@
-import ClusterState
 import JobModel
 import Testing
+
+@testable import ClusterState
+@testable import JobRules
 
 struct UsageRecordTests {
     /// A job of two vCPUs that runs since second 2.
@@ -42,6 +44,16 @@ struct UsageRecordTests {
         let sum = records.map(\.amounts).reduce(into: UsageAmounts(), +=)
         #expect(sum.cpuHours == 50 && sum.cpuUsedHours == 2 && sum.jobs == 1 && sum.failedJobs == 0)
         #expect(bench.state.openUsage(at: Bench.at(100_000)).isEmpty)
+    }
+
+    @Test func `A call of a warm function is a job that holds nothing`() throws {
+        var (job, function) = (Self.running(isVersion10: true).job, FunctionSettings())
+        function.service = "model"
+        job.specification.function = function
+        var bench = Self.running(isVersion10: true)
+        bench.state.jobTable.replaceJobs(by: [job])
+        let record = try #require(Self.exit(.exited(code: 0), consumed: 0, at: 3602, on: &bench).first)
+        #expect(record.amounts.cpuHours == 0 && record.amounts.jobs == 1)
     }
 
     @Test func `Work that was lost is counted, and the wait after it is not`() {

@@ -3,6 +3,7 @@
 import json
 import os
 import signal
+import tarfile
 from pathlib import Path
 from typing import Any
 
@@ -114,4 +115,19 @@ def warm(cluster: Cluster) -> None:
     expect("status 500" in function.call(1, status=1), "the service's error is not reported")
 
 
-CHECKS = (network, containers, warm)
+def ordinary_user(cluster: Cluster) -> None:
+    """The isolated service of a user without the admin role sleeps, and her warm function wakes it with its memory."""
+    archive = cluster.folder / "web.tar"
+    with tarfile.open(archive, "w") as tar:
+        tar.add(cluster.root, ".")
+    service = {"service": "own", "image": {"rootfsArchive": str(archive)}, "command": ["/web", "serve"], "port": 8080}
+    cluster.godwit("service", "apply", "-", "--wait", text=json.dumps(service | SLEEPY), user="ada")
+    function = {"function": "hers", "service": "own", "input": "none"}
+    cluster.godwit("function", "apply", "-", text=json.dumps(function), user="ada")
+    first = json.loads(cluster.godwit("function", "call", "hers", user="ada"))
+    await_sleep(Service(cluster, "ada/own", {}))
+    second = json.loads(cluster.godwit("function", "call", "hers", user="ada"))
+    expect(second["token"] == first["token"], "her service was not woken warm")
+
+
+CHECKS = (network, containers, warm, ordinary_user)

@@ -32,6 +32,8 @@ extension JobRecord {
         var usage = UsageRecord(user: submitter, account: shareAccount.rawValue, start: meter.since, end: end.since)
         let (hours, held) = ((usage.end - usage.start).inSeconds / 3600, demand)
         usage.site = node.flatMap { nodes[$0] }?.site.rawValue ?? ""
+        // A warm call has no container; its service's instances hold the resources.
+        guard !specification.isWarm else { return usage }
         usage.amounts.cpuHours = held.vcpus * hours
         usage.amounts.cpuUsedHours = max(.zero, end.cpuTime - meter.cpuTime).inSeconds / 3600
         usage.amounts.memoryHours = held.memory / 0x1p30 * hours

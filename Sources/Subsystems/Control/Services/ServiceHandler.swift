@@ -173,6 +173,7 @@ struct ServiceHandler: Sendable {
         let (before, after) = (entries(old), entries(new))
         let keys = Set(before.keys).union(after.keys).filter { before[$0] != after[$0] }.sorted()
         guard keys.isEmpty else { return keys }
+        guard old.isIsolated == new.isIsolated else { return ["isolation"] }
         return [old.files.imageDigest == new.files.imageDigest ? "files" : "image"]
     }
 

@@ -111,6 +111,8 @@ package struct AdmissionChain: Sendable {
                     throw RPCFailure(.forbidden, "\(error)")
                 }
             case .isolation:
+                // It has no container.
+                if job.isWarm { continue }
                 let state = await replica.state
                 // An administrator's restart of a user's job keeps what that had.
                 if call.peer.right != .admin { job.container.isIsolated = state.access.isClosed(.privacy) ? true : nil }
