@@ -156,7 +156,7 @@ extension ClusterState {
             throw Refusal(.exhausted, "No user name is free. Ask an administrator.")
         }
         var record = UserRecord(name: name)
-        record.membership = Membership(issuer: login.issuer, subject: login.subject, time: login.time)
+        record.membership = LoginMembership(issuer: login.issuer, subject: login.subject, time: login.time)
         if provider.setupJob != nil { record.membership?.setup = .pending }
         note("User \(name) is created for subject '\(login.subject)' of \(provider.name).", by: name, at: login.time)
         let mappings = provider.mappings(of: login.groups)

@@ -17,7 +17,7 @@ package enum UserCommand: SubsystemCommand {
     case lapseMemberships(time: Timestamp)
     case disableUser(UserID, isDisabled: Bool, by: UserID, time: Timestamp)
     /// Records the ID of a user's set-up job, or why it was refused.
-    case finishSetup(UserID, result: Membership.Setup, time: Timestamp)
+    case finishSetup(UserID, result: LoginMembership.Setup, time: Timestamp)
 
     /// The names in the stored form.
     package enum CodingKeys: String, CodingKey, CaseIterable {

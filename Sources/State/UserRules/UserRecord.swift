@@ -4,7 +4,7 @@ package import ClusterModel
 package struct UserRecord: Sendable, Codable, Equatable {
     package var name: UserID
     /// Nil for a user who has only certificates.
-    package var membership: Membership?
+    package var membership: LoginMembership?
     /// Agents refuse the certificates of a disabled user too.
     package var isDisabled = false
     /// The ID of the Unix user that the first login assigned; nobody else gets it.
@@ -17,7 +17,7 @@ package struct UserRecord: Sendable, Codable, Equatable {
 }
 
 /// Who a user is at a provider.
-package struct Membership: Sendable, Codable, Equatable {
+package struct LoginMembership: Sendable, Codable, Equatable {
     /// What became of the set-up job.
     package enum Setup: Sendable, Codable, Equatable {
         case pending

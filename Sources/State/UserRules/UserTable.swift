@@ -43,15 +43,15 @@ package struct UserTable: Sendable, Codable, Equatable {
     }
 
     /// The mappings that apply to a member now.
-    package func mappings(of membership: Membership) -> [GroupMapping] {
+    package func mappings(of membership: LoginMembership) -> [GroupMapping] {
         provider(issuer: membership.issuer)?.mappings(of: membership.groups) ?? []
     }
 
     /// The highest role that they give; nil when none applies.
-    package func role(of membership: Membership) -> UserRole? { mappings(of: membership).map(\.role).max() }
+    package func role(of membership: LoginMembership) -> UserRole? { mappings(of: membership).map(\.role).max() }
 
     /// When a membership lapses without another login; nil when its provider was removed.
-    package func lapse(of membership: Membership) -> Timestamp? {
+    package func lapse(of membership: LoginMembership) -> Timestamp? {
         provider(issuer: membership.issuer).map { membership.confirmed + $0.membershipLifetime }
     }
 

@@ -32,7 +32,7 @@ struct MembershipService: Service {
     }
 
     /// Throws when the next pass may succeed.
-    private func runSetup(for user: UserRecord, in users: UserTable) async throws -> Membership.Setup {
+    private func runSetup(for user: UserRecord, in users: UserTable) async throws -> LoginMembership.Setup {
         guard let job = users.provider(issuer: user.membership?.issuer ?? "")?.setupJob else {
             return .refused("The provider has no set-up job any more.")
         }
