@@ -37,7 +37,9 @@ struct TransferTests {
     }
 
     @Test func `Uploaded files hide the server's, and give their space back`() throws {
-        let space = UploadSpace(folder: NSTemporaryDirectory(), limitBytes: 4)
+        // Each part of a name counts as one block.
+        let limit = 7 * 4096 + 4
+        let space = UploadSpace(folder: NSTemporaryDirectory(), limitBytes: limit)
         do {
             let files = UploadedFiles(in: space, seenAt: ["etc"])
             try files.begin("./a/b")
@@ -46,8 +48,9 @@ struct TransferTests {
             for path in ["/etc/passwd", "/etc/../../etc/passwd", "/a/b"] { #expect(files.status(path) == nil) }
             for name in ["../c", "a/b", "a/b/c", "/"] { #expect(throws: APIError.self) { try files.begin(name) } }
             #expect(throws: APIError.self) { try files.append([4, 5]) }
+            #expect(throws: APIError.self) { try files.begin("empty") }
         }
-        try space.take(4)
+        try space.take(limit)
     }
 
     @Test(arguments: [2, 0x1_0001]) func `Python reads an archive`(count: Int) async throws {

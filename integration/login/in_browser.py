@@ -19,11 +19,12 @@ sys.path.append(str(Path(__file__).parent / "../web"))
 from browser import chromium
 
 
-def ask(path: str, token: str = "", body: object = None) -> tuple[int, dict]:
+def ask(path: str, token: str = "", body: object = None, verb: str | None = None) -> tuple[int, dict]:
     headers = {"Content-Type": "application/json"} | ({"Authorization": f"Bearer {token}"} if token else {})
     request = urllib.request.Request(
         f"{WEB}api/v1/{path}", None if body is None else json.dumps(body).encode(), headers
     )
+    request.method = verb or request.get_method()
     try:
         with urllib.request.build_opener(urllib.request.ProxyHandler({})).open(request, timeout=30) as answer:
             return answer.status, json.load(answer)
@@ -87,6 +88,8 @@ def tokens(cluster: Cluster) -> None:
     bob.provider.set_user("bob", "physics")
     bob.log_in("--browser")
     eventually("the lower role", lambda: ask("users", child)[0] == 403 and ask("jobs", child)[0] == 200)
+    own = ask("tokens", token, {})[1]
+    expect(ask(f"tokens/{own['token']['id']}", own["secret"], verb="DELETE")[0] == 200, "a token cannot revoke itself")
     cluster.godwit("token", "revoke", token)
     eventually("the end of both", lambda: ask("jobs", token)[0] == ask("jobs", child)[0] == 401)
 

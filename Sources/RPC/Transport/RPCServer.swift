@@ -226,6 +226,13 @@ package final class RPCServer: Sendable {
         "the certificate of this connection was revoked or has expired: an administrator can issue a new one with `godwit ca issue`"
     )
 
+    /// The same for the holder of a token or login.
+    package static let keyEnded = RPCFailure(
+        .forbidden,
+        "this login or token has ended, or its role has changed: try again, run `godwit login`, or create a new token",
+        reason: Reason(.keyUnknown)
+    )
+
     /// Ends the connections of peers whose certificates fulfil the condition: cancels their calls and tells them why.
     ///
     /// For what a handshake cannot know: a certificate that was revoked, or expires, while the connection is open.

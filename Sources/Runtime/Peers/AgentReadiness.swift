@@ -23,7 +23,9 @@ package final class AgentReadiness: Sendable {
         guard request.peer.node == nil else { return }
         try requireOpen()
         // Its connection may be from before the agent had caught up, and takes a moment to end.
-        if let certificate = request.certificate, refuses(certificate) { throw RPCServer.noLongerTrusted }
+        if let certificate = request.certificate, refuses(certificate) {
+            throw certificate.keyHash == nil ? RPCServer.noLongerTrusted : RPCServer.keyEnded
+        }
     }
 
     /// Lets users in from now on.

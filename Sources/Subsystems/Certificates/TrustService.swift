@@ -197,7 +197,8 @@ package actor TrustService: Service {
 
     /// Ends every connection whose peer would be refused now.
     private func judgeAgain() async {
-        var ended = server.disconnect(where: refuses)
+        var ended = server.disconnect(because: RPCServer.keyEnded) { $0.keyHash != nil && self.refuses($0) }
+        ended += server.disconnect { $0.keyHash == nil && self.refuses($0) }
         ended += await peers?.disconnect(where: refuses) ?? 0
         guard ended > 0 else { return }
         logger.notice("trust.connections.ended", metadata: ["count": "\(ended)"])
@@ -277,8 +278,11 @@ package final class LateServer: Sendable {
 
     /// Ends the connections whose certificates fulfil the condition, and says how many there were.
     @discardableResult
-    func disconnect(where condition: @escaping @Sendable (CertificateSummary) -> Bool) -> Int {
-        server.withLock { $0 }?.disconnect(where: condition) ?? 0
+    func disconnect(
+        because failure: RPCFailure = RPCServer.noLongerTrusted,
+        where condition: @escaping @Sendable (CertificateSummary) -> Bool
+    ) -> Int {
+        server.withLock { $0 }?.disconnect(because: failure, where: condition) ?? 0
     }
 
     /// Ends the connections that were opened with certificates which have expired since.

@@ -51,7 +51,7 @@ struct TokenHandler: Sendable {
             return (own.notAfter, own.notAfter, [UserKey.Origin(serial: own.serial)] + issuer)
         }
         guard let key = await store.replica.users.key(hash: own.keyHash, at: store.now()) else {
-            throw RPCServer.noLongerTrusted
+            throw RPCServer.keyEnded
         }
         return (key.expires, key.grantLimit, key.origins + (key.kind == .token ? [.token(id: key.id)] : []))
     }

@@ -34,7 +34,11 @@ package struct OpenIDClient: Sendable {
         scopes: [String],
         http: any HTTPClient = OpenIDProvider.http
     ) async throws(OpenIDError) {
-        (self.provider, self.http, metadata) = (provider, http, try await provider.discover(with: http))
+        let all = try await provider.discover(with: http)
+        // A web server holds one client for each login that is under way.
+        let names = ["authorization_endpoint", "device_authorization_endpoint", "token_endpoint"]
+        metadata = .object(names.reduce(into: [:]) { $0[$1] = all[$1] })
+        (self.provider, self.http) = (provider, http)
         scope = (["openid"] + scopes.filter { $0 != "openid" }).joined(separator: " ")
     }
 

@@ -8,6 +8,7 @@ import Methods
 import NIOHTTP1
 import SwiftProtobuf
 import TLS
+import Transport
 
 extension Endpoint {
     /// The cookie may outlast its token, which then decides.
@@ -53,7 +54,14 @@ extension Endpoint {
                     await call.server.pool.cluster.confirmed(reply, key: key, software: ConnectionPool.software)
                 )
             },
-            Endpoint(.DELETE, "/tokens/{id}", .tokenRevoke, "Revoke a token"),
+            Endpoint(
+                .DELETE,
+                "/tokens/{id}",
+                "Revoke a token",
+                calls: [Method.tokenRevoke.facts],
+                output: .json([WireTokenReply.self]),
+                answer: revoke
+            ),
             Endpoint(.GET, "/users", .userList, "List users"),
             Endpoint(.GET, "/users/{name}", .userShow, "Show a user"),
             Endpoint(.POST, "/users/{name}/disable", .userDisable, "Disable a user"),
@@ -79,13 +87,23 @@ extension Endpoint {
         return response
     }
 
+    private static func revoke(_ request: WireTokenRevokeRequest, _ call: APICall) async throws -> Response {
+        let isOwn = try call.credential.token?.id == request.id
+        do { return try .json(await call.agent.call(.tokenRevoke, request)) } catch let failure as RPCFailure
+            where isOwn && failure.reason.code == .keyUnknown
+        {
+            // The agent ends the token's connection before it answers.
+            return try .json(WireTokenReply.with { $0.token.id = request.id })
+        }
+    }
+
     private static func signOut(_: WireEmpty, _ call: APICall) async throws -> Response {
         let sessions = call.server.sessions
         if let content = sessions.content(of: call) {
             await sessions.signOut(content)
             if content.kind == .session, let token = try? AccessToken(content.secret) {
-                // The agent may end the connection of the revoked session before it answers.
-                _ = try? await call.agent.call(.tokenRevoke, .with { $0.id = token.id })
+                // Without a leader it stays valid, but its only copy is in the cookie.
+                _ = try? await revoke(.with { $0.id = token.id }, call)
             }
         }
         var response = try Response.json()

@@ -94,15 +94,10 @@ actor Sessions {
         guard openingCount < Self.openingLimit else { throw ConnectionPool.busy }
         openingCount += 1
         defer { openingCount -= 1 }
-        // An agent learns of a link a moment after the leader has made it.
-        for pause in [0, 100, 400] {
-            try await Task.sleep(for: .milliseconds(pause))
-            do {
-                let reply = try await cluster.openSession(link: token, software: ConnectionPool.software)
-                return Content(kind: .session, secret: reply.secret)
-            } catch let failure as RPCFailure where failure.code == .forbidden {}
-        }
-        throw refusal
+        do {
+            let reply = try await cluster.openSession(link: token, software: ConnectionPool.software)
+            return Content(kind: .session, secret: reply.secret)
+        } catch let failure as RPCFailure where failure.code == .forbidden { throw refusal }
     }
 
     func signOut(_ content: Content) { ownerSessions.removeAll { $0 == content.secret } }

@@ -63,6 +63,10 @@ final class UploadedFiles: SubmitterFiles {
         guard let parts = Self.parts(of: name), (1...32).contains(parts.count) else {
             throw APIError(.badRequest, "an uploaded file needs a relative name without '..'")
         }
+        // Empty files and their folders take space too.
+        let overhead = parts.count * 4096
+        try space.take(overhead)
+        state.withLock { $0.byteCount += overhead }
         let fresh = try space.folder + "/godwit-web-" + base64URL(SecureRandom.bytes(16))
         let root = state.withLock { state in
             state.root = state.root ?? fresh
