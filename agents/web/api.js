@@ -124,8 +124,8 @@ export function send(method, resource, body, /** @type {RequestInit} */ options 
  * @param {AbortSignal} signal
  * @param {(message: any) => void} receive
  */
-export async function stream(resource, signal, receive, method = "GET") {
-  const body = /** @type {ReadableStream} */ ((await request(resource, {signal, method})).body);
+export async function stream(resource, signal, receive, /** @type {RequestInit} */ options = {}) {
+  const body = /** @type {ReadableStream} */ ((await request(resource, {...options, signal})).body);
   const reader = body.pipeThrough(new TextDecoderStream()).getReader();
   for (let rest = ""; ; ) {
     // The server sends a comment every 15 s, so a longer silence is a dead connection.

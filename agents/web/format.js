@@ -143,3 +143,9 @@ export const money = (amounts = {}) =>
       `${amount.toLocaleString("en", {minimumFractionDigits: 2, maximumFractionDigits: 2})}\u00a0${currency}`.trim(),
     )
     .join(" + ") || none;
+
+/**
+ * Reads UTF-8 from what `atob` returns.
+ * @param {string} raw
+ */
+export const decoded = (raw) => new TextDecoder().decode(Uint8Array.from(raw, (byte) => byte.charCodeAt(0)));

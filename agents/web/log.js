@@ -2,7 +2,7 @@
 
 import {asProblem, queryText, stream} from "./api.js";
 import {h, redraw} from "./dom.js";
-import {capitalized, count, dateTime, number} from "./format.js";
+import {capitalized, count, dateTime, decoded, number} from "./format.js";
 import {icon} from "./icons.js";
 import {keep, pause} from "./live.js";
 import {card, empty, input, notice} from "./parts.js";
@@ -18,7 +18,7 @@ const [keptLines, drawnLines, lineLength, streamCount] = [5000, 1000, 4000, 3];
  * Colour codes are dropped, and of a line that a progress bar rewrites only the last state is kept.
  * @param {string} text
  */
-function printable(text) {
+export function printable(text) {
   // biome-ignore lint/suspicious/noControlCharactersInRegex: the escape character begins a colour code
   const plain = text.replace(/\x1b\[[0-9;?]*[A-Za-z]/g, "").replace(/[\r\n]+$/, "");
   return plain.slice(plain.lastIndexOf("\r") + 1).replace(/[^\P{Cc}\t]|\p{Bidi_Control}/gu, "\ufffd");
@@ -34,7 +34,7 @@ function append(log, line) {
   const begun = last?.isPartial && last.isError === line.isStderr ? log.lines.pop() : undefined;
   const whole = (begun?.raw ?? "") + atob(line.text ?? "");
   const raw = whole.slice(-lineLength);
-  const text = printable(new TextDecoder().decode(Uint8Array.from(raw, (byte) => byte.charCodeAt(0))));
+  const text = printable(decoded(raw));
   log.lines.push({
     key: begun?.key ?? log.total++,
     text: whole.length > lineLength ? `…${text}` : text,

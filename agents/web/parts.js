@@ -45,12 +45,12 @@ export const button = (label, onclick, style = "") =>
  * Further buttons behind one.
  * @param {Child[]} buttons
  */
-export function menu(buttons) {
+export function menu(buttons, label = "More") {
   /** @param {Event} event */
   const close = (event) => /** @type {Element} */ (event.currentTarget).closest("details")?.removeAttribute("open");
   return (
     buttons.some(Boolean) &&
-    h("details.menu", null, h("summary.button", null, "More", icon("chevron")), h("div", {onclick: close}, buttons))
+    h("details.menu", null, h("summary.button", null, label, icon("chevron")), h("div", {onclick: close}, buttons))
   );
 }
 

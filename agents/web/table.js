@@ -22,6 +22,9 @@ function csvCell(value) {
   return `"${/^(\s*[=+\-@＝＋－＠]|[\t\r\n])/.test(text) ? "'" : ""}${text.replaceAll('"', '""')}"`;
 }
 
+/** @param {string} href */
+export const download = (href, name = "") => Object.assign(document.createElement("a"), {href, download: name}).click();
+
 /**
  * Hands a file to the browser.
  * @param {string} name
@@ -29,7 +32,7 @@ function csvCell(value) {
  */
 export function save(name, content) {
   const href = URL.createObjectURL(content);
-  Object.assign(document.createElement("a"), {href, download: name}).click();
+  download(href, name);
   setTimeout(() => URL.revokeObjectURL(href), 60_000);
 }
 

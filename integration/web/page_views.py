@@ -213,6 +213,17 @@ def job_buttons(cluster: Cluster) -> None:
         more(page)
         confirm(page, "Resize", memory="300MiB")
         eventually("the limit", lambda: cluster.ask("job", "show", "buttons")["memoryLimitBytes"] == str(300 << 20))
+        more(page)
+        page.get_by_role("button", name="Run a command").click()
+        page.get_by_role("textbox", name="Command").fill("/bin/sh -c 'echo größe; exit 3'")
+        page.keyboard.press("Enter")
+        page.get_by_role("dialog").get_by_text("größe", exact=True).wait_for()
+        page.get_by_text("Exit code 3").wait_for()
+        page.keyboard.press("Escape")
+        more(page)
+        with page.expect_download() as started:
+            confirm(page, "Download files", "Download", folder="/usr/bin")
+        expect(b"./wc" in Path(started.value.path()).read_bytes(), "the archive lacks a file")
         confirm(page, "Checkpoint")
         page.get_by_role("button", name="Verify").click()
         page.get_by_text("is intact").wait_for()
@@ -230,6 +241,14 @@ def job_buttons(cluster: Cluster) -> None:
         confirm(page, "Cancel job")
         confirm(page, "Restart")
         state_in_title(page, "Running").wait_for()
+
+        for name in ("many-1", "many-2"):
+            busy_cluster.submit(cluster, script(cluster, "/bin/sleep 600", name=name), "administrator")
+        visit(page, "jobs?name=many&state=live")
+        page.get_by_text("All listed").click()
+        confirm(page, "Cancel 2 jobs")
+        page.get_by_text("No job matches").wait_for()
+        expect(cluster.ask("job", "show", "buttons")["job"]["state"] == "running", "an unlisted job was cancelled")
 
 
 def other_buttons(cluster: Cluster) -> None:
@@ -257,6 +276,15 @@ def other_buttons(cluster: Cluster) -> None:
         confirm(page, "Drain")
         page.get_by_role("button", name="Undrain").click()
         state_in_title(page, "Alive").wait_for()
+        visit(page, "machines")
+        confirm(page, "Change", "Save", maximum="3", dayBudget="")
+        page.get_by_text("of at most 3").wait_for()
+        visit(page, "users")
+        page.get_by_role("button", name="Invite a user").click()
+        page.get_by_label("Name").fill("bo")
+        page.keyboard.press("Enter")
+        expect(page.get_by_label("Command", exact=True).input_value().startswith("godwit join "), "no command")
+        page.keyboard.press("Escape")
         visit(page, "sites/south")
         confirm(page, "Change", "Save", link="north", limit="500")
         page.get_by_text("500 Mbit/s").first.wait_for()

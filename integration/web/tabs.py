@@ -20,7 +20,7 @@ from server import private_server
 
 def add_shell(cluster: Cluster) -> None:
     """Copies a shell and a few programs into the jobs' root file system."""
-    for program in ("/bin/sh", "/bin/sleep", "/bin/cp", "/usr/bin/wc"):
+    for program in ("/bin/sh", "/bin/sleep", "/bin/tar", "/usr/bin/wc"):
         libraries = re.findall(r"/\S+", subprocess.check_output(["ldd", program], text=True))
         for path in (program, *libraries):
             copy = cluster.root / path[1:]

@@ -11,6 +11,37 @@ import {filters, tableCard} from "../table.js";
 
 const freshness = {topics: ["audit"]};
 
+/**
+ * @param {string} label
+ * @param {string} text
+ * @param {number | undefined} expiry
+ */
+const showSecret = (label, text, expiry) =>
+  show(`Copy the ${label.toLowerCase()} now`, [
+    h("p.muted", null, "It is not shown again. It expires ", moment(expiry), "."),
+    input({name: "secret", label, value: text}, {readonly: true}),
+    navigator.clipboard && button("Copy", () => navigator.clipboard.writeText(text).then(() => toast("Copied."))),
+  ]);
+
+/** @param {"user" | "node"} kind */
+export function inviteButton(kind) {
+  const roles = kind === "user" ? ["submit", "read", "admin"] : ["worker", "gateway"];
+  /** @type {Field[]} */
+  const fields = [
+    kind === "user"
+      ? {name: "user", label: "Name", required: true}
+      : {name: "site", label: "Site", hint: "Empty means the leader's."},
+    {name: "role", label: "Role", options: roles.map((role) => [role, role])},
+  ];
+  const title = `Invite a ${kind}`;
+  const text = `You get a command to run ${kind === "user" ? "as that person" : "on the new machine, as root"}.`;
+  return askButton(title, {title, text, fields, verb: "Invite"}, async (values) => {
+    /** @type {Wire.InviteReply} */
+    const {token, invitation} = await send("POST", "invitations", values);
+    showSecret("Command", `${kind === "user" ? "godwit" : "godwitd"} join ${token}`, invitation?.expiresUnixSeconds);
+  });
+}
+
 /** @param {Wire.User} user */
 function userAction({name, state}) {
   /** @param {boolean} enable */
@@ -49,6 +80,7 @@ export function users() {
   return {
     title: "Users",
     note: "People who have logged in or made a token.",
+    actions: isAdmin() && inviteButton("user"),
     body: loaded(read("users", {}, freshness), (reply) => tableCard("All users", columns, reply.users, nothing)),
   };
 }
@@ -71,12 +103,7 @@ function newTokenButton() {
     async ({name, role, lifetime}) => {
       /** @type {Wire.TokenReply} */
       const {secret = "", token} = await send("POST", "tokens", {name, role, lifetimeSeconds: parseDuration(lifetime)});
-      show("Copy the token now", [
-        h("p.muted", null, "It is not shown again. It expires ", moment(token?.expiresUnixSeconds), "."),
-        input({name: "secret", label: "Token", value: secret}, {readonly: true}),
-        navigator.clipboard &&
-          button("Copy", () => navigator.clipboard.writeText(secret).then(() => toast("The token is copied."))),
-      ]);
+      showSecret("Token", secret, token?.expiresUnixSeconds);
     },
   );
 }

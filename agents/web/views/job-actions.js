@@ -1,12 +1,17 @@
-// The buttons of one job.
+// The buttons of jobs.
 
-import {path, send} from "../api.js";
-import {actButton, askButton} from "../dialog.js";
-import {duration, parseBytes, parseDuration} from "../format.js";
+import {asProblem, downloadAddress, mayChange, path, send, stream, timeout} from "../api.js";
+import {actButton, askButton, show} from "../dialog.js";
+import {h} from "../dom.js";
+import {count, decoded, duration, parseBytes, parseDuration} from "../format.js";
+import {printable} from "../log.js";
 import {button, menu} from "../parts.js";
 import {address} from "../route.js";
+import {download} from "../table.js";
 import {hasEnded} from "./job-parts.js";
 import {editAsNew} from "./submit.js";
+
+const outputLimit = 64 << 10;
 
 /**
  * @param {Wire.JobSteerReply} reply
@@ -50,6 +55,75 @@ function changeButton(job) {
     if (!changes.length) return;
     return steered(await send("PATCH", path`jobs/${job.id}`, Object.fromEntries(changes)), `${job.name} is changed.`);
   });
+}
+
+/** @param {Wire.JobSummary} job */
+function commandButton({id, name}) {
+  const fields = [
+    {name: "line", label: "Command", required: true, hint: "For example: ls -l /tmp. No shell reads it."},
+  ];
+  const question = {
+    title: `Run a command in ${name}`,
+    text: "It gets no input, and may take a minute.",
+    fields,
+    verb: "Run",
+  };
+  return askButton("Run a command", question, async ({line}) => {
+    const command = [...line.matchAll(/"([^"]*)"|'([^']*)'|\S+/g)].map(
+      ([word, double, single]) => double ?? single ?? word,
+    );
+    let [output, end] = ["", "It has not ended within a minute."];
+    /** @param {Wire.PortConnectReply} reply */
+    const receive = ({data = "", errorData = "", isLast, exitCode = 0}) => {
+      output = (output + atob(data) + atob(errorData)).slice(-outputLimit);
+      if (isLast) end = `Exit code ${exitCode}`;
+    };
+    const signal = timeout(60);
+    const options = {method: "POST", headers: {"Content-Type": "application/json"}, body: JSON.stringify({command})};
+    await stream(path`jobs/${id}/exec`, signal, receive, options).catch((error) => {
+      if (!signal.aborted) throw error;
+    });
+    show(line, [
+      h("pre", {tabindex: 0}, decoded(output).split("\n").map(printable).join("\n")),
+      h("p.muted", null, end),
+    ]);
+  });
+}
+
+/** @param {Wire.JobSummary} job */
+function filesButton({id, name}) {
+  const fields = [{name: "folder", label: "Folder in the container", required: true}];
+  const question = {title: `Download files of ${name}`, text: "The container must have tar.", fields, verb: "Download"};
+  return askButton("Download files", question, async (values) =>
+    download(downloadAddress(path`jobs/${id}/files`, values)),
+  );
+}
+
+/**
+ * Buttons that act on several jobs: on those that were listed when the user pressed one.
+ * @param {Wire.JobSummary[]} listed
+ */
+export function listActions(listed) {
+  const jobs = listed.filter(
+    (job) => mayChange(job) && !hasEnded(job) && !["service", "function"].includes(job.kind ?? ""),
+  );
+  const text = jobs.map((job) => job.name).join(", ");
+  const buttons = ["Hold", "Release", "Pause", "Resume", "Cancel"].map((verb) => {
+    const label = `${verb} ${count(jobs.length, "job")}`;
+    return askButton(label, {title: `${label}?`, text, danger: verb === "Cancel"}, async () => {
+      const refusals = [];
+      for (const {id} of jobs) {
+        try {
+          await send("POST", path`jobs/${id}/${verb.toLowerCase()}`);
+        } catch (error) {
+          refusals.push(asProblem(error).message);
+        }
+      }
+      if (refusals.length) throw new Error(`${refusals.length} of ${jobs.length} were not changed: ${refusals[0]}`);
+      return `Done for ${count(jobs.length, "job")}.`;
+    });
+  });
+  return jobs.length > 1 && menu(buttons, "All listed");
 }
 
 /** @param {Wire.JobShowReply} reply */
@@ -152,7 +226,7 @@ export function jobActions({job = {}, specificationJson = "", checkpoints}) {
     state === "suspended" && restore,
     menu([
       !halt && state === "running" && steer("Pause", "being paused"),
-      hasContainer && resize,
+      hasContainer && [resize, commandButton(job), filesButton(job)],
       hasContainer && checkpoints && restore,
       counts?.failed && !counts.nextTurnUnixSeconds && restart,
       changeButton(job),

@@ -218,7 +218,7 @@ function checkpointColumns(job) {
       const receive = (reply) => {
         holders = reply.holders ?? [];
       };
-      await stream(`${resource}/verify`, timeout(3600), receive, "POST");
+      await stream(`${resource}/verify`, timeout(3600), receive, {method: "POST"});
       const bad = holders.filter(({state}) => state !== "good");
       if (bad.length) throw new Error(bad.map(({node, state, problem}) => `${node}: ${problem ?? state}`).join(" "));
       return `Checkpoint ${generation} is intact on ${count(holders.length, "node")}.`;

@@ -8,6 +8,7 @@ import {read} from "../live.js";
 import {card, empty, loaded} from "../parts.js";
 import {address, route, setQuery} from "../route.js";
 import {allPages, csvButton, filters, pager, table} from "../table.js";
+import {listActions} from "./job-actions.js";
 import {column, jobLink} from "./job-parts.js";
 
 const unfoldedCount = 10;
@@ -93,23 +94,21 @@ export function jobList(title, parent) {
         ]),
     {name: "node", label: "Node"},
   ];
-  const list = loaded(
-    read("jobs", {...query, pageToken: page}, freshness),
-    (/** @type {Wire.JobSearchReply} */ reply) => {
-      if (reply.jobs) return [table(title, columns, unfold(reply.jobs, opened), sort), pager(reply.nextPageToken)];
-      if (name || user || account || node || state || page) {
-        return [empty("No job matches", "Change or clear the filters."), pager(reply.nextPageToken)];
-      }
-      if (parent) return empty("None so far");
-      const action = maySubmit() && h("a.button.primary", {href: address("submit")}, "Submit a job");
-      return empty("No jobs yet", "Submit a job file here, or with 'godwit job submit FILE'.", action);
-    },
-  );
+  const found = read("jobs", {...query, pageToken: page}, freshness);
+  const list = loaded(found, (/** @type {Wire.JobSearchReply} */ reply) => {
+    if (reply.jobs) return [table(title, columns, unfold(reply.jobs, opened), sort), pager(reply.nextPageToken)];
+    if (name || user || account || node || state || page) {
+      return [empty("No job matches", "Change or clear the filters."), pager(reply.nextPageToken)];
+    }
+    if (parent) return empty("None so far");
+    const action = maySubmit() && h("a.button.primary", {href: address("submit")}, "Submit a job");
+    return empty("No jobs yet", "Submit a job file here, or with 'godwit job submit FILE'.", action);
+  });
   const id = {title: "ID", cell: (/** @type {Row} */ job) => job.id};
   return card(
     title,
     [filters(fields), list],
-    csvButton(title, [...columns, id], () => allPages("jobs", query, "jobs")),
+    [listActions(found.data?.jobs ?? []), csvButton(title, [...columns, id], () => allPages("jobs", query, "jobs"))],
   );
 }
 

@@ -33,7 +33,23 @@ function spending(one, amount = 0, budget) {
 }
 
 /** @param {Wire.MachineClass} one */
-function classActions({name, isPaused}) {
+function classActions({name, isPaused, minimum, maximum, dayBudget, monthBudget}) {
+  const limits = [
+    {name: "minimum", label: "At least so many machines", value: minimum ?? 0, required: true},
+    {name: "maximum", label: "At most", value: maximum ?? 0, required: true},
+    {name: "dayBudget", label: "Budget per day", value: dayBudget},
+    {name: "monthBudget", label: "Budget per month", value: monthBudget},
+  ].map((field) => ({...field, type: "number", min: 0}));
+  const change = askButton(
+    "Change",
+    {title: `Change ${name}`, fields: limits, verb: "Save", style: "quiet"},
+    async (values) => {
+      // A negative number removes a budget.
+      const settings = Object.fromEntries(limits.map((field) => [field.name, Number(values[field.name] || -1)]));
+      await send("PUT", path`machine-classes/${name}`, {settings});
+      return `Class ${name} is changed.`;
+    },
+  );
   /**
    * @param {string} verb
    * @param {string} result
@@ -42,6 +58,7 @@ function classActions({name, isPaused}) {
   const post = (verb, result, body) => send("POST", path`machine-classes/${name}/${verb}`, body).then(() => result);
   const fields = [{name: "count", label: "Machines", type: "number", min: 1, value: 1, required: true}];
   return [
+    change,
     askButton("Start", {title: `Start machines of ${name}`, fields, style: "quiet"}, (values) =>
       post("start", "The machines are being started.", values),
     ),

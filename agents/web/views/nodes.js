@@ -21,6 +21,7 @@ import {logCard} from "../log.js";
 import {badge, card, empty, facts, gauge, link, loaded, menu, meter, notice, tabs, tile, tiles} from "../parts.js";
 import {address} from "../route.js";
 import {filters, tableCard} from "../table.js";
+import {inviteButton} from "./access.js";
 import {column} from "./job-parts.js";
 
 const freshness = {topics: ["nodes"], seconds: 10};
@@ -72,7 +73,8 @@ export function nodes({query: {find = "", state}}) {
     `${node.name} ${node.site} ${labelText(node.labels)}`.toLowerCase().includes(find.toLowerCase());
   return {
     title: "Nodes",
-    note: message("Add a machine with 'godwit node invite'."),
+    note: "The machines that run an agent. The pale part of a bar is allocated, but not used.",
+    actions: isAdmin() && inviteButton("node"),
     body: [
       filters([
         {name: "find", label: "Name, site or label"},
