@@ -127,9 +127,8 @@ struct SharesTests {
                 ("root", "update", "jobs: 'runs' longest_run_seconds: 90", "done"),
                 ("ada", "update", "jobs: 'many' priority: -2", "done"),
             ] { try await control.say(user, .jobSteer, "verb: '\(verb)' \(more)", words) }
-            let tasks = try await ["many[1]", "many[17]", "many[50]"].map {
-                [state = await control.bench.replica.state] in try state.resolve($0)
-            }
+            let state = await control.bench.replica.state
+            let tasks = try ["many[1]", "many[17]", "many[50]"].map { try state.resolve($0) }
             #expect(tasks.allSatisfy { $0.isOnHold && $0.specification.terms.priority == -2 })
         }
     }
