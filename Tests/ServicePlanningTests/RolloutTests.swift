@@ -163,6 +163,14 @@ struct RolloutTests {
         #expect(world.instances.map(\.isAsleep) == [true])
     }
 
+    @Test func `A service that nothing could wake keeps one instance`() {
+        var world = ServiceWorld(instances: .range(minimum: 0, maximum: 1))
+        (world.settings.routes, world.hasTraffic) = ([], false)
+        world.apply()
+        world.run(30)
+        #expect(world.serving == [1])
+    }
+
     @Test func `An instance without a route is stopped when its connections have closed, or at the timeout`() {
         var world = ServiceWorld(instances: .range(minimum: 1, maximum: 1))
         (world.settings.routes, world.directConnections) = ([], 1)

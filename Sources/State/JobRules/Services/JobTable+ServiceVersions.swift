@@ -166,12 +166,6 @@ extension ServiceSettings {
                 "A service has 0 to \(ServiceStatus.instanceLimit) instances, and its minimum is at most its maximum."
             )
         }
-        guard minimum > 0 || maximum == 0 || !routes.isEmpty else {
-            throw Refusal(
-                .invalid,
-                "A minimum of 0 instances needs a `route`: only a request through it wakes the service."
-            )
-        }
     }
 }
 
