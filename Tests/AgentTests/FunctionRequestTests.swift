@@ -79,6 +79,14 @@ struct FunctionRequestTests {
             let entry = try #require(try await agent.ask(.functionList, .init(), as: bo).functions.first)
             #expect(entry.mayCall && !entry.mayManage && !entry.hasCounts && entry.parameters.map(\.name) == ["YEAR"])
             #expect(try await agent.ask(.functionList, .init(), as: eve).functions.isEmpty)
+            let auditor = PlantedWork.user("eve", .read)
+            #expect(try await agent.ask(.functionList, .init(), as: auditor).functions.map(\.mayCall) == [false])
+            #expect(try await agent.ask(.functionCallList, list, as: auditor).calls.map(\.id) == [id])
+            // To see a function is no right to call it.
+            _ = try await agent.ask(.accessGates, .with { ($0.gates, $0.open) = (["privacy"], true) })
+            let refusal = await failure { _ = try await agent.ask(.functionCall, call(["YEAR": "2020"]), as: eve) }
+            #expect(refusal?.code == .forbidden)
+            _ = try await agent.ask(.accessGates, .with { $0.gates = ["privacy"] })
             #expect(await failure { _ = try await agent.ask(.functionCall, call([:]), as: eve) }?.code == .notFound)
             let removal = WireFunctionChangeRequest.with { ($0.function, $0.action) = ("report", "remove") }
             #expect(await failure { _ = try await agent.ask(.functionChange, removal, as: bo) }?.code == .forbidden)

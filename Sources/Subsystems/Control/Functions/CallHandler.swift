@@ -29,6 +29,9 @@ struct CallHandler: Sendable {
             throw RPCFailure(.invalid, "an idempotency key has at most 64 characters")
         }
         let function = try await replica.state.function(request.function, for: call)
+        guard call.mayCall(function, in: await replica.state) else {
+            throw RPCFailure(.forbidden, "you may not call this function; its owner can add your account to `callers`")
+        }
         var generator = SystemRandomNumberGenerator()
         let id = JobID.random(using: &generator)
         let given = request.idempotencyKey.isEmpty ? id.rawValue : request.idempotencyKey
@@ -142,7 +145,7 @@ struct CallHandler: Sendable {
         if let (name, index) = splitIndex(request.call) {
             id = try await replica.state.function(name, for: call).id.child(index)
         }
-        guard let record = try await replica.job(id), Self.shows(record, to: call) else {
+        guard let record = try await replica.job(id), Self.shows(record, to: call, await replica.visibility) else {
             throw RPCFailure(
                 .notFound,
                 "there is no call \(quoted(request.call)); `godwit function show NAME` lists the calls of a function"
@@ -158,7 +161,8 @@ struct CallHandler: Sendable {
             request.onlyFailed
             ? state.callsForRetry(of: id)
             : Array(state.jobs(in: .children(of: id))) + state.jobs(in: .endedCalls(of: id))
-        let shown = all.filter { Self.shows($0, to: call) }
+        let viewer = await replica.visibility
+        let shown = all.filter { Self.shows($0, to: call, viewer) }
         var (reply, byteCount, decrypts) = (WireFunctionCallListReply(), 0, true)
         reply.total = UInt32(shown.count)
         let newest = shown.indices.sorted { shown[$0].index ?? 0 > shown[$1].index ?? 0 }
@@ -174,8 +178,8 @@ struct CallHandler: Sendable {
         return reply
     }
 
-    private static func shows(_ record: JobRecord, to call: RPCCall) -> Bool {
-        record.call != nil && call.manages(record) || record.isCall(visibleTo: call.user)
+    private static func shows(_ record: JobRecord, to call: RPCCall, _ viewer: Visibility) -> Bool {
+        record.call != nil && call.peer.node == nil && viewer.includes(record) || record.isCall(visibleTo: call.user)
     }
 
     /// The specification with the names of its files; nil for a user who may not see them, and for an archived call.

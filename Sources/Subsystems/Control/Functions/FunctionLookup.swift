@@ -1,3 +1,4 @@
+import Peers
 import ClusterState
 import JobModel
 import TLS
@@ -5,10 +6,11 @@ import Transport
 
 // Which functions a request may see; a hidden one answers as a missing one.
 extension ClusterState {
-    /// Those that the user owns or may call; all for an administrator.
+    /// Those that the user may call, or sees as privacy allows.
     func functions(for call: RPCCall) -> [JobRecord] {
         guard call.peer.node == nil else { return [] }
-        return jobs(in: .functions).filter { call.manages($0) || mayCall($0, as: call.user) }
+        let viewer = visibility(for: call.peer.viewer)
+        return jobs(in: .functions).filter { viewer.includes($0) || mayCall($0, as: call.user) }
     }
 
     /// Finds one by its ID, by `OWNER/NAME` or by its name; the user's own comes first.
@@ -44,6 +46,11 @@ extension ClusterState {
 }
 
 extension RPCCall {
+    /// Whether it may call a function.
+    func mayCall(_ function: JobRecord, in state: ClusterState) -> Bool {
+        peer.right != .read && (manages(function) || state.mayCall(function, as: user))
+    }
+
     /// Whether it comes from an administrator, or from the owner of a function or a call.
     func manages(_ job: JobRecord) -> Bool { peer.node == nil && (peer.right == .admin || user == job.submitter) }
 }

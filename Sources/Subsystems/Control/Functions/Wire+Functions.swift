@@ -16,7 +16,7 @@ extension JobRecord {
         wire.parameters = settings.parameters.map(\.wire)
         wire.samples = (specification.files.samples ?? []).map(\.target)
         (wire.isWarm, wire.mayCall, wire.mayManage) = (
-            specification.isWarm, call.peer.right != .read, call.manages(self)
+            specification.isWarm, call.mayCall(self, in: cluster), call.manages(self)
         )
         wire.state = state.isFinal || request != nil ? "removing" : isOnHold ? "paused" : "active"
         guard wire.mayManage else { return wire }
