@@ -57,6 +57,10 @@ CURLcode godwit_curl_set_watcher(CURL *handle, curl_xferinfo_callback watcher) {
     return loaded_curl_easy_setopt(handle, CURLOPT_XFERINFOFUNCTION, watcher);
 }
 
+CURLcode godwit_curl_set_guard(CURL *handle, curl_prereq_callback guard) {
+    return loaded_curl_easy_setopt(handle, CURLOPT_PREREQFUNCTION, guard);
+}
+
 long godwit_curl_status(CURL *handle) {
     long status = 0;
     loaded_curl_easy_getinfo(handle, CURLINFO_RESPONSE_CODE, &status);

@@ -5,13 +5,19 @@ extension ClusterState {
     /// Problems whose messages are about nodes and never name a job; any other is shown only by its code.
     private static let publicProblems: Set<Reason.Code> = [
         .replicaStopped, .snapshotTooLarge, .prerequisiteMissing, .tooFewVoters, .ownCertificateExpiring, .peerRefused,
-        .siteProblem, .networkProblem, .autoscalingProblem, .outputKept, .storageFailed, .moreProblems,
+        .siteProblem, .networkProblem, .autoscalingProblem, .outputKept, .noUserNamespaces, .storageFailed,
+        .moreProblems,
     ]
 
     /// Audit entries that are about nodes and never name a job.
     private static let publicEvents: Set<Reason.Code> = [
         .nodeRegistered, .nodeCordoned, .nodeDraining, .nodeUncordoned, .leaderElected,
     ]
+
+    /// The node itself, link-local addresses, and the IPv6 address of EC2's metadata service.
+    private static let localNetworks = [
+        "0.0.0.0/8", "127.0.0.0/8", "169.254.0.0/16", "::/127", "fe80::/10", "fd00:ec2::/32",
+    ].compactMap { IPPrefix($0) }
 
     /// Whose work a viewer may see.
     package func visibility(for viewer: Viewer) -> Visibility {
@@ -38,6 +44,31 @@ extension ClusterState {
         return entry.reason.map { Self.publicEvents.contains($0.code) } == true
     }
 
+    /// Why a node may not download a job's file from an IP address; nil if it may.
+    ///
+    /// The node reaches what an isolated container must not: nodes' own services, metadata and other containers.
+    package func refusal(ofDownloadFrom text: String, port: UInt16, for job: JobRecord, on node: NodeID) -> String? {
+        guard job.specification.isIsolated else { return nil }
+        // An IPv6 socket can connect to an IPv4 address.
+        guard let address = IPAddress(String(text.trimmingPrefix("::ffff:"))) else {
+            return "an isolated job may not download from \(text)"
+        }
+        let ofCluster = network.settings.map { [IPPrefix($0.range), $0.range6] } ?? []
+        let isOfNode = nodes.contains {
+            $0.address.hasPrefix("\(address):") || $0.address.hasPrefix("[\(address)]:")
+                || network.attachment(of: $0.node)?.report.underlay == address
+        }
+        guard isOfNode || (Self.localNetworks + ofCluster).contains(where: { $0.contains(address) }) else { return nil }
+        guard let ipv4 = address.ipv4 else { return "an isolated job may not download from \(address); use IPv4" }
+        if access.openAddresses.contains(where: { $0.covers(ipv4, port: port, from: node) }) { return nil }
+        if jobs(in: .addressed).contains(where: { $0.address?.address == ipv4 && $0.shareAccount == job.shareAccount })
+        {
+            return nil
+        }
+        return "an isolated job may not download from \(address), which is link-local or belongs to a node or a "
+            + "container; an administrator allows it with `godwit access addresses add \(address):\(port)`"
+    }
+
     /// Problems as a viewer may see them; those of hidden jobs are only counted.
     package func problems(_ all: [Problem], for viewer: Visibility) -> [Problem] {
         guard viewer.isRestricted else { return all }
@@ -54,4 +85,9 @@ extension ClusterState {
             "Jobs of other users have \(count) problem\(count == 1 ? "" : "s"); an administrator can see which."
         return shown + [Problem(Reason(.jobProblem, numbers: ["problems": Double(count)]), message: message)]
     }
+}
+
+extension Reason.Code {
+    /// A node runs isolated containers without a user namespace.
+    package static let noUserNamespaces = Self(rawValue: "noUserNamespaces")
 }

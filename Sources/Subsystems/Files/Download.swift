@@ -9,6 +9,8 @@ struct Download: Sendable {
     let store: FileStore
     let http: any HTTPClient
     let persistence: Persistence
+    /// See `HTTPRequest.refusal`.
+    var refusal: (@Sendable (String, UInt16) -> String?)?
 
     /// What one answer has come to.
     private struct Arrival {
@@ -58,6 +60,7 @@ struct Download: Sendable {
         _ progress: Progress
     ) async throws -> Bool {
         var request = plain
+        request.refusal = refusal
         // Without a version, the rest could be that of another file.
         let version = entry[note: "version"] ?? ""
         let offset = version.isEmpty ? 0 : entry.partSize

@@ -97,7 +97,7 @@ extension FileService {
             fileName += ".zip"
         }
         let scratch = FileStore(folder: folder, limit: .zero)
-        let download = Download(store: scratch, http: http, persistence: persistence)
+        let download = await self.download(into: scratch, for: job)
         let digest = try await download.fetch(name, for: job.submitter, expecting: nil, progress) { request }
         return LocalInput(name: fileName, path: scratch.entry(digest, of: job.submitter).content)
     }

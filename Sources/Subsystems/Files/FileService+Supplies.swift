@@ -185,7 +185,7 @@ extension FileService: JobSupplier {
     }
 
     private func download(_ input: InputFile, of job: JobRecord, _ progress: Progress) async throws -> FileStore.Entry {
-        let download = Download(store: store, http: http, persistence: persistence)
+        let download = await self.download(into: store, for: job)
         let name = "\(input.login ?? "") \(input.source)"
         let digest = try await download.fetch(name, for: job.submitter, expecting: input.digest, progress) {
             let login = if let name = input.login { try await secret(name, of: job) } else { [UInt8]?.none }
@@ -199,6 +199,14 @@ extension FileService: JobSupplier {
             return request
         }
         return store.entry(digest, of: job.submitter)
+    }
+
+    /// Downloads for a job, from the addresses that it may use.
+    func download(into store: FileStore, for job: JobRecord) async -> Download {
+        let state = await replica.state
+        return Download(store: store, http: http, persistence: persistence) { [node] in
+            state.refusal(ofDownloadFrom: $0, port: $1, for: job, on: node)
+        }
     }
 
     /// Tells a job how far one of its files has come, and names that in what goes wrong.

@@ -8,6 +8,7 @@ final class CurlTransfer {
     private var answer = HTTPAnswer(status: 0)
     private var receivedBytes = 0
     private var request: HTTPRequest?
+    private var refusal: String?
 
     init(limitBytes: Int, isAbandoned: @escaping () -> Bool) {
         (self.limitBytes, self.isAbandoned) = (limitBytes, isAbandoned)
@@ -37,6 +38,7 @@ final class CurlTransfer {
             unsafe godwit_curl_set_pointer(handle, CURLOPT_HTTPHEADER, headers) == CURLE_OK
         else { throw HTTPError(.refused, "this libcurl lacks what is needed; install 7.85 or newer, with TLS") }
         let code = unsafe godwit_curl_perform(handle)
+        if let refusal { throw HTTPError(.refused, refusal) }
         guard code == CURLE_OK else { throw failure(code, request) }
         answer.status = unsafe godwit_curl_status(handle)
         return answer
@@ -108,10 +110,19 @@ final class CurlTransfer {
         let watcher = unsafe godwit_curl_set_watcher(handle) { context, _, _, _, _ in
             unsafe CurlTransfer.at(context)?.isAbandoned() == false ? 0 : 1
         }
-        return [body, header, source, watcher].allSatisfy { $0 == CURLE_OK }
-            && [CURLOPT_WRITEDATA, CURLOPT_HEADERDATA, CURLOPT_READDATA, CURLOPT_XFERINFODATA].allSatisfy {
-                unsafe godwit_curl_set_pointer(handle, $0, context) == CURLE_OK
+        // After the name is resolved, so that no name or redirect can lead around it.
+        let check = unsafe godwit_curl_set_guard(handle) { context, address, _, port, _ in
+            guard let transfer = unsafe CurlTransfer.at(context), let address = unsafe address else {
+                return CURL_PREREQFUNC_ABORT
             }
+            transfer.refusal = transfer.request?.refusal?(unsafe String(cString: address), UInt16(clamping: port))
+            return transfer.refusal == nil ? CURL_PREREQFUNC_OK : CURL_PREREQFUNC_ABORT
+        }
+        return [body, header, source, watcher, check].allSatisfy { $0 == CURLE_OK }
+            && [CURLOPT_WRITEDATA, CURLOPT_HEADERDATA, CURLOPT_READDATA, CURLOPT_XFERINFODATA, CURLOPT_PREREQDATA]
+                .allSatisfy {
+                    unsafe godwit_curl_set_pointer(handle, $0, context) == CURLE_OK
+                }
     }
 
     private static func at(_ context: UnsafeMutableRawPointer?) -> CurlTransfer? {

@@ -19,4 +19,5 @@ CURLcode godwit_curl_set_text(CURL *handle, CURLoption option, const char *value
 CURLcode godwit_curl_set_pointer(CURL *handle, CURLoption option, void *value);
 CURLcode godwit_curl_set_receiver(CURL *handle, CURLoption option, curl_write_callback receiver);
 CURLcode godwit_curl_set_watcher(CURL *handle, curl_xferinfo_callback watcher);
+CURLcode godwit_curl_set_guard(CURL *handle, curl_prereq_callback guard);
 long godwit_curl_status(CURL *handle);

@@ -292,7 +292,10 @@ struct AccessAddressAdd: GodwitCommand {
     static let configuration = CommandConfiguration.ofCommand(
         commandName: "add",
         abstract: "Allow 'godwit forward' to connect to an address.",
-        discussion: "Applies to all users with the submit role. Requires the admin role. JSON: AccessReply."
+        discussion: """
+            Applies to all users with the submit role, and also lets isolated jobs download files from it. Requires \
+            the admin role. JSON: AccessReply.
+            """
     )
 
     @OptionGroup var address: OpenAddressArguments

@@ -46,7 +46,7 @@ package struct AgentProblems: Sendable {
         if state.access.isClosed(.privacy),
             let lack = node.capabilities.first(where: { $0.name == UserNamespace.capabilityName && !$0.isPresent })
         {
-            add(.prerequisiteMissing, "\(lack.cost) \(lack.remedy)")
+            add(.noUserNamespaces, "\(lack.cost) \(lack.remedy)")
         }
         if state.network.settings == nil, state.activeJobs.contains(where: \.specification.hasOnlyLoopback) {
             problems.append(
