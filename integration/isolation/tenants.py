@@ -10,6 +10,15 @@ from cluster import Cluster
 from expectations import eventually, expect
 
 PORT = 8080
+FIRST_ID = 0x7000_0000
+HERE, THERE = {"node": "north3"}, {"node": "north2"}
+
+
+def enrol(cluster: Cluster, user: str) -> None:
+    if not (identity := cluster.folder / f"{user}.pem").exists():
+        cluster.godwit(
+            "ca", "issue", "--folder", cluster.folder / "ca", "--user", user, "--role", "submit", "--out", identity
+        )
 
 
 def image(cluster: Cluster) -> str:
@@ -33,7 +42,8 @@ def document(cluster: Cluster, name: str, *command: object, **keys: Any) -> str:
 class Job:
     """A job of one user, by default a web server."""
 
-    def __init__(self, cluster: Cluster, user: str, name: str, *command: object, **keys: Any) -> None:
+    def __init__(self, cluster: Cluster, user: str, name: str, /, *command: object, **keys: Any) -> None:
+        enrol(cluster, user)
         self.cluster, self.user, self.name = cluster, user, name
         text = document(cluster, name, *command, **keys)
         self.id = json.loads(cluster.godwit("job", "submit", "-", "--output", "json", text=text, user=user))["id"]
@@ -81,3 +91,9 @@ class Job:
         folder = self.cluster.folder / summary["node"] / f"state/containers/{self.id}-{summary['incarnation']}"
         process = (folder / "init").read_text().split()[1]
         return int(Path(f"/proc/{process}/status").read_text().partition("Uid:")[2].split()[0])
+
+
+def expect_same_program(job: Job, token: str) -> None:
+    expect(job.answer()["token"] == token, "the program has begun anew")
+    expect(job.attempt("read", "/kept") == "written", "its file is lost")
+    expect(job.node_user() == FIRST_ID, "it has lost its user namespace")
