@@ -118,7 +118,7 @@ struct OSCARFunction {
     /// The URL of an input or output, and the secret for its provider; nil, with a remark, unless that speaks S3.
     private func storage(_ entry: Field) -> (url: DocumentNode, login: DocumentNode)? {
         let (kind, name) = (entry["storage_provider"]?.text ?? "minio").cut(at: ".")
-        guard ["minio", "s3"].contains(kind) else {
+        guard ["minio", "s3"].contains(kind.lowercased()) else {
             entry.remark(.files, "only MinIO and S3 are supported; it is left out")
             return nil
         }
@@ -128,7 +128,7 @@ struct OSCARFunction {
         }
         let content =
             "the provider's AWS_ENDPOINT_URL, AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY; the bucket must exist"
-        return draft.secret("\(kind).\(name ?? "default")", holding: content, for: entry).map {
+        return draft.secret("\(kind.lowercased()).\(name ?? "default")", holding: content, for: entry).map {
             (.text("s3://" + text.drop { $0 == "/" }, at: path.place), .text($0))
         }
     }

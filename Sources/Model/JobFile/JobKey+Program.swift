@@ -14,7 +14,7 @@ extension JobKey {
             .help(
                 "the image to run: `python:3.12-slim` from a registry, `./folder` or `./image.tar` of a node or of the submitting machine"
             )
-            .custom(read: { $0.image($1) }, write: { $0.isWarm ? nil : $0.imageDocument }),
+            .custom(read: { $0.image($1) }, write: { $0.imageDocument }),
         JobKey("image.ociLayout", "path of a folder")
             .help("an OCI image layout; short form: `./folder` or `./folder:tag`"),
         JobKey("image.ociArchive", "path of a tar")

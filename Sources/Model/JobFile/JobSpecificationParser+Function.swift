@@ -9,7 +9,7 @@ extension JobSpecificationParser {
     ]
 
     /// Keys that describe a container, which a warm function does not have.
-    private static let containerKeys = [
+    static let containerKeys = [
         "image", "command", "arguments", "env", "envFile", "mounts", "files", "secrets", "resources", "network",
         "workingDirectory", "user", "stdin", "batch", "checkpoint",
     ]
