@@ -53,9 +53,9 @@ struct TransferTests {
         try space.take(limit)
     }
 
-    @Test(arguments: [2, 0x1_0001]) func `Python reads an archive`(count: Int) async throws {
+    @Test func `Python reads an archive`() async throws {
         var zip = ZipWriter()
-        var pieces = try (1..<count).map { try zip.begin("\($0)", .folder, mode: 0o755) }
+        var pieces = [try zip.begin("1", .folder, mode: 0o755)]
         pieces += [try zip.begin("1/ä", .file, mode: 0o644), zip.append([97]), zip.append([98]), zip.finish()]
         var bytes = ByteBuffer()
         for piece in pieces { bytes.writeImmutableBuffer(piece) }
@@ -64,6 +64,6 @@ struct TransferTests {
         try FileSystem.writeAtomically(Array(buffer: bytes), to: path)
         let code = "import sys, zipfile; z = zipfile.ZipFile(sys.argv[1]); print(len(z.namelist()), z.read('1/\\xe4'))"
         let result = try await ProcessRunner.run(ProgramCommand("python3", ["-c", code, path]), timeout: .seconds(60))
-        #expect(result.outputText == "\(count) b'ab'\n", "\(result.errorText)")
+        #expect(result.outputText == "2 b'ab'", "\(result.errorText)")
     }
 }

@@ -197,7 +197,8 @@ def life_of_a_job(cluster: Cluster) -> None:
         cluster.jobs.append("long")
         api.ask("POST", "jobs", status=201, **form(document, {"folder/in/a": b"<b>inside\r\n--edg\n"}))
         with api.open("GET", "events?logs=long") as response:
-            next(name for name, _ in events(response) if name == "log")
+            name, data = next(event for event in events(response) if event[0] != "change")
+        expect(name == "log", f"the stream brought {name}, not the log: {data}")
         await_state(api, "long", "running")
         eventually("the log", lambda: b"<b>inside" in api.request("GET", "jobs/long/log").body)
         with api.open("POST", "jobs/long/exec", {"command": ["/show", "/large"]}) as response:

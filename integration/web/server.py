@@ -6,6 +6,7 @@ import json
 import socket
 import ssl
 import subprocess
+import time
 import urllib.parse
 from collections.abc import Iterator
 from dataclasses import dataclass, field
@@ -13,7 +14,7 @@ from pathlib import Path
 from typing import Any
 
 from cluster import Cluster
-from expectations import eventually, expect
+from expectations import Late, eventually, expect
 
 PAGES = Path(__file__).resolve().parent.parent.parent / "agents/web"
 
@@ -82,8 +83,11 @@ class Client:
 def events(response: http.client.HTTPResponse) -> Iterator[tuple[str, dict[str, Any]]]:
     """The names and data of server-sent events."""
     expect(response.status == 200, f"the stream has status {response.status}")
-    name = "message"
+    name, end = "message", time.monotonic() + 45
     for line in response:
+        # Comments keep the socket's own timeout from ever passing.
+        if time.monotonic() > end:
+            raise Late("the stream did not bring what was awaited")
         if line.startswith(b"event: "):
             name = line[7:].decode().strip()
         elif line.startswith(b"data: "):
