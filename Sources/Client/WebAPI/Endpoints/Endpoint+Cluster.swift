@@ -55,8 +55,11 @@ extension Endpoint {
             if !Task.isCancelled { try await events.send(json: end, as: "logEnd") }
         }
         return .events { events in
-            async let _ = followLog(events)
-            try await agent.forEach(.changes, .init()) { try await events.send($0, as: "change") }
+            try await withThrowingTaskGroup { group in
+                group.addTask { try await followLog(events) }
+                defer { group.cancelAll() }
+                try await agent.forEach(.changes, .init()) { try await events.send($0, as: "change") }
+            }
             throw RPCFailure(.unavailable, "the agent has ended the stream; connect again")
         }
     }
