@@ -104,7 +104,7 @@ def leaving(cluster: Cluster) -> None:
     configure(cluster, "--membership-for", "30d")
     come_back()
 
-    cluster.godwit("user", "disable", "ada")
+    cluster.godwit("user", "disable", "ada", "--force")
     eventually("the refusal of a certificate", lambda: cluster.godwit("status", user="ada", status=6))
     cluster.godwit("user", "enable", "ada")
     eventually("its return", lambda: cluster.godwit("job", "list", user="ada"))
@@ -116,6 +116,7 @@ def outages(cluster: Cluster) -> None:
     di.log_in("--browser")
     di.provider.rotate_key()
     di.log_in("--browser")
+    eventually("three voters", lambda: "3 of 3" in cluster.godwit("status"))
     leader = cluster.leader()
     leader.kill()
     eventually("a token from the next leader", lambda: di.godwit("token", "create"))

@@ -250,7 +250,16 @@ package final class TLSHandler: ChannelDuplexHandler {
         let code = ERR_get_error()
         let verification = unsafe SSL_get_verify_result(ssl)
         if godwit_error_reason(code) == SSL_R_CERTIFICATE_VERIFY_FAILED, verification != Int(X509_V_OK) {
-            let subject = refusedCertificate?.subject ?? "not shown"
+            let refused = refusedCertificate
+            let subject = refused?.subject ?? "not shown"
+            if context?.role != .client, let refused, refused.isSelfIssued, !refused.isAuthority,
+                (try? refused.identity.right) != nil
+            {
+                return TLSError(
+                    .authorityUnknown,
+                    "the login or token of the client (\(subject)) is unknown or has ended"
+                )
+            }
             return TLSError.verification(verification, of: peerName, subject: subject)
         }
         let error = TLSError.handshake(code, peer: peerName)

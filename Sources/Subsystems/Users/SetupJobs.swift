@@ -18,9 +18,12 @@ struct SetupJobs: Sendable {
     /// Throws what is wrong with the job file.
     func check(_ job: LoginProvider.SetupJob) async throws {
         // As it is written first, so that problems name the administrator's lines.
-        let example = try Self.document(job.text, name: "setup", environment: [])
-        for text in [job.text, example] {
-            _ = try await ask(.jobPlan, .with { $0.document.content = Data(text.utf8) }, as: job.owner)
+        do {
+            for text in [job.text, try Self.document(job.text, name: "setup", environment: [])] {
+                _ = try await ask(.jobPlan, .with { $0.document.content = Data(text.utf8) }, as: job.owner)
+            }
+        } catch let failure as RPCFailure where !failure.problems.isEmpty {
+            throw RPCFailure(.invalid, "the set-up job: " + failure.problems.map(\.description).joined(separator: "; "))
         }
     }
 
