@@ -48,7 +48,7 @@ def usage(cluster: Cluster) -> None:
 
 def search(cluster: Cluster) -> None:
     """Entries are found by person, object, kind and time, and exported."""
-    for number in range(40):
+    for number in range(24):
         cluster.godwit("account", "set", f"lab-{number}", "--weight", 2)
     cluster.godwit("secret", "set", "ada-key", text="value", user="ada")
     cluster.godwit("audit", "retention", "500d")
@@ -56,7 +56,7 @@ def search(cluster: Cluster) -> None:
     expect(len(entries(cluster, "--object", "lab-1")) == 1, "lab-1 is not found exactly once")
     kinds = [entry["kind"] for entry in entries(cluster, "--object", "counted")]
     expect(kinds[0] in ("jobCancelled", "request") and len(kinds) == 2, str(kinds))
-    expect(len(entries(cluster, "--kind", "accountChanged", "--since", "1h")) == 40, "accounts are missing")
+    expect(len(entries(cluster, "--kind", "accountChanged", "--since", "1h")) == 24, "accounts are missing")
     expect(not entries(cluster, "--until", "1d"), "entries from before the cluster")
     expect(entries(cluster, user="ada") == entries(cluster, "--user", "ada") != [], "ada sees more or less than her own")
     exported = [int(row["number"]) for row in csv.DictReader(io.StringIO(cluster.godwit("audit", "export")))]

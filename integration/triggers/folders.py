@@ -123,9 +123,9 @@ def permissions(cluster: Cluster) -> None:
         cluster.godwit("access", "paths", "add", path)
     cluster.godwit("access", "paths", "add", copier.results, "--writable")
 
-    expect("Permission denied" in copier.apply(status=1), "a folder of root was listed")
+    expect("Permission denied" in copier.apply(status=4), "a folder of root was listed")
     linked = Copier(cluster, "own", user="ada", folder=str(allowed / "link"))
-    expect("may not use" in linked.apply(status=1), "a link led out of the allowed path")
+    expect("may not use" in linked.apply(status=4), "a link led out of the allowed path")
     folder.chmod(0o755)
     with copier:
         copier.await_result("open", b"content")

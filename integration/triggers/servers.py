@@ -18,7 +18,7 @@ def versions(cluster: Cluster, store: Store, name: str) -> None:
     with contextlib.ExitStack() as stack:
         with store.running():
             cluster.godwit("secret", "set", name, text=store.login("wrong"))
-            expect("403" in copier.apply(status=1), "a wrong key was accepted")
+            expect("403" in copier.apply(status=4), "a wrong key was accepted")
             cluster.godwit("secret", "set", name, text=store.login())
             # More than a page, so that the wanted keys are on the second.
             store.s3("PUT", "/in/0-[1-1100].other")
@@ -61,7 +61,7 @@ def web_server(cluster: Cluster, name: str) -> Iterator[Server]:
     options += ["--ca", cluster.folder / "ca/ca.crt", "--agent", cluster.nodes[WORKER].address]
     (web.folder / "index.html").touch()
     with web.serving(cluster.programs.resolve() / "godwit-web", *options):
-        eventually("godwit-web", lambda: web.curl("/api/v1/openapi.json"))
+        eventually("godwit-web", lambda: web.curl("/", "--include"))
         yield web
 
 
@@ -112,7 +112,7 @@ def studies(cluster: Cluster) -> None:
     with contextlib.ExitStack() as stack:
         with orthanc.running(stable_age=3600):
             cluster.godwit("secret", "set", "orthanc", text=f"{KEY}:wrong")
-            expect("401" in copier.apply(status=1), "a wrong password was accepted")
+            expect("401" in copier.apply(status=4), "a wrong password was accepted")
             cluster.godwit("secret", "set", "orthanc", text=f"{KEY}:{SECRET}\n")
             stack.enter_context(copier)
             for study, image in ((1, 1), (2, 1), (1, 2), (2, 2)):

@@ -115,7 +115,7 @@ final class FolderSource: Sendable {
         } catch let error as SystemError {
             if error.code == E2BIG { throw ListingError.tooMany }
             let remedy = error.code == EACCES ? "; let the Unix user \(account?.description ?? "root") read it" : ""
-            throw ListingError("\(path) cannot be listed: \(error.reason)\(remedy)")
+            throw ListingError(error.reason + remedy)
         }
         walk.files.endListing()
         memory.withLock { [files = walk.files] memory in
