@@ -25,7 +25,7 @@ let scenarios: [any Scenario.Type] = [
     LeaseLoss.self,
     AuditAndUsage.self, RecordBenchmark.self, TriggerFolders.self, TriggerServers.self,
     BackupAndRestore.self, LogsAcrossRestart.self, GatewayInterfaces.self,
-    FunctionFolders.self, FunctionBurst.self,
+    FunctionFolders.self, FunctionsOfOSCAR.self, FunctionBurst.self,
     ServiceUpdates.self, ServiceFailures.self, ServiceFeatures.self, ServiceScaling.self,
     ServiceLatency.self, ServiceAutoscaling.self, ServiceBenchmark.self,
     FunctionCalls.self, FunctionModel.self, FunctionBenchmark.self, PageCostBenchmark.self, PageScaleBenchmark.self,

@@ -17,3 +17,13 @@ struct TriggerServers: ServiceScenario {
     static let nodes = TriggerFolders.nodes
     static let isLong = true
 }
+
+/// A function definition file of OSCAR, on a real MinIO.
+struct FunctionsOfOSCAR: ServiceScenario {
+    static let name = "FunctionsOfOSCAR"
+    static let promise = "an ordinary user applies OSCAR's file, its scripts run unchanged, and its services chain"
+    static let folder = "triggers"
+    static let module = "oscar"
+    static let nodes = TriggerFolders.nodes
+    static let isLong = true
+}
