@@ -46,7 +46,7 @@ struct MethodsTests {
         .clusterMembers, .clusterVoters, .sharesShow, .clusterEvents, .revocationList, .authorityList, .checkpointList,
         .checkpointShow, .accessShow, .siteList, .siteShow, .siteTrace, .networkShow,
         .siteRoutes, .siteLinks, .packetTrace, .jobSearch, .overview, .changes,
-        .tokenCreate, .tokenList, .tokenRevoke, .userShow,
+        .tokenCreate, .tokenList, .tokenRevoke, .userShow, .auditSearch, .usage,
     ]
     private static let forNewcomers: Set<WireMethod> = [.enrol, .sessionOpen, .loginOptions, .login]
     private static let forSubmitters = forReaders.union([
