@@ -148,7 +148,9 @@ struct RemedyTests {
     }
 
     /// Values and file names that have the form of a key.
-    private static let lookLikeKeys = ["everyNode", "shop.example.org", "https.crt", "https.key"]
+    private static let lookLikeKeys = [
+        "everyNode", "shop.example.org", "https.crt", "https.key", "byInput", "functions.oscar",
+    ]
 
     /// Whether the agent's configuration or a job document has the key.
     private static func isKey(_ path: String) -> Bool {

@@ -83,9 +83,9 @@ struct StatusHandler: Sendable {
         if !relaxed.isEmpty {
             let when =
                 state.objection(toVersion: open.map(\.since).max() ?? 0) == nil ? "" : " once all nodes are upgraded"
-            let setting = open == [.privacy] ? " privacy" : ""
+            let command = open == [.privacy] ? "`godwit access enforce privacy`" : "`godwit access enforce`"
             lines.append(
-                relaxed.joined(separator: " ") + " To prevent this, run `godwit access enforce\(setting)`\(when)."
+                relaxed.joined(separator: " ") + " To prevent this, run \(command)\(when)."
             )
         }
         for voter in voters where !state.access.mayVote(NodeID(rawValue: voter)) {
