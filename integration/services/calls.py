@@ -94,20 +94,24 @@ def containers(cluster: Cluster) -> None:
 
 
 def warm(cluster: Cluster) -> None:
-    """A warm call wakes its service on another node, outlasts the death of an instance, and reports an error."""
+    """A warm call wakes its service on another node."""
     server = model_server(cluster, "server", **SLEEPY)
-    parameters = [{"name": "WAIT", "default": "none"}]
-    function = Function(cluster, "warm", service="server", parameters=parameters)
+    function = Function(cluster, "warm", service="server")
     first = json.loads(function.call(2 << 20))
     expect(first["bytes"] == 2 << 20, f"the service has not got the file: {first}")
     await_sleep(server)
     function.drop(PRIVATE)
     expect(function.result(PRIVATE)["token"] == first["token"], "the service was not woken warm")
 
-    server.command("scale", 1, "--wait")
-    slow = Function(cluster, "slow", service="server", servicePath="/slow/5000")
+
+def warm_failures(cluster: Cluster) -> None:
+    """A warm call outlasts the death of an instance, gets its parameters, and reports an error of its service."""
+    server = model_server(cluster, "frail")
+    parameters = [{"name": "N", "default": "a b"}]
+    function = Function(cluster, "fails", service="frail")
+    slow = Function(cluster, "slow", service="frail", parameters=parameters, servicePath="/slow/5000")
     slow.drop("a")
-    eventually("the request", lambda: "/slow/5000 begins" in server.command("logs"))
+    eventually("the request", lambda: "/slow/5000?N=a%20b begins" in server.command("logs"))
     os.kill(processes_of(server.instances()[0])[0], signal.SIGKILL)
     expect(slow.result("a")["token"] != first["token"], "the call was not posted to the new instance")
 
@@ -130,4 +134,4 @@ def ordinary_user(cluster: Cluster) -> None:
     expect(second["token"] == first["token"], "her service was not woken warm")
 
 
-CHECKS = (network, containers, warm, ordinary_user)
+CHECKS = (network, containers, warm)

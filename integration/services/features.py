@@ -5,6 +5,7 @@ import shutil
 import subprocess
 import tarfile
 
+from calls import ordinary_user, warm_failures
 from client import Endpoint, Load, values
 from cluster import Cluster, Service, reachable
 from expectations import eventually, expect
@@ -200,4 +201,5 @@ CHECKS = (
     *(compose, kubernetes, marathon, nomad),
     *(plan, promote_after, paused, follow, dependents, pinned, every_node, secrets),
     *(proxy_protocol, command_checks, distant_clone, direct_request, cancelled_and_reserved, silent_ingress),
+    *(warm_failures, ordinary_user),
 )

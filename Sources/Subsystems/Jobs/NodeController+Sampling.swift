@@ -111,7 +111,7 @@ extension NodeController {
         guard let status = runner?.container, status.exit == nil else {
             // A container that is being made will want its share within milliseconds.
             let kind = runner?.operation?.kind
-            view.isRunning = kind == .start || kind == .restore || kind == .migrate
+            view.isRunning = kind == .start && !record.specification.isWarm || kind == .restore || kind == .migrate
             return view
         }
         view.isRunning =
