@@ -110,6 +110,7 @@ def warm_failures(cluster: Cluster) -> None:
     parameters = [{"name": "N", "default": "a b"}]
     function = Function(cluster, "fails", service="frail")
     slow = Function(cluster, "slow", service="frail", parameters=parameters, servicePath="/slow/5000")
+    first = json.loads(function.call(1))
     slow.drop("a")
     eventually("the request", lambda: "/slow/5000?N=a%20b begins" in server.command("logs"))
     os.kill(processes_of(server.instances()[0])[0], signal.SIGKILL)

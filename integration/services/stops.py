@@ -22,16 +22,17 @@ def direct_request(cluster: Cluster) -> None:
 
 def cancelled_and_reserved(cluster: Cluster) -> None:
     """Neither `job cancel` nor a reservation cuts a request of an instance that cannot migrate."""
-    fixed = cluster.service("fixed", checkpoint={"recovery": "fail"}).begin()
+    fixed = cluster.service("fixed", constraints={"node": "north2"}).begin()
     with Load(fixed.endpoint, "/slow/500", "POST", rate=10) as load:
         load.next(5)
         cluster.godwit("job", "cancel", fixed.await_ready(1)[0]["id"])
-        node = fixed.await_ready(1)[0]["node"]
-        cluster.godwit("queue", "reserve", "repair", "--node", node, "--from", "10s", "--for", "10m")
+        (second,) = fixed.await_ready(1)
+        cluster.godwit("queue", "reserve", "repair", "--node", "north2", "--from", "2s", "--for", "10m")
         try:
-            eventually("the replacement", lambda: fixed.await_ready(1)[0]["node"] != node)
+            eventually("its stop", lambda: second["id"] not in [instance["id"] for instance in fixed.instances()])
         finally:
             cluster.godwit("queue", "unreserve", "repair")
+        fixed.await_ready(1)
     load.expect_no_loss()
 
 
