@@ -163,6 +163,16 @@ struct RolloutTests {
         #expect(world.instances.map(\.isAsleep) == [true])
     }
 
+    @Test func `An instance that cannot migrate is replaced before a reservation of its node begins`() throws {
+        var world = running(1) { $0.gpus = 1 }
+        let node = try #require(world.instances.first?.node)
+        let (name, start) = (ReservationID(rawValue: "repair"), world.now + .seconds(25))
+        let reservation = Reservation(name: name, start: start, end: start + .seconds(600), nodes: [node], each: nil)
+        world.ask { .share(.reserve(reservation, by: $1, time: $2)) }
+        world.run(15)
+        #expect(world.serving == [1] && world.instances.count == 1 && world.instances.first?.node != node)
+    }
+
     @Test func `A service that nothing could wake keeps one instance`() {
         var world = ServiceWorld(instances: .range(minimum: 0, maximum: 1))
         (world.settings.routes, world.hasTraffic) = ([], false)
