@@ -1,3 +1,4 @@
+import ClusterModel
 import ResourceSamples
 import Testing
 
@@ -11,6 +12,7 @@ struct TCPTableTests {
                3: 0700010A:C350 0800010A:1F90 01 00000000:00000000 00:00000000 00000000     0        0 3 1
                4: 0000000000000000FFFF00000700010A:1F90 0000000000000000FFFF00000100010A:D2F4 08 00000000:00000000
             """
-        #expect(TCPTable.connectionCount(to: 8080, in: table) == 2)
+        #expect(TCPTable.connectionCount(to: 8080, in: table, ignoring: []) == 2)
+        #expect(TCPTable.connectionCount(to: 8080, in: table, ignoring: [IPv4Address(rawValue: 0x0A01_0001)]) == 0)
     }
 }

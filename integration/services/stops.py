@@ -22,10 +22,12 @@ def direct_request(cluster: Cluster) -> None:
 
 def cancelled_and_reserved(cluster: Cluster) -> None:
     """Neither `job cancel` nor a reservation cuts a request of an instance that cannot migrate."""
-    fixed = cluster.service("fixed", constraints={"node": "north2"}).begin()
+    fixed = cluster.service("fixed", constraints={"node": "north2"}, update={"drainTimeout": "10m"}).begin()
     with Load(fixed.endpoint, "/slow/500", "POST", rate=10) as load:
         load.next(5)
-        cluster.godwit("job", "cancel", fixed.await_ready(1)[0]["id"])
+        # With the proxy's idle connections counted, this would answer `stopping` after 30 s.
+        said = cluster.godwit("job", "cancel", fixed.await_ready(1)[0]["id"])
+        expect("completed" in said, f"the instance has not been drained: {said}")
         (second,) = fixed.await_ready(1)
         cluster.godwit("queue", "reserve", "repair", "--node", "north2", "--from", "2s", "--for", "10m")
         try:

@@ -1,14 +1,24 @@
+package import ClusterModel
+
 /// Reads `/proc/net/tcp` and `/proc/net/tcp6`.
 package enum TCPTable {
     /// ESTABLISHED, SYN_RECV, and CLOSE_WAIT, in which the client may still wait for its answer.
     private static let openStates: Set<Substring> = ["01", "03", "08"]
 
-    /// How many connections to a local port are open.
-    package static func connectionCount(to port: Int, in table: String) -> Int {
+    /// How many connections to a local port are open, apart from those of some peers.
+    package static func connectionCount(to port: Int, in table: String, ignoring peers: Set<IPv4Address>) -> Int {
         table.split(separator: "\n").count { line in
             let fields = line.split(separator: " ", maxSplits: 4)
             return fields.count > 3 && openStates.contains(fields[3])
                 && fields[1].split(separator: ":").last.flatMap { Int($0, radix: 16) } == port
+                && address(in: fields[2]).map(peers.contains) != true
         }
+    }
+
+    /// The IPv4 address of `ADDRESS:PORT`, also one that is mapped into IPv6; the kernel prints words as they are stored.
+    private static func address(in field: Substring) -> IPv4Address? {
+        let whole = field.prefix { $0 != ":" }
+        let digits = whole.hasPrefix("0000000000000000FFFF0000") ? whole.suffix(8) : whole
+        return digits.count == 8 ? UInt32(digits, radix: 16).map { IPv4Address(rawValue: UInt32(bigEndian: $0)) } : nil
     }
 }

@@ -43,7 +43,7 @@ extension NodeController {
                 var usage = InstanceUsage()
                 usage.connections = 0
                 if let host = host as? any InstanceHost {
-                    usage.connections = host.connectionCount(to: port, in: status.key)
+                    usage.connections = host.connectionCount(to: port, in: status.key, ignoring: state.proxies(of: job))
                 }
                 found?[job] = usage
                 continue
@@ -65,5 +65,13 @@ extension NodeController {
             runner.container?.usageMark = mark
         }
         return found
+    }
+}
+
+extension ClusterState {
+    /// The addresses of the proxies that route to an instance; they keep idle connections, and report the others.
+    fileprivate func proxies(of instance: JobID) -> Set<IPv4Address> {
+        guard job(instance)?.parent.flatMap(job)?.specification.service?.routes.isEmpty == false else { return [] }
+        return Set(networkMembers.filter { node($0.node)?.isIngress == true }.map(\.address))
     }
 }

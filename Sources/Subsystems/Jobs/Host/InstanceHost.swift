@@ -4,8 +4,8 @@ package import JobModel
 package protocol InstanceHost: ContainerHost {
     /// Runs a check once against the container's own address and `port`; returns why it failed, or nil.
     func run(_ check: HealthCheck, port: Int?, at address: IPv4Address?, in key: ContainerKey) async -> String?
-    /// The open TCP connections to a port of the container; nil if they cannot be counted.
-    func connectionCount(to port: Int, in key: ContainerKey) -> Int?
+    /// The open TCP connections to a port of the container, apart from those of `peers`; nil if they cannot be counted.
+    func connectionCount(to port: Int, in key: ContainerKey, ignoring peers: Set<IPv4Address>) -> Int?
     /// The CPU time of the container's threads, by thread ID; empty if the kernel does not tell.
     func threadTimes(of key: ContainerKey) -> [Int32: Duration]
 }

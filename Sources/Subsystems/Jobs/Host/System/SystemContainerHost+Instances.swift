@@ -45,11 +45,13 @@ extension SystemContainerHost: InstanceHost {
             ? "the command could not be started, or exited with 255" : "the command exited with \(status)"
     }
 
-    package func connectionCount(to port: Int, in key: ContainerKey) -> Int? {
+    package func connectionCount(to port: Int, in key: ContainerKey, ignoring peers: Set<IPv4Address>) -> Int? {
         guard let process = processes(of: key.job).min() else { return 0 }
         // A kernel without IPv6 has only the first table.
         let paths = ["tcp", "tcp6"].map { "/proc/\(process)/net/\($0)" }.filter(FileSystem.exists)
-        return try? paths.reduce(0) { $0 + TCPTable.connectionCount(to: port, in: try FileSystem.readText($1)) }
+        return try? paths.reduce(0) {
+            $0 + TCPTable.connectionCount(to: port, in: try FileSystem.readText($1), ignoring: peers)
+        }
     }
 
     package func threadTimes(of key: ContainerKey) -> [Int32: Duration] {
