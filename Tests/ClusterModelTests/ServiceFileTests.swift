@@ -67,6 +67,7 @@ struct ServiceFileTests {
             ("timeLimit", "1h", "cannot have"),
             ("objective", ["cpuTime": "1s", "deadline": "1m"], "belongs to a job"),
             ("objective", ["latency": "1s"], "add a route"), ("objective", ["cpu": 0.5, "requests": 1], "exactly one"),
+            ("instances", ["min": 3, "max": 2], "not between 3"),
             ("instances", "all", "everyNode"), ("health", ["http": injected], "without spaces"),
             ("health", ["tcp": true, "http": "/"], "exactly one"), ("update", ["surge": 0], "both 0"),
             ("update", ["promoteAfter": "1m"], "canaries"), ("network", ["address": "10.42.0.7"], "share an address"),
