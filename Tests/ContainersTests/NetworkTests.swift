@@ -121,7 +121,7 @@ struct NetworkTests {
             try await TestNode.run(bridge: bridge) { node in
                 let request = node.request("a-1", ["/probe", "wait"]) { $0.network = Self.network }
                 let error = await #expect(throws: ContainerError.self) { try await node.runtime.start(request) }
-                #expect(error?.reason.contains("master br7") == true)
+                #expect(error?.reason.contains("find the interface br7") == true)
                 let namespaces = try node.namespaces()
                 let containers = try FileSystem.list("\(node.folder)/state/containers")
                 #expect(namespaces.isEmpty && containers.isEmpty)

@@ -1,6 +1,8 @@
 """Isolation: one node runs the jobs of ada, cy and the administrator."""
 
 import os
+import tempfile
+from pathlib import Path
 
 from cluster import Cluster
 from expectations import eventually, expect
@@ -24,7 +26,7 @@ def without_network(cluster: Cluster) -> None:
 
 
 def root(cluster: Cluster) -> None:
-    """Root in a user's container is an unused ID of the node, and owns the image, its files and its output."""
+    """Root in a user's container is an unused ID of the node, and owns the image and its files."""
     cluster.godwit("network", "enable")
     job = Job(cluster, "ada", "root", files=[{"text": "given", "to": "/given"}])
     expect(job.node_user() == FIRST_ID, f"it runs as {job.node_user()} on its node")
@@ -33,23 +35,26 @@ def root(cluster: Cluster) -> None:
         expect(job.attempt("own", path, 1000) == "1000", f"it cannot give {path} away")
     expect(Job(cluster, "ada", "plain", user="1000").node_user() == FIRST_ID + 1000, "`user` is not shifted")
     expect(Job(cluster, "administrator", "free").node_user() == 0, "an administrator's job has a user namespace")
-
-    results = cluster.folder / "results"
-    results.mkdir()
-    os.chown(results, 1234, 1234)
-    cluster.godwit("access", "unix-users", "set", "ada", "1234:1234")
-    cluster.godwit("access", "paths", "add", results, "--writable", "--user", "ada")
-    output = {"to": str(results), "paths": ["/result"]}
-    Job(cluster, "ada", "stored", "/tenant", "write", "/result", "done", output=output).await_state("completed")
-    stored = next(results.rglob("result"))
-    expect((stored.read_text(), stored.stat().st_uid) == ("done", 1234), "the output is not ada's")
-    mounted = Job(cluster, "ada", "mounted", mounts=[{"source": str(results), "target": "/data"}])
-    expect(mounted.node_user() == 1234, "a job with a mount does not run as its Unix user")
-    mounted.attempt("write", "/data/mine", "text")
-    expect((results / "mine").stat().st_uid == 1234, "what it writes there is not ada's")
     printer = Job(cluster, "ada", "printer", "/tenant", "write", "/dev/stdout", "printed")
     printer.await_state("completed")
     expect("printed" in printer.command("logs"), "it cannot open /dev/stdout")
+
+
+def folders(cluster: Cluster) -> None:
+    """A user's output, and what a job writes into a mounted folder, belong to the user's Unix user."""
+    with tempfile.TemporaryDirectory() as name:
+        results = Path(name)
+        os.chown(results, 1234, 1234)
+        cluster.godwit("access", "unix-users", "set", "ada", "1234:1234")
+        cluster.godwit("access", "paths", "add", results, "--writable", "--user", "ada")
+        output = {"to": str(results), "paths": ["/result"]}
+        Job(cluster, "ada", "stored", "/tenant", "write", "/result", "done", output=output).await_state("completed")
+        stored = next(results.rglob("result"))
+        expect((stored.read_text(), stored.stat().st_uid) == ("done", 1234), "the output is not ada's")
+        mounted = Job(cluster, "ada", "mounted", mounts=[{"source": str(results), "target": "/data"}])
+        expect(mounted.node_user() == 1234, "a job with a mount does not run as its Unix user")
+        mounted.attempt("write", "/data/mine", "text")
+        expect((results / "mine").stat().st_uid == 1234, "what it writes there is not ada's")
 
 
 def disk(cluster: Cluster) -> None:
@@ -80,4 +85,4 @@ def logs(cluster: Cluster) -> None:
         expect(len(job.command("logs").splitlines()) == 700, f"the log of {job.name} is not whole")
 
 
-CHECKS = [without_network, root, disk, logs]
+CHECKS = [without_network, root, folders, disk, logs]

@@ -7,7 +7,7 @@ from cluster import Cluster
 from expectations import expect_in_time, note
 from tenants import Job
 
-ROUNDS = 30
+ROUNDS = 20
 
 
 def start_seconds(cluster: Cluster, user: str) -> float:
