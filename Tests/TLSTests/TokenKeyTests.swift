@@ -100,6 +100,12 @@ struct TokenKeyTests {
         #expect(throws: TLSError.self) { try list.summary(of: claim.certificate, issuer: nil, anchor: nil) }
     }
 
+    @Test func `The holder of an unknown key is told to log in again`() throws {
+        let client = try TLSContext(.client, key.bundle(as: user("bo", .read)), trusting: cluster.node.authorities)
+        let pair = try connect(client, TLSContext(.server, cluster.node, revocations: list))
+        #expect((pair.client.witness.errors.first as? TLSError)?.reason?.code == .keyUnknown)
+    }
+
     @Test func `A key is good after an earlier revocation of its user`() throws {
         list.replace(with: [.identity(user("bo", .read).uri, issuedUntil: thisSecond)])
         register { $0.keys[key.hash] = user("bo", .read) }

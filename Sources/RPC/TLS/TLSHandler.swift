@@ -215,8 +215,7 @@ package final class TLSHandler: ChannelDuplexHandler {
                 self.close(context: context, mode: .all, promise: nil)
             }
         default:
-            let error = TLSError.handshake(ERR_get_error(), peer: peerName)
-            fail(context, error)
+            fail(context, libraryError(ERR_get_error()))
             linger(context)
         }
     }
@@ -262,6 +261,11 @@ package final class TLSHandler: ChannelDuplexHandler {
             }
             return TLSError.verification(verification, of: peerName, subject: subject)
         }
+        return libraryError(code)
+    }
+
+    /// In TLS 1.3 a client reads the refusal of its certificate only after its own handshake has ended.
+    private func libraryError(_ code: UInt) -> TLSError {
         let error = TLSError.handshake(code, peer: peerName)
         guard [.authorityUnknown, .certificateExpired].contains(error.code),
             context?.settings.withLock({ $0.bundle.certificate.isSelfIssued }) == true
