@@ -51,13 +51,11 @@ struct PlantedWork {
             try await agent.ask(.jobSubmit, .with { $0.document = Self.document(keys) }, as: Self.owner).id
         }
         try await ask(.accessRate, "requests_per_second: 1000000")
-        try await ask(.networkSet, "enabled: true")
         try await ask(.accountSet, "account {name: 'zq7lab' members: 'zq7owner' shares_work: true}")
         try await ask(.accountSet, "account {name: 'other' members: 'bo' shares_work: true}")
         try await ask(.accessAccount, "account {user: 'zq7owner' uid: 1000 gid: 1000}")
         try await ask(.accessPath, "path {path: '/zq7data' user: 'zq7owner'}")
         try await ask(.accessClaim, "claim {hosts: 'zq7.example.org' user: 'zq7owner'}")
-        try await ask(.siteRuleAdd, "from: 'containers' to: 'job:zq7owner/zq7job'")
         try await ask(.secretSet, "name: 'zq7secret' value: 'zq7value'", as: Self.owner)
         try await agent.replica.propose(.job(.configure(Self.limits)))
         for name in ["zq7ended", "zq7recent"] {
@@ -67,6 +65,9 @@ struct PlantedWork {
         let id = try await submit("name: zq7job, labels: {zq7: zq7}")
         self.id = id
         _ = try await submit("name: zq7array, array: 3, after: [zq7job]")
+        // Only now: these jobs would wait for an address, which the network of this bench may never give.
+        try await ask(.networkSet, "enabled: true")
+        try await ask(.siteRuleAdd, "from: 'containers' to: 'job:zq7owner/zq7job'")
         let service = Self.document("service: zq7service, port: 80, route: {host: zq7.example.org}")
         _ = try await agent.ask(
             .serviceApply,

@@ -136,4 +136,5 @@ def new_leader(cluster: Cluster) -> None:
     expect_hidden(cluster, job)
 
 
-CHECKS = [reachable, users, same_names, sharing, http_routes, request_rate, new_leader]
+# `http_routes` comes last, because it leaves the marker in the names of bo's own secrets.
+CHECKS = [reachable, users, same_names, sharing, request_rate, new_leader, http_routes]
