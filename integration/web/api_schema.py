@@ -37,6 +37,7 @@ def schemathesis(cluster: Cluster, url: str, token: str, names: dict[str, object
 def document(cluster: Cluster) -> None:
     """Generated requests get only replies that the document describes: an administrator reads, and a user does all."""
     cluster.godwit("access", "rate", 100000)
+    cluster.godwit("network", "enable")
     with shared_server(cluster) as stranger:
         token = create_token(cluster, "administrator")["secret"]
         api = stranger.with_token(token)

@@ -1,5 +1,6 @@
 """Programs use the HTTP API."""
 
+import base64
 import hashlib
 import io
 import json
@@ -201,9 +202,11 @@ def life_of_a_job(cluster: Cluster) -> None:
         expect(name == "log", f"the stream brought {name}, not the log: {data}")
         await_state(api, "long", "running")
         eventually("the log", lambda: b"<b>inside" in api.request("GET", "jobs/long/log").body)
-        with api.open("POST", "jobs/long/exec", {"command": ["/show", "/large"]}) as response:
+        with api.open("POST", "jobs/long/exec", {"command": ["/show", "/large", "/missing"]}) as response:
             said = list(events(response))
-        expect(said[-1][0] == "end" and len(json.dumps(said)) > len(large), f"exec ended with {said[-2:]}")
+        expect(said[-1][0] == "end" and said[-2][1]["exitCode"] == 1, f"exec ended with {said[-2:]}")
+        output = b"".join(base64.b64decode(data.get("data", "")) for _, data in said)
+        expect(output == b"hello\n" + large, "exec has not printed the upload")
 
         expect("tar" in api.ask("GET", "jobs/long/files?folder=/folder", status=409)["detail"], "tar is not missed")
 
