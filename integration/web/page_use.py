@@ -31,8 +31,8 @@ def submit_watch_migrate_cancel(cluster: Cluster, page: Page) -> None:
     editor = page.get_by_label("Job file")
     editor.fill("name: ticks\nimage: ./tools\nresourses: {cpus: 1}\n")
     page.get_by_role("button", name="Line 3").wait_for()
-    job = script(cluster, TICKS, name="ticks", objective={"cpuTime": "1h", "deadline": "1m"})
-    editor.fill(json.dumps(job))
+    job = script(cluster, TICKS, name="ticks", objective={"cpuTime": "12h", "deadline": "1m"})
+    editor.fill(json.dumps(job | {"resources": {"cpus": 1000}}))
     page.get_by_text("The deadline cannot be met", exact=True).wait_for()
     editor.fill(json.dumps(job | {"objective": {"cpuTime": "30s", "deadline": "1h"}}))
     page.get_by_text("The deadline can be met", exact=True).wait_for()
@@ -113,14 +113,14 @@ def token_is_revoked(cluster: Cluster, server: Web) -> None:
     """On a shared server, below a path, and with an address that somebody has shared."""
     made, port = create_token(cluster, "administrator", "kiosk", "--role", "read"), free_port()
     with shared_server(cluster, port=port, url=f"http://127.0.0.1:{port}/godwit/") as shared:
-        page = server.window(shared.url).open("jobs/ticks")
+        page = server.window(shared.url).open("jobs/shared")
         page.get_by_label("Link or token").fill(made["secret"])
         page.keyboard.press("Enter")
         state_in_title(page, "Cancelled").wait_for()
         expect(page.get_by_role("button", name="Restart").count() == 0, "a reader is offered a button")
         cluster.godwit("token", "revoke", made["token"]["id"])
         page.get_by_role("heading", name="Sign in").wait_for()
-        expect("ticks" not in page.locator("body").inner_text(), "the job is still shown")
+        expect("shared" not in page.locator("body").inner_text(), "the job is still shown")
         page.close()
 
 
@@ -134,11 +134,15 @@ def daily_use(cluster: Cluster) -> None:
     """Submit, watch, migrate, cancel; markup; ten tabs; a revoked token; the loss of the leader."""
     with web(cluster) as server:
         page = server.sign_in()
-        submit_watch_migrate_cancel(cluster, page)
-        markup_stays_text(cluster, page)
-        ten_tabs(cluster, server, page)
-        token_is_revoked(cluster, server)
-        leader_is_killed(cluster, page)
+        for step, *arguments in [
+            (submit_watch_migrate_cancel, page),
+            (markup_stays_text, page),
+            (ten_tabs, server, page),
+            (token_is_revoked, server),
+            (leader_is_killed, page),
+        ]:
+            with server.step(step.__name__):
+                step(cluster, *arguments)
 
 
 CHECKS = [size, daily_use]

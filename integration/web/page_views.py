@@ -100,8 +100,9 @@ def every_view(cluster: Cluster) -> None:
             for look, options in LOOKS.items():
                 page = server.sign_in(**options)
                 for view, text in VIEWS.items():
-                    visit(page, view)
-                    page.get_by_role("main").get_by_text(text).locator("visible=true").first.wait_for()
+                    with server.step(f"{look} {view}"):
+                        visit(page, view)
+                        page.get_by_role("main").get_by_text(text).locator("visible=true").first.wait_for()
                     photograph(page, f"{look}-{view.replace('/', '-').replace('?tab=', '-').split('&')[0]}")
                     faults += [f"{look}: {fault}" for fault in accessibility_faults(page)]
                 page.close()

@@ -12,8 +12,9 @@ from typing import Any
 from axe_playwright_python.sync_playwright import Axe
 from browser import chromium
 from cluster import Cluster
-from expectations import Late, expect
+from expectations import Failure, Late, expect, note
 from playwright.sync_api import Browser, ConsoleMessage, Locator, Page
+from playwright.sync_api import Error as BrowserError
 from playwright.sync_api import TimeoutError as BrowserTimeout
 from server import private_server
 
@@ -70,6 +71,18 @@ class Web:
     def __init__(self, browser: Browser, links: Iterator[str]) -> None:
         self.browser, self.links = browser, links
         self.windows: list[Window] = []
+        self.failures: list[Failure] = []
+
+    @contextlib.contextmanager
+    def step(self, name: str) -> Iterator[None]:
+        """Notes a failure, with what the newest tab shows, and lets the next step run."""
+        try:
+            yield
+        except (Failure, BrowserError) as error:
+            pages = [page for window in self.windows for page in window.context.pages]
+            shown = " ".join(pages[-1].locator("main, dialog, #toasts").all_inner_texts()) if pages else ""
+            note(f"FAILED: {name}: {error}\n  the page shows: {' '.join(shown.split())}")
+            self.failures.append((Late if isinstance(error, Late | BrowserTimeout) else Failure)(name))
 
     def window(self, url: str, **options: Any) -> Window:
         self.windows.append(Window(self.browser, url, **options))
@@ -88,14 +101,13 @@ def web(cluster: Cluster) -> Iterator[Web]:
     add_shell(cluster)
     with private_server(cluster, "administrator") as links, chromium() as browser:
         server = Web(browser, links)
-        try:
+        with server.step("the check"):
             yield server
-        except BrowserTimeout as error:
-            pages = [page for window in server.windows for page in window.context.pages]
-            shown = pages[-1].locator("body").inner_text() if pages else ""
-            raise Late(f"{error}; faults: {[window.faults for window in server.windows]}; shown: {shown!r}") from error
         faults = [fault for window in server.windows for fault in window.faults]
         expect(not faults, f"the page has had errors: {faults}")
+        if server.failures:
+            is_late = all(isinstance(failure, Late) for failure in server.failures)
+            raise (Late if is_late else Failure)(", ".join(map(str, server.failures)))
 
 
 def visit(page: Page, view: str) -> None:
