@@ -7,7 +7,7 @@ import {redraw} from "./dom.js";
 export function route() {
   const [, section = "", name = "", query] = /^#\/([^/?]*)\/?([^?]*)\??(.*)/.exec(location.hash) ?? [];
   // Unlike decodeURIComponent, this accepts a stray percent sign.
-  const decoded = new URLSearchParams(`name=${name}`).get("name") ?? "";
+  const decoded = new URLSearchParams(`name=${name.replace(/[&+]/g, encodeURIComponent)}`).get("name") ?? "";
   return {section, name: decoded, query: Object.fromEntries(new URLSearchParams(query))};
 }
 
