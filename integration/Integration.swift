@@ -31,7 +31,7 @@ let scenarios: [any Scenario.Type] = [
     FunctionCalls.self, FunctionModel.self, FunctionBenchmark.self, PageCostBenchmark.self, PageScaleBenchmark.self,
     Isolation.self, IsolatedNetworks.self, IsolationBenchmark.self,
     SingleSignOn.self, SingleSignOnPage.self, LoginBenchmark.self,
-    WebPage.self, WebViews.self, WebRequests.self, WebSchema.self,
+    WebPage.self, WebViews.self, WebButtons.self, WebRequests.self, WebSchema.self,
 ]
 
 let usage = """

@@ -26,6 +26,15 @@ struct WebViews: BrowserScenario {
     static let isLong = true
 }
 
+/// The rest of what the page can do.
+struct WebButtons: BrowserScenario {
+    static let name = "WebButtons"
+    static let promise = "the page's catalogue gives results, and its buttons work, also with the keyboard"
+    static let module = "page_buttons"
+    static let nodes = ["north1", "south1", "south3"]
+    static let isLong = true
+}
+
 /// Programs use the HTTP API.
 struct WebRequests: ServiceScenario {
     static let name = "WebRequests"

@@ -72,9 +72,51 @@ def add_service(cluster: Cluster) -> Service:
     return service
 
 
+def add_tools(cluster: Cluster) -> None:
+    sample = cluster.folder / "abstract.txt"
+    sample.write_text("one two three\n")
+    function = script(
+        cluster,
+        '/usr/bin/wc --$UNIT <"$INPUT_FILE_PATH" >"$TMP_OUTPUT_DIR/count.txt"',
+        function="count-words",
+        title="Count words",
+        description="Counts the words or lines of a text.",
+        parameters=[{"name": "UNIT", "type": "choice", "choices": ["words", "lines"], "default": "words"}],
+        samples=[str(sample)],
+    )
+    template = script(
+        cluster,
+        'echo "year $YEAR" >"$TMP_OUTPUT_DIR/report.txt"',
+        function="annual-report",
+        title="Annual report",
+        description="Summarises one year of the registry.",
+        input="none",
+        parameters=[{"name": "YEAR", "type": "integer", "min": 2000, "description": "The year to summarise."}],
+    )
+    for document in (function, template):
+        cluster.godwit("function", "apply", "-", text=json.dumps(document))
+
+
+def add_machines(cluster: Cluster, minimum: int) -> None:
+    """Restarts the first agent with a provider, and adds a class of its machines."""
+    providers = cluster.folder / "providers"
+    provider = {"kind": "local", "folder": str(cluster.folder / "machines"), "subnet": "10.99.0.0/24"}
+    providers.mkdir(mode=0o700)
+    (providers / "local.yaml").write_text(json.dumps(provider | {"range": "10.99.0.100-10.99.0.199"}))
+    cluster.ingress.kill()
+    cluster.ingress.start(f"machines.providers={providers}")
+    words = f"cloud --provider local --cpus 1 --memory 2GiB --minimum {minimum} --maximum 8 --site north --boot 3s"
+    price = "--price 0.68 --currency EUR --day-budget 40"
+    eventually("the provider", lambda: cluster.godwit("scale", "set", *words.split(), *price.split()))
+
+
 def fill(cluster: Cluster) -> Service:
     add_rules(cluster)
     add_jobs(cluster)
+    add_tools(cluster)
+    for user in USERS:
+        cluster.godwit("token", "create", "pipeline", user=user)
+    cluster.godwit("secret", "set", "registry", text="name:password")
     service = add_service(cluster)
     job = eventually("the start of a job", lambda: cluster.ask("job", "show", "segment-mri")["job"].get("node"))
     cluster.godwit("job", "checkpoint", "segment-mri")

@@ -38,11 +38,17 @@ const conditions = {
 export const conditionOf = (job) => conditions[job.condition?.toLowerCase() ?? ""] ?? ["", "plain"];
 
 /**
+ * Services and functions are jobs too, but have views of their own.
+ * @param {Wire.JobSummary} job
+ */
+export const sectionOf = (job) =>
+  (!job.parentId && !hasEnded(job) && {service: "services", function: "catalogue"}[job.kind ?? ""]) || "jobs";
+
+/**
  * Links by ID, since names are used again.
  * @param {Wire.JobSummary} job
  */
-export const jobLink = (job) =>
-  link((!job.parentId && {service: "services", function: "catalogue"}[job.kind ?? ""]) || "jobs", job.id, job.name);
+export const jobLink = (job) => link(sectionOf(job), job.id, job.name);
 
 /** @param {Wire.JobCounts} counts */
 export function countsText({done = 0, failed = 0, skipped = 0, left = 0}) {

@@ -34,6 +34,7 @@ import {
   hasEnded,
   progress,
   runTime,
+  sectionOf,
   stateBadge,
 } from "./job-parts.js";
 import {jobList} from "./jobs.js";
@@ -342,6 +343,7 @@ export function job({name, query: {tab = ""}}) {
   const shown = read(path`jobs/${name}`);
   /** @type {Wire.JobSummary | undefined} */
   const summary = shown.data?.job;
+  if (summary && sectionOf(summary) !== "jobs") location.replace(address(sectionOf(summary), summary.id));
   const isRunning = summary?.state === "running";
   shown.freshness = {
     topics: ["jobs"],

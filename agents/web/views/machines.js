@@ -97,7 +97,7 @@ function content({classes, machines = [], problems, events = []}) {
       title: "Size",
       minor: true,
       cell: (one) => [
-        `${number(one.vcpus)} vCPUs, ${bytes(one.memoryBytes)}`,
+        `${count(one.vcpus, "vCPU")},  ${bytes(one.memoryBytes)}`,
         !!one.gpus && `, ${count(one.gpus, "GPU")}`,
       ],
     },

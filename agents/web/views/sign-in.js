@@ -43,6 +43,8 @@ export function signInView() {
       ),
     ),
     input({name: "token", label: "Link or token", type: "password", required: true}),
+    location.hostname === "127.0.0.1" &&
+      h("small", null, message("If 'godwit web' runs this server, use the newest link that it has printed.")),
     h("button.button", {class: !buttons.length && "primary"}, "Sign in"),
   );
   return h("main.entrance", {key: "sign-in"}, logo, h("h1", null, "Sign in to Godwit"), problem, form);
