@@ -74,7 +74,8 @@ extension ContainerRuntime {
         )
         let cgroup = try cgroup(of: id)
         let patience = Interest()
-        let masks = try await maskOptions(of: process.identity.pid)
+        // In a user namespace CRIU could not clear the flags, such as nodev, that a folder of the node comes with.
+        let masks = try folder.readSpecification().hasUserNamespace ? "" : await maskOptions(of: process.identity.pid)
         let work = Task(name: "checkpoint \(id)") { try await dump(id, folder, cgroup, options, masks, patience) }
         return try await withTaskCancellationHandler {
             try await work.value

@@ -63,9 +63,7 @@ extension ContainerRuntime {
                 isolation: request.isolation
             )
             let maskOptions = try explaining("preparing the restore") { () throws(SystemError) in
-                guard map != nil else { return try MaskedFolders.restoreOptions(in: folder.path) }
-                try rootStage(of: request.id).create()
-                return try MaskedFolders.restoreOptions(in: rootStage(of: request.id).path)
+                try MaskedFolders.restoreOptions(in: folder)
             }
             try folder.write(
                 record,

@@ -63,7 +63,7 @@ struct MountStage {
     /// Who may pass through it besides root.
     var group: UInt32?
 
-    func create() throws(SystemError) {
+    private func create() throws(SystemError) {
         guard let group else { return try FileSystem.createFolder(path, mode: 0o700) }
         try FileSystem.createFolder(FileSystem.parent(of: path))
         try FileSystem.setMode(FileSystem.parent(of: path), 0o711)

@@ -26,11 +26,11 @@ enum MaskedFolders {
         }.map { "external mnt[\($0)]:\(key(of: $0))\n" }.joined()
     }
 
-    /// Makes the empty folders within a folder, and gives the options that name them; other dumps ignore those.
-    static func restoreOptions(in folder: String) throws(SystemError) -> String {
+    /// Makes the empty folders within a container's, and gives the options that name them; other dumps ignore those.
+    static func restoreOptions(in container: ContainerFolder) throws(SystemError) -> String {
         var options = ""
         for key in all.map(key(of:)) {
-            let empty = "\(folder)/\(key)"
+            let empty = "\(container.path)/\(key)"
             try FileSystem.createFolder(empty, mode: 0o700)
             // That of a tmpfs, since CRIU compares the modes of what is open. The mount is read-only.
             try FileSystem.setMode(empty, 0o1777)

@@ -77,6 +77,12 @@ package enum Mounts {
         _ = try retrying("restrict", target) { unsafe godwit_mount(nil, target, nil, flags, nil) }
     }
 
+    /// Whether the mount that a path is on has the flag `noexec`.
+    package static func isNoExec(_ path: String) -> Bool {
+        var present = statvfs()
+        return unsafe statvfs(path, &present) == 0 && present.f_flag & GODWIT_MS_NOEXEC != 0
+    }
+
     /// Keeps mounts made below a mount point from showing in other mount namespaces.
     package static func makePrivate(_ target: String) throws(SystemError) {
         let flags = GODWIT_MS_PRIVATE | GODWIT_MS_REC

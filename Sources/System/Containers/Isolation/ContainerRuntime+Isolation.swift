@@ -56,6 +56,11 @@ extension ContainerRuntime {
         let (folder, isShifted) = (try folder(of: id), specification.hasUserNamespace)
         var staged = try paths.stage(specification, on: stage(of: id, isShifted: isShifted), isRestore: isRestore)
         if isShifted {
+            // runc could not clear that flag of a source.
+            for (index, mount) in staged.mounts.enumerated() where mount.type == "bind" && Mounts.isNoExec(mount.source)
+            {
+                staged.mounts[index].options.append("noexec")
+            }
             staged.root.path = try rootStage(of: id).add(HeldFile(folder.rootMount), as: "root", isRecursive: false)
             // runc mounts the root below its own state for CRIU.
             if isRestore {
