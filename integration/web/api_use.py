@@ -10,6 +10,7 @@ import socket
 import subprocess
 import sys
 import tarfile
+import zipfile
 from pathlib import Path
 from typing import Any
 
@@ -244,6 +245,37 @@ def copies(cluster: Cluster) -> None:
             expect(got.extractfile("./show").read() == (cluster.root / "show").read_bytes(), "the file has changed")
 
 
+def function_calls(cluster: Cluster) -> None:
+    """A call returns its result, or an ID with which its results are fetched later."""
+    root = cluster.folder / "shell"
+    root.mkdir()
+    for link in "bin", "lib", "lib64":
+        (root / link).symlink_to(f"usr/{link}")
+    script = 'cd "$TMP_OUTPUT_DIR"; cat "$INPUT_FILE_PATH" >copy; [ "$MORE" = no ] || { mkdir in; echo b >in/b; }'
+    document = {
+        "function": "copy",
+        "image": {"rootfs": str(root)},
+        "command": ["/bin/sh", "-ec", script],
+        "mounts": [{"source": "/usr", "target": "/usr", "readOnly": True}],
+        "resources": {"cpus": 0.1},
+        "parameters": [{"name": "MORE", "type": "text", "default": "no"}],
+    }
+    with shared_server(cluster) as stranger:
+        api = stranger.with_token(create_token(cluster, "administrator")["secret"])
+        eventually("the function", lambda: api.ask("POST", "functions", document))
+        reply = api.request("POST", "functions/copy/calls?fileName=a%20b.txt&returnResult=true", b"<p>a")
+        expect((reply.status, reply.body) == (200, b"<p>a"), f"the call gave {reply.status}: {reply.body!r}")
+        expect(reply.headers["Content-Disposition"].startswith("attachment"), "a browser would show the result")
+        stranger.with_token(create_token(cluster)["secret"]).ask("POST", "functions/copy/calls", b"a", status=404)
+
+        call = api.request("POST", "functions/copy/calls?parameter=MORE=yes", b"a").headers["Location"]
+        eventually("the call's end", lambda: api.ask("GET", f"{call}?waitSeconds=5")["call"]["state"] == "completed")
+        expect(api.request("GET", f"{call}/results/in/b").body == b"b\n", "a result in a folder is missing")
+        archive = zipfile.ZipFile(io.BytesIO(api.request("GET", f"{call}/result").body))
+        expect(sorted(archive.namelist()) == ["copy", "in/b"] and archive.read("copy") == b"a", "the archive is wrong")
+        api.ask("DELETE", "functions/copy")
+
+
 def loss_of_the_agent(cluster: Cluster) -> None:
     """A server that was given only the leader's address goes on when the leader is killed."""
     eventually("three voters", lambda: len(cluster.ask("status").get("voters", [])) == 3)
@@ -260,4 +292,4 @@ def loss_of_the_agent(cluster: Cluster) -> None:
         eventually("a submission", lambda: api.ask("POST", "jobs", document, status=201, Idempotency_Key="after"))
 
 
-CHECKS = [manual, private, shared, bad_input, life_of_a_job, copies, loss_of_the_agent]
+CHECKS = [manual, private, shared, bad_input, life_of_a_job, copies, function_calls, loss_of_the_agent]
