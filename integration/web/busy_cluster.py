@@ -97,7 +97,7 @@ def add_tools(cluster: Cluster) -> None:
         cluster.godwit("function", "apply", "-", text=json.dumps(document))
 
 
-def add_machines(cluster: Cluster, minimum: int) -> None:
+def add_machines(cluster: Cluster) -> None:
     """Restarts the first agent with a provider, and adds a class of its machines."""
     providers = cluster.folder / "providers"
     provider = {"kind": "local", "folder": str(cluster.folder / "machines"), "subnet": "10.99.0.0/24"}
@@ -105,7 +105,7 @@ def add_machines(cluster: Cluster, minimum: int) -> None:
     (providers / "local.yaml").write_text(json.dumps(provider | {"range": "10.99.0.100-10.99.0.199"}))
     cluster.ingress.kill()
     cluster.ingress.start(f"machines.providers={providers}")
-    words = f"cloud --provider local --cpus 1 --memory 2GiB --minimum {minimum} --maximum 8 --site north --boot 3s"
+    words = "cloud --provider local --cpus 1 --memory 2GiB --maximum 8 --site north --boot 3s"
     price = "--price 0.68 --currency EUR --day-budget 40"
     eventually("the provider", lambda: cluster.godwit("scale", "set", *words.split(), *price.split()))
 
@@ -122,4 +122,6 @@ def fill(cluster: Cluster) -> Service:
     cluster.godwit("job", "checkpoint", "segment-mri")
     cluster.godwit("job", "migrate", "segment-mri", "--to", "north2" if job != "north2" else "north3")
     cluster.godwit("node", "cordon", "south1")
+    # Last, so that it gets no job: only the first agent has a route to it.
+    cluster.godwit("scale", "set", "cloud", "--minimum", 1)
     return service

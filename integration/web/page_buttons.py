@@ -138,7 +138,7 @@ def job_buttons(cluster: Cluster) -> None:
 
 def other_buttons(cluster: Cluster) -> None:
     """Services, nodes, sites, accounts, queues, secrets and tokens are changed in the page."""
-    busy_cluster.add_machines(cluster, minimum=0)
+    busy_cluster.add_machines(cluster)
     cluster.godwit("network", "enable")
     with web(cluster) as server:
         page = server.sign_in()

@@ -51,7 +51,7 @@ LOOKS = {
 
 def every_view(cluster: Cluster) -> None:
     """Each view shows its data, fits its window, and has no violation that axe finds."""
-    busy_cluster.add_machines(cluster, minimum=1)
+    busy_cluster.add_machines(cluster)
     with web(cluster) as server:
         service = busy_cluster.fill(cluster)
         faults = []
