@@ -276,6 +276,31 @@ def function_calls(cluster: Cluster) -> None:
         api.ask("DELETE", "functions/copy")
 
 
+def administration(cluster: Cluster) -> None:
+    """What an administrator creates through the API is listed, and is gone after its DELETE."""
+    with shared_server(cluster) as stranger:
+        api = stranger.with_token(create_token(cluster, "administrator")["secret"])
+        eventually("the token's arrival", lambda: api.ask("GET", "status"))
+        host = "made.example.org"
+        for verb, path, body, query, listing in (
+            ("PUT", "accounts/made", {"account": {"weight": 2}}, "", "shares"),
+            ("PUT", "queues/made", {"queue": {"priority": 1}}, "", "shares"),
+            ("PUT", "secrets/made", b"value", "", "secrets"),
+            ("PUT", "access/unix-users/made", {"account": {"uid": 1234, "gid": 1234}}, "", "access"),
+            ("POST", "access/paths", {"path": {"path": "/made"}}, "?path=/made", "access"),
+            ("POST", "access/claims", {"claim": {"hosts": host}}, f"?hosts={host}", "access"),
+            ("POST", "access/images", {"rule": {"scope": host}}, f"?scope={host}", "access"),
+        ):
+            api.ask(verb, path, body)
+            expect("made" in json.dumps(api.ask("GET", listing)), f"{verb} {path} has made nothing")
+            api.ask("DELETE", path + query)
+            expect("made" not in json.dumps(api.ask("GET", listing)), f"DELETE {path} has removed nothing")
+        invited = api.ask("POST", "invitations", {"user": "bo"}, status=201)
+        expect(invited["token"].startswith("godwit1-"), "the invitation has no token")
+        api.ask("DELETE", f"invitations/{invited['invitation']['id']}")
+        expect(api.ask("PATCH", "nodes/north3/labels", {"labels": {"a": "b"}})["labels"]["a"] == "b", "no label")
+
+
 def loss_of_the_agent(cluster: Cluster) -> None:
     """A server that was given only the leader's address goes on when the leader is killed."""
     eventually("three voters", lambda: len(cluster.ask("status").get("voters", [])) == 3)
@@ -292,4 +317,4 @@ def loss_of_the_agent(cluster: Cluster) -> None:
         eventually("a submission", lambda: api.ask("POST", "jobs", document, status=201, Idempotency_Key="after"))
 
 
-CHECKS = [manual, private, shared, bad_input, life_of_a_job, copies, function_calls, loss_of_the_agent]
+CHECKS = [manual, private, shared, bad_input, life_of_a_job, copies, function_calls, administration, loss_of_the_agent]
