@@ -3,7 +3,6 @@
 import contextlib
 import os
 import statistics
-import subprocess
 import time
 from collections.abc import Iterator
 from pathlib import Path
@@ -12,26 +11,27 @@ from browser import chromium
 from cluster import Cluster, resident_megabytes
 from expectations import eventually, note
 from playwright.sync_api import BrowserContext
+from server import private_server
 
 SECONDS = 20
 
 
 @contextlib.contextmanager
-def signed_in(cluster: Cluster) -> Iterator[tuple[BrowserContext, str, int]]:
-    """A browser with a session, the page's address, and the process of `godwit-web`."""
-    command = [cluster.programs / "godwit-web", "--local", "--listen", "127.0.0.1:0", "--pages", "agents/web"]
-    with subprocess.Popen(command, env=cluster.environment(), stdout=subprocess.PIPE, text=True) as server:
-        try:
-            link = server.stdout.readline().strip()
-            with chromium() as browser:
-                context = browser.new_context()
-                page = context.new_page()
-                page.goto(link)
-                page.get_by_role("navigation").wait_for()
-                page.close()
-                yield context, link.partition("#")[0], server.pid
-        finally:
-            server.terminate()
+def signed_in(cluster: Cluster) -> Iterator[tuple[BrowserContext, str]]:
+    """A browser with a session, and the page's address."""
+    with private_server(cluster) as links, chromium() as browser:
+        # Playwright evaluates its conditions from text.
+        link, context = next(links), browser.new_context(bypass_csp=True)
+        page = context.new_page()
+        page.goto(link)
+        page.get_by_role("navigation").wait_for()
+        page.close()
+        yield context, link.partition("#")[0]
+
+
+def web_server() -> int:
+    children = Path(f"/proc/self/task/{os.getpid()}/children").read_text().split()
+    return next(int(child) for child in children if Path(f"/proc/{child}/comm").read_text() == "godwit-web\n")
 
 
 def cpu_seconds(cluster: Cluster) -> float:
@@ -52,13 +52,13 @@ def open_pages(cluster: Cluster) -> None:
     eventually("three voters", lambda: len(cluster.ask("status")["voters"]) == 3)
     for number in range(4):
         cluster.submit(f"job-{number}", "serve", objective={"cpuTime": "1s", "deadline": "1h"})
-    with signed_in(cluster) as (context, address, server):
+    with signed_in(cluster) as (context, address):
         without = agents_load(cluster)
         pages = [context.new_page() for _ in range(5)]
         for page, view in zip(pages, ("jobs", "overview", "nodes", "jobs/job-0", "queue"), strict=True):
             page.goto(f"{address}#/{view}")
         note(f"the agents use {agents_load(cluster):.2f} % of a core with five pages, and {without:.2f} % without")
-        note(f"godwit-web has {resident_megabytes([server]):.0f} MB resident")
+        note(f"godwit-web has {resident_megabytes([web_server()]):.0f} MB resident")
         delays = []
         for number in range(10):
             time.sleep(0.73)

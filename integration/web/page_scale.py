@@ -18,7 +18,7 @@ VIEWS = {
 
 def first_views(cluster: Cluster) -> None:
     """The time from the start of the navigation until a new tab shows each view, with the page's files cached."""
-    with signed_in(cluster) as (context, address, _):
+    with signed_in(cluster) as (context, address):
         for view, text in VIEWS.items():
             times = []
             for _ in range(5):
