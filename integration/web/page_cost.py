@@ -19,7 +19,7 @@ SECONDS = 20
 @contextlib.contextmanager
 def signed_in(cluster: Cluster) -> Iterator[tuple[BrowserContext, str]]:
     """A browser with a session, and the page's address."""
-    with private_server(cluster) as links, chromium() as browser:
+    with private_server(cluster, "administrator") as links, chromium() as browser:
         # Playwright evaluates its conditions from text.
         link, context = next(links), browser.new_context(bypass_csp=True)
         page = context.new_page()
