@@ -29,7 +29,7 @@ struct OSCARFunction {
         // Each is below the name of an OSCAR cluster.
         let all = (root["functions"]?["oscar"]?.elements ?? []).flatMap(\.entries)
         guard let service = draft.chooseService(among: all) else {
-            return draft.refuse(root.place, "functions", "there is no service below `functions.oscar`")
+            return draft.refuse(root.place, "functions", "there is no service in its list `oscar`")
         }
         for other in all where other !== service { other.settle() }
         draft.name = service["name"]?.text ?? service.key

@@ -84,11 +84,11 @@ actor FunctionRunner {
         }
         let (duration, hasFailed) = (began.duration(to: .now), report.listingError != nil)
         if hasFailed != (before != nil) { await note(report.listingError, of: trigger) }
-        // However many events arrive, listing takes at most half of the time; without events, a tenth.
+        // However many events arrive, listing takes at most half of the time; without events it pauses for longer.
         try? await Task.sleep(for: hasFailed ? min(trigger.interval, Self.failurePause) : min(duration, .seconds(10)))
         isListing = false
         calls.wake()
-        let regular = max(trigger.interval, duration * 9)
+        let regular = max(trigger.interval, min(duration * 4, .seconds(60)))
         return hasFailed
             ? min(trigger.interval, Self.outageInterval) : min(regular, report.summary.settlesIn ?? regular)
     }
