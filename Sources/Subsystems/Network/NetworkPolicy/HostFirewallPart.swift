@@ -24,8 +24,10 @@ package struct HostFirewallPart: NetworkPart {
             // What a relay passes on.
             rules.append(HostRule("FORWARD", "-p udp -m udp --sport \(tunnelPort) -m conntrack --ctstate UNTRACKED"))
         }
-        rules += ["udp", "tcp"].map {
-            HostRule("INPUT", "-d \(plan.settings.gateway)/32 -p \($0) -m \($0) --dport 53", isIPv4Only: true)
+        for port in [53, NetworkSettings.privateNamePort] {
+            rules += ["udp", "tcp"].map {
+                HostRule("INPUT", "-d \(plan.settings.gateway)/32 -p \($0) -m \($0) --dport \(port)", isIPv4Only: true)
+            }
         }
         try await firewall.allow(rules)
     }
