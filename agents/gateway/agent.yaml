@@ -215,6 +215,9 @@ containerLogs:
   fileSize: 16MiB
   # Log files kept for each container, the current one included. (files; 1...100; default 4)
   fileCount: 4
+  # Logs of ended isolated containers that are kept for each user; the oldest are removed first.
+  # (bytes; 64KiB...1024TiB; default 1GiB)
+  userLimit: 1GiB
 
 # The agent's own log, on standard error.
 log:
@@ -278,8 +281,8 @@ limits:
   archivedJobs: 250000
   # The retention time of ended jobs, archived or not. (duration; 0s...3650d; default 7d)
   endedRetention: 7d
-  # The maximum number of control plane connections; further ones are refused. (connections;
-  # 1...65536; default 4096)
+  # The maximum number of control plane connections; a user without the admin role may have a
+  # quarter. (connections; 1...65536; default 4096)
   connections: 4096
   # Log entries between two snapshots; fewer make startup faster, and more reduce disk writes. (log
   # entries; 16...1000000; default 4096)
