@@ -124,7 +124,18 @@ private struct UpgradeStory {
                 try expect(oldStops.mayHaveLost(life), "\(job.name) began anew, though no node was away")
             }
         }
+        if !isFirstRelease { try await expectRecords() }
         try await cluster.stop()
+    }
+
+    /// The audit log on disk has the submissions from while nodes ran the earlier release, and usage is counted.
+    private func expectRecords() async throws {
+        let log = try await cluster.done("audit export", asking: cluster.agents[0])
+        for job in await work.acknowledged {
+            try expect(log.contains("job '\(job.name)'"), "the audit log lacks job \(job.name)")
+        }
+        let usage = try await cluster.done("usage", asking: cluster.agents[0])
+        try expect(usage.contains("CPU HOURS"), "the usage report is empty: \(usage)")
     }
 
     /// Each command line asks another agent, and a job goes from either node to the other.
