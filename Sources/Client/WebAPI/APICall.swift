@@ -13,7 +13,7 @@ struct APICall: Sendable {
     let query: [(name: String, value: String)]
     /// Of the path's placeholders, still percent-encoded.
     var pathValues: [String] = []
-    /// Both are nil for a public endpoint.
+    /// Nil for a public endpoint.
     var authenticated: (credential: Credential, agent: PooledConnection)?
 
     var credential: Credential { get throws { try caller.credential } }

@@ -20,7 +20,7 @@ package final class WebServer: Sendable {
     let uploadSpace: UploadSpace
     private let pages: PageFiles
 
-    /// `show` receives the token of a one-time link for the owner of a private server: now, and after each use.
+    /// `show` receives the one-time token for the owner of a private server, and a new one after each use.
     package init(_ settings: WebSettings, show: @escaping @Sendable (_ token: String) -> Void = { _ in }) {
         self.settings = settings
         pool = ConnectionPool(settings)
@@ -33,7 +33,7 @@ package final class WebServer: Sendable {
     /// Connects with the owner's credentials, so that a wrong address or certificate is reported at the start.
     package func checkOwner() async throws { _ = try await pool.client(for: .owner) }
 
-    /// Prints the owner's first link; the listener must be ready for it.
+    /// Shows the owner's first token; the listener must be ready for it.
     package func inviteOwner() async throws { try await sessions.inviteOwner() }
 
     /// Answers one request.
