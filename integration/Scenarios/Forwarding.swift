@@ -30,8 +30,9 @@ struct Forwarding: SitesScenario {
             settings: ["network.bridge=br0", "network.subnet=10.42.0.0/24", "network.range=10.42.0.10-10.42.0.20"]
         )
         try await sites.start()
+        // Isolated jobs use neither the node's network nor its bridge.
         // Not every machine can move a job that is not root.
-        for line in ["access paths add \(root)", "access unix-users set ada 0:0 --allow-root"] {
+        for line in ["access relax privacy", "access paths add \(root)", "access unix-users set ada 0:0 --allow-root"] {
             try await sites.cluster.done(line, asking: sites["north1"])
         }
 
@@ -53,10 +54,10 @@ struct Forwarding: SitesScenario {
         try await forward(5001, to: "apart:8001", sites)
         try await expectEchoes(on: [5000, 5000, 5001], run)
         sites.chapter("bytes come back whole from the node's network and from a container's own")
-        try await expectRefusal(of: "theirs:9000", saying: "no job 'theirs'", status: 3, sites)
+        try await expectRefusal(of: "theirs:9000", saying: "belongs to tester", sites)
         try await forward(5002, to: "web:9000", sites)
         try await expectReset(of: EchoStream(to: "127.0.0.1", port: 5002), on: 5002, saying: "does not listen", run)
-        for (job, status, words) in [("web", Int32(0), "/ends opens"), ("theirs", 3, "no job 'theirs'")] {
+        for (job, status, words) in [("web", Int32(0), "/ends opens"), ("theirs", 6, "belongs to tester")] {
             let asked = try sites.cluster.words(asking: sites["west1"], identity: run.folder + "/ada.pem")
             let answer = try await run.godwit("job exec", asked + [job, "/ends", "open", "/ends"])
             try expectInTime(![5, 7].contains(answer.status), answer.text)
@@ -176,18 +177,13 @@ struct Forwarding: SitesScenario {
         _ = try await run.eventually("a reset on port \(port)") { stream.now.fault }
     }
 
-    private func expectRefusal(
-        of target: String,
-        saying words: String,
-        status: Int32 = 6,
-        _ sites: ThreeSites
-    ) async throws {
+    private func expectRefusal(of target: String, saying words: String, _ sites: ThreeSites) async throws {
         let answer = try await sites.cluster.godwit(
             "forward 0 \(target)",
             asking: sites["west1"],
             identity: sites.run.folder + "/ada.pem"
         )
         try expectInTime(![5, 7].contains(answer.status), answer.text)
-        try expect(answer.status == status && answer.text.contains(words), "ada's forward to \(target): \(answer.text)")
+        try expect(answer.status == 6 && answer.text.contains(words), "ada's forward to \(target): \(answer.text)")
     }
 }

@@ -48,11 +48,6 @@ package struct AgentProblems: Sendable {
         {
             add(.noUserNamespaces, "\(lack.cost) \(lack.remedy)")
         }
-        if state.network.settings == nil, state.activeJobs.contains(where: \.specification.hasOnlyLoopback) {
-            problems.append(
-                Problem(Reason(.networkProblem), message: "Users' jobs have " + JobEvent.onlyLoopbackText + ".")
-            )
-        }
         for record in state.activeJobs + state.jobs(in: .waitingDeadline).prefix(JobSummaries.unpagedLimit) {
             let name = record.specification.name
             // The first retries often succeed.

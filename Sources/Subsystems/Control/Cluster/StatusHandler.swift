@@ -69,7 +69,7 @@ struct StatusHandler: Sendable {
         return reply
     }
 
-    /// Security settings that are not enforced, and voters that administrators have not named.
+    /// Security settings that are not enforced, jobs without a network, and voters that administrators have not named.
     static func warnings(_ state: ClusterState, voters: [String]) -> [String] {
         var lines: [String] = []
         let open = AccessGate.allCases.filter { !state.access.isClosed($0) }
@@ -87,6 +87,9 @@ struct StatusHandler: Sendable {
             lines.append(
                 relaxed.joined(separator: " ") + " To prevent this, run \(command)\(when)."
             )
+        }
+        if state.network.settings == nil, state.activeJobs.contains(where: \.specification.hasOnlyLoopback) {
+            lines.append("Users' jobs have \(JobEvent.onlyLoopbackText).")
         }
         for voter in voters where !state.access.mayVote(NodeID(rawValue: voter)) {
             lines.append(
