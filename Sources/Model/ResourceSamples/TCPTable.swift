@@ -15,7 +15,7 @@ package enum TCPTable {
         }
     }
 
-    /// The IPv4 address of `ADDRESS:PORT`, also one that is mapped into IPv6; the kernel prints words as they are stored.
+    /// The IPv4 address of `ADDRESS:PORT`, also if mapped into IPv6; the kernel prints words as they are stored.
     private static func address(in field: Substring) -> IPv4Address? {
         let whole = field.prefix { $0 != ":" }
         let digits = whole.hasPrefix("0000000000000000FFFF0000") ? whole.suffix(8) : whole

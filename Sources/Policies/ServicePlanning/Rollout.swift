@@ -148,7 +148,7 @@ struct Rollout {
         job.state.mayHaveContainer && job.node.map(nodes.silent.contains) == true
     }
 
-    /// Whether an instance has to be replaced because its node is silent, or is drained or reserved without a migration.
+    /// Whether an instance must be replaced because its node is silent, or is drained or reserved without a migration.
     func isDisplaced(_ job: JobRecord) -> Bool {
         guard service.bounds != .everyNode else { return false }
         if isOnSilentNode(job) { return policy.surge > 0 }

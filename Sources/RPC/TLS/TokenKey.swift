@@ -1,7 +1,7 @@
 import COpenSSL
 package import ClusterModel
 
-/// The secret of an invitation, token or login: an Ed25519 key, of which the cluster stores only a hash of the public half.
+/// The secret of an invitation, token or login: an Ed25519 key; the cluster stores only a hash of its public half.
 ///
 /// Its holder shows a self-signed certificate in the handshake, so the secret is never sent.
 package struct TokenKey: Sendable {

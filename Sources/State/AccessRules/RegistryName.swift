@@ -2,6 +2,7 @@
 package struct RegistryName {
     /// With the port, if one is written.
     package let domain: String
+    /// The path below the domain, without a tag or digest.
     package let repository: String
     /// A digest, or else a tag.
     package let version: String

@@ -70,6 +70,7 @@ extension JobTable {
 package struct QualifiedName: Sendable, CustomStringConvertible {
     /// Nil when none is written.
     package let owner: UserID?
+    /// The part after the owner.
     package let name: String
 
     package init(_ name: String, of owner: UserID?) { (self.owner, self.name) = (owner, name) }

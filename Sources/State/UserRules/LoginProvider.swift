@@ -35,6 +35,7 @@ package struct LoginProvider: Sendable, Codable, Equatable {
     package var name: String
     /// Compared exactly with the `iss` of ID tokens.
     package var issuer: String
+    /// The cluster's name at the provider, and the audience of ID tokens.
     package var clientID: String
     /// Asked for beside `openid`.
     package var scopes = ["profile", "email"]
@@ -46,7 +47,9 @@ package struct LoginProvider: Sendable, Codable, Equatable {
     package var redirectPort = 0
     /// Whether groups are read from the userinfo endpoint instead of the ID token.
     package var usesUserinfo = false
+    /// The claim that lists a person's groups.
     package var groupsClaim = "groups"
+    /// The claim from which a new user's name is made.
     package var nameClaim = "preferred_username"
     package var loginLifetime = Duration.seconds(12 * 3600)
     /// How long after a user's last login the membership lapses.

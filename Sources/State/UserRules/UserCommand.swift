@@ -49,10 +49,13 @@ package enum UserCommand: SubsystemCommand {
 
 /// What the leader has read from a valid ID token.
 package struct Login: Sendable, Codable, Equatable {
+    /// The `iss` claim.
     package var issuer: String
+    /// The `sub` claim, which identifies the person together with the issuer.
     package var subject: String
     /// What the provider calls the person; only the first login uses it.
     package var name = ""
+    /// For administrators to read; it identifies nobody.
     package var email = ""
     /// Those that have a mapping.
     package var groups: [String] = []

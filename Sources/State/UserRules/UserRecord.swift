@@ -26,7 +26,9 @@ package struct LoginMembership: Sendable, Codable, Equatable {
         case refused(String)
     }
 
+    /// The provider's `iss` claim.
     package var issuer: String
+    /// The `sub` claim, which identifies the person together with the issuer.
     package var subject: String
     /// For administrators to read; it identifies nobody.
     package var email = ""

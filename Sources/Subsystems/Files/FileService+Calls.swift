@@ -102,6 +102,7 @@ extension FileService {
         return LocalInput(name: fileName, path: scratch.entry(digest, of: job.submitter).content)
     }
 
+    /// Stores what a call has written to `folder` at its function's output, or keeps it for the caller.
     package func storeResult(_ folder: String, of id: JobID) async throws {
         let job = try await record(id)
         // Only a destination needs the names of the inputs.
@@ -135,6 +136,7 @@ extension FileService {
 
     // MARK: Warm calls
 
+    /// Posts the input of a warm call to its function's service, and stores the answer as its result.
     package func callService(for id: JobID) async throws {
         let job = try await record(id)
         let specification = try await secrets.specification(of: job)

@@ -65,7 +65,7 @@ package struct HTTPRequest: Sendable {
     package var source: (byteCount: Int64, read: @Sendable (Int) -> [UInt8]?)?
     /// Takes the body of a success piece by piece, which is then neither kept nor bounded; false gives up.
     package var sink: (@Sendable (HTTPAnswer, [UInt8]) -> Bool)?
-    /// Says why nothing may be sent to an IP address and port, or nil; asked for each connection, also after a redirect.
+    /// Says why nothing may be sent to an IP address and port, or nil; asked for each connection, also of a redirect.
     package var refusal: (@Sendable (String, UInt16) -> String?)?
 
     package init(_ method: String, _ url: String, headers: [String: String] = [:], body: String? = nil) {

@@ -2,6 +2,7 @@ internal import CExpat
 
 /// An element of an XML document, without its attributes.
 package struct XMLElement {
+    /// The name in its tag.
     package var name = ""
     /// The characters directly inside it.
     package var text = ""

@@ -127,7 +127,7 @@ package enum Mounts {
         _ = unsafe rmdir(folder)
     }
 
-    /// Removes the mounts in ``shiftedStages`` of the containers that `isGone` picks by their network namespaces' names.
+    /// Removes the mounts in ``shiftedStages`` of the containers that `isGone` picks by their network namespace.
     package static func removeShiftedStages(where isGone: (String) -> Bool) {
         for name in (try? FileSystem.list(shiftedStages)) ?? []
         where isGone(name.split(separator: ".").dropLast().joined(separator: ".")) {

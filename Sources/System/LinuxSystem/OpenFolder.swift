@@ -101,6 +101,7 @@ package final class FolderWatch: Sendable {
 
         /// As ``add(_:)`` gave it.
         package let folder: Int32
+        /// The entry of that folder which has changed.
         package let name: String
         package let kind: Kind
     }

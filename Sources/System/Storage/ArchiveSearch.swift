@@ -17,6 +17,7 @@ package struct JobOrder: Sendable {
     }
 
     package var field: Field
+    /// Whether the largest value comes first.
     package var isDescending: Bool
 
     /// Takes the values as they are.

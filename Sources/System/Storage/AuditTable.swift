@@ -10,6 +10,7 @@ package struct AuditQuery: Sendable {
     /// Any of these reason codes; empty for all.
     package var kinds: [String] = []
     package var period = Timestamp(rawValue: .min)..<Timestamp(rawValue: .max)
+    /// The order of the entries; by default the newest comes first.
     package var isOldestFirst = false
     /// Only entries that come after this number in the chosen order.
     package var cursor: UInt64?

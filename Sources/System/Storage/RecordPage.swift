@@ -12,6 +12,7 @@ package enum RecordSeries: String, Sendable, Codable, CaseIterable {
 package struct RecordPage: Sendable, Codable, Equatable {
     /// A usage record with its number.
     package struct Usage: Sendable, Codable, Equatable {
+        /// Counts from 1, alike on all agents.
         package var number: UInt64
         package var record: UsageRecord
     }

@@ -12,8 +12,11 @@ package struct UsageReport: Sendable {
     package struct Key: Sendable, Hashable {
         /// The first day of the day, week or month.
         package var day: Int64
+        /// The owner of the jobs; empty unless the report is by user.
         package var user: String
+        /// Empty unless the report is by account.
         package var account: String
+        /// Empty unless the report is by site.
         package var site: String
         /// Costs in different currencies are never added.
         package var currency: String
@@ -22,6 +25,7 @@ package struct UsageReport: Sendable {
     let period: Range<Timestamp>
     private let dimensions: Set<Dimension>
     private let includes: @Sendable (Key) -> Bool
+    /// The sums so far.
     package private(set) var rows: [Key: UsageAmounts] = [:]
 
     /// An empty report; `includes` is asked with all parts of a key.

@@ -34,6 +34,7 @@ package struct FunctionSettings: Sendable, Codable, Equatable {
     package var service: String?
     /// The path of that request.
     package var servicePath = "/"
+    /// The heading in the catalogue; empty means the name.
     package var title = ""
     package var description = ""
     package var parameters: [FunctionParameter] = []
@@ -57,6 +58,7 @@ package struct FunctionParameter: Sendable, Codable, Equatable {
     package var defaultValue: String?
     /// The bounds of an integer or a number.
     package var minimum: Double?
+    /// The largest value that is allowed.
     package var maximum: Double?
     /// The values of a choice.
     package var choices: [String] = []
