@@ -70,7 +70,7 @@ export function dateTime(time) {
  * `in 5 min` or `3 h ago`.
  * @param {number} time
  */
-export function distance(time) {
+function distance(time) {
   const length = Math.abs(time - now());
   if (length < 1) return "now";
   const step = length < 60 ? 1 : length < 36000 ? 60 : 3600;
