@@ -15,7 +15,13 @@ def backlog(cluster: Cluster) -> None:
     for number in range(100_000):
         (function.inbox / f"file-{number}").write_text("data")
     began = time.monotonic()
-    eventually("the whole backlog", lambda: function.show()["trigger"].get("backlog") == "99996", 120)
+
+    def is_known() -> bool:
+        shown = function.show()
+        expect(shown["trigger"].get("backlog") == "99996", str(shown))
+        return True
+
+    eventually("the whole backlog", is_known, 120)
     memory = resident_megabytes([cluster.leader().process])
     note(f"all were known {time.monotonic() - began:.1f} s after the last; the leader has {memory:.0f} MB resident")
     expect(len(function.calls()) == 4, "there are more jobs than the window")
