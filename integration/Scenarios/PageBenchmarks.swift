@@ -39,7 +39,7 @@ struct PageScaleBenchmark: BrowserScenario {
                     lanes.addTask {
                         for number in stride(from: lane, to: Self.jobCount, by: Self.laneCount) {
                             let document = """
-                                {name: job-\(number), image: {rootfs: /}, command: [/bin/true],
+                                {name: job-\(number), image: {rootfs: /srv/never}, command: [/bin/true],
                                  constraints: {labels: {rack: none}}}
                                 """
                             let id = try await client.submit(document, folder: folder, allowInfeasible: true)
