@@ -67,7 +67,9 @@ extension ContainerRuntime {
     private func announce(_ link: ContainerLink, _ network: ContainerNetwork) async throws {
         let frame = Self.announcement(network)
         try await NetworkNamespace.run(in: link.namespace) { () throws(SystemError) in
-            try FrameSocket("eth0").send(frame)
+            let socket = try FrameSocket("eth0")
+            try socket.send(frame)
+            socket.closeInBackground()
         }
     }
 

@@ -53,4 +53,12 @@ package struct FrameSocket: ~Copyable, Sendable {
             unsafe frame.withUnsafeBytes { unsafe Glibc.send(number, $0.baseAddress, $0.count, 0) }
         }
     }
+
+    /// Closes it on another thread, since the kernel takes 10 to 20 ms for that (an RCU grace period).
+    package consuming func closeInBackground() {
+        let number = socket.release()
+        do { try SystemThread.start(name: "godwit-close") { _ = Glibc.close(number) } } catch {
+            _ = Glibc.close(number)
+        }
+    }
 }
