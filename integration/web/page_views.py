@@ -37,7 +37,7 @@ VIEWS = {
     "machines": "cloud-1",
     "accounts": "genomics",
     "usage": "CPU hours per day",
-    "audit": "cordon",
+    "audit": "south1 takes no new jobs",
     "users": "ada",
     "tokens": "pipeline",
     "secrets": "registry",
