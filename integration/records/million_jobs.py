@@ -36,8 +36,7 @@ STORE = """
 
 
 def fill(file: Path) -> None:
-    with contextlib.closing(sqlite3.connect(file)) as database:
-        database.execute("PRAGMA journal_mode = OFF")
+    with contextlib.closing(sqlite3.connect(file, timeout=60)) as database:
         database.execute(FILL, {"start": int(time.time()) - YEAR})
         database.executescript(STORE)
 
