@@ -23,14 +23,15 @@ package struct UsageReport: Sendable {
     }
 
     let period: Range<Timestamp>
-    private let dimensions: Set<Dimension>
+    /// No set, which would hash several times for each row.
+    private let dimensions: [Dimension]
     private let includes: @Sendable (Key) -> Bool
     /// The sums so far.
     package private(set) var rows: [Key: UsageAmounts] = [:]
 
     /// An empty report; `includes` is asked with all parts of a key.
     package init(period: Range<Timestamp>, by dimensions: Set<Dimension>, includes: @escaping @Sendable (Key) -> Bool) {
-        (self.period, self.dimensions, self.includes) = (period, dimensions, includes)
+        (self.period, self.dimensions, self.includes) = (period, Array(dimensions), includes)
     }
 
     /// Adds the part of a record that lies in the period.
