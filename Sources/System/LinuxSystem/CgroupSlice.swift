@@ -100,12 +100,24 @@ package struct CgroupSlice: Sendable, Equatable {
             } else {
                 try FileSystem.createFolder(folder)
             }
+            Self.openLevels(of: path, below: place.mountPoint)
             if place.isUnified { try handDownControllers(mountPoint: place.mountPoint) }
             // Before Linux 5.11 a v1 memory group counts those below it only when told so, and only while it has none.
             let counting = folder + "/memory.use_hierarchy"
             if !place.isUnified, let value = try? FileSystem.readLine(counting), value == "0" {
                 try FileSystem.writeValue("1", to: counting)
             }
+        }
+    }
+
+    /// Lets everybody pass through each level, whatever the agent's umask was.
+    ///
+    /// A container with a user namespace could otherwise not mount its own cgroup.
+    private static func openLevels(of path: String, below mountPoint: String) {
+        var folder = mountPoint
+        for step in path.split(separator: "/") {
+            folder += "/" + step
+            if let mode = FileSystem.status(folder)?.mode { _ = unsafe chmod(folder, mode | 0o011) }
         }
     }
 
