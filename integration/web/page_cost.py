@@ -13,7 +13,10 @@ from expectations import eventually, note
 from playwright.sync_api import BrowserContext
 from server import private_server
 
-SECONDS = 20
+VIEWS = ("jobs", "overview", "nodes", "jobs/job-0", "queue")
+ROUNDS = 3
+# The load of idle agents varies twofold between shorter periods.
+SECONDS = 60
 
 
 @contextlib.contextmanager
@@ -53,11 +56,18 @@ def open_pages(cluster: Cluster) -> None:
     for number in range(4):
         cluster.submit(f"job-{number}", "serve", objective={"cpuTime": "1s", "deadline": "1h"})
     with signed_in(cluster) as (context, address):
-        without = agents_load(cluster)
-        pages = [context.new_page() for _ in range(5)]
-        for page, view in zip(pages, ("jobs", "overview", "nodes", "jobs/job-0", "queue"), strict=True):
-            page.goto(f"{address}#/{view}")
-        note(f"the agents use {agents_load(cluster):.2f} % of a core with five pages, and {without:.2f} % without")
+        # A new cluster is busy for a while, and its load drifts; so settle first, and then alternate.
+        time.sleep(30)
+        pages, differences = [context.new_page() for _ in VIEWS], []
+        for _ in range(ROUNDS):
+            for page in pages:
+                page.goto("about:blank")
+            without = agents_load(cluster)
+            for page, view in zip(pages, VIEWS, strict=True):
+                page.goto(f"{address}#/{view}")
+            differences.append(agents_load(cluster) - without)
+            note(f"the agents use {without:.2f} % of a core without pages, and {differences[-1]:.2f} % more with five")
+        note(f"five pages cost {statistics.median(differences):.2f} % of a core (median)")
         note(f"godwit-web has {resident_megabytes([web_server()]):.0f} MB resident")
         delays = []
         for number in range(10):
