@@ -117,7 +117,8 @@ package struct CgroupSlice: Sendable, Equatable {
         var folder = mountPoint
         for step in path.split(separator: "/") {
             folder += "/" + step
-            if let mode = FileSystem.status(folder)?.mode { _ = unsafe chmod(folder, mode | 0o011) }
+            guard let mode = FileSystem.status(folder)?.mode, mode & 0o011 != 0o011 else { continue }
+            _ = unsafe chmod(folder, mode | 0o011)
         }
     }
 
