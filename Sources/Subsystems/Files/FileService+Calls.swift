@@ -17,6 +17,13 @@ extension FileService {
         let path: String
     }
 
+    /// Files in a call's folder from which a restarted agent learns how far the result has come.
+    private enum Marker: String {
+        /// The result is complete on this node.
+        case storing
+        case stored
+    }
+
     private static let extensions = [
         "application/json": "json", "text/plain": "txt", "text/csv": "csv", "text/html": "html", "image/png": "png",
         "image/jpeg": "jpg", "application/pdf": "pdf", "application/zip": "zip", "application/dicom": "dcm",
@@ -28,6 +35,10 @@ extension FileService {
             guard let host else { throw FileProblem("node \(node) runs no containers") }
             return host
         }
+    }
+
+    private func path(of marker: Marker, for call: JobID) throws -> String {
+        "\(try callHost.callsFolder)/\(call)/\(marker.rawValue)"
     }
 
     /// The inputs and the output folder of a call's container, and `environment` with the variables that name them.
@@ -105,12 +116,32 @@ extension FileService {
     /// Stores what a call has written to `folder` at its function's output, or keeps it for the caller.
     package func storeResult(_ folder: String, of id: JobID) async throws {
         let job = try await record(id)
+        var specification = job.specification
         // Only a destination needs the names of the inputs.
-        let hasOutput = job.specification.files.output != nil
-        try await storeResult(folder, of: job, hasOutput ? secrets.specification(of: job) : job.specification)
+        if specification.files.output != nil {
+            specification = try await outlastingElections { try await secrets.specification(of: job) }
+        }
+        try await storeResult(folder, of: job, specification)
     }
 
+    /// Stores it once, however often the agent is restarted before the call's end is in the log.
     private func storeResult(_ folder: String, of job: JobRecord, _ specification: JobSpecification) async throws {
+        let (storing, stored) = (try path(of: .storing, for: job.id), try path(of: .stored, for: job.id))
+        guard !FileSystem.exists(stored) else { return }
+        // On a full disk the result matters more than the markers.
+        try? FileSystem.createFolder(FileSystem.parent(of: storing), mode: 0o700)
+        if !FileSystem.exists(storing) { _ = try? FileSystem.create(storing, mode: 0o600) }
+        try await deliver(folder, of: job, specification, modified: FileSystem.status(storing)?.modified)
+        try? FileSystem.move(storing, to: stored)
+    }
+
+    /// A file that is delivered again has the same time or ETag, so it is no new version for the next function.
+    private func deliver(
+        _ folder: String,
+        of job: JobRecord,
+        _ specification: JobSpecification,
+        modified: Timestamp?
+    ) async throws {
         let (host, below) = (try callHost, specification.resultFolder)
         do {
             guard let output = specification.files.output else {
@@ -125,6 +156,7 @@ extension FileService {
                     folder,
                     to: path,
                     below: names.map { String(decoding: $0, as: UTF8.self) },
+                    modified: modified,
                     under: state.securityContext(of: job)
                 )
             case .storage(let place): _ = try await store(folder, at: place.appending(below), for: job.id)
@@ -139,10 +171,17 @@ extension FileService {
     /// Posts the input of a warm call to its function's service, and stores the answer as its result.
     package func callService(for id: JobID) async throws {
         let job = try await record(id)
-        let specification = try await secrets.specification(of: job)
+        let specification = try await outlastingElections { try await secrets.specification(of: job) }
+        let folder = "\(try callHost.callsFolder)/\(id)/result"
+        if try ![Marker.storing, .stored].contains(where: { try FileSystem.exists(path(of: $0, for: id)) }) {
+            try await collectAnswers(for: job, specification, in: folder)
+        }
+        try await storeResult(folder, of: job, specification)
+    }
+
+    private func collectAnswers(for job: JobRecord, _ specification: JobSpecification, in folder: String) async throws {
         guard let function = specification.function else { return }
         let inputs = try await inputs(of: job, specification)
-        let folder = "\(try callHost.callsFolder)/\(id)/result"
         try FileSystem.createFolder(folder, mode: 0o700)
         let names = Set(function.parameters.map(\.name))
         let query = specification.environment.filter { names.contains($0.name) }
@@ -160,7 +199,6 @@ extension FileService {
                 try FileSystem.move(part, to: target)
             } catch { throw FileProblem("the answer to input \(number) cannot be saved: \(error.reason)") }
         }
-        try await storeResult(folder, of: job, specification)
     }
 
     /// Returns the media type of the answer.

@@ -94,13 +94,17 @@ extension FileService: JobSupplier {
     package func store(_ folder: String, at place: StoragePlace, for id: JobID) async throws -> [String] {
         let job = try await record(id)
         let name = job.specification.files.output?.login ?? ""
-        // An election is no reason to fail hours of work.
-        let login = try await persistence.run {
-            do { return try await secret(name, of: job) } catch let failure as RPCFailure {
+        let login = try await outlastingElections { try await secret(name, of: job) }
+        return try await upload(folder, to: place, in: ObjectStorage(secret: login, named: name), for: id)
+    }
+
+    /// Repeats a request while no leader answers it: an election is no reason to fail hours of work.
+    func outlastingElections<Value>(_ request: () async throws -> Value) async throws -> Value {
+        try await persistence.run {
+            do { return try await request() } catch let failure as RPCFailure {
                 throw FileProblem(failure.message, mayPass: failure.code == .unavailable)
             }
         }
-        return try await upload(folder, to: place, in: ObjectStorage(secret: login, named: name), for: id)
     }
 
     /// Puts the files of a folder into storage, and gives the links among them.

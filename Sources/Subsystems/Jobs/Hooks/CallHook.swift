@@ -11,11 +11,15 @@ struct CallHook: JobHook {
         in runner: JobRunner
     ) async -> [Command] {
         guard exit.isSuccess, let host = runner.host as? any CallHost,
-            let record = await runner.newestState.job(key.job),
-            record.call != nil, record.incarnation == key.incarnation, record.node == runner.node,
-            record.state.mayHaveContainer, record.state != .stopping
+            let record = await call(of: key, in: runner)
         else { return [] }
-        let storing = Task(name: "call.result") { try await host.storeResult(of: key, for: record) }
+        let storing = Task(name: "call.result") {
+            // Without a lease, as after a restart, this node cannot know whether another has run the call meanwhile.
+            while record.specification.files.output != nil, !runner.fence.mayRun {
+                try await Task.sleep(for: .milliseconds(100))
+            }
+            if await call(of: key, in: runner) != nil { try await host.storeResult(of: key, for: record) }
+        }
         runner.container?.abandonOutput = { storing.cancel() }
         do {
             try await withTaskCancellationHandler(
@@ -34,5 +38,14 @@ struct CallHook: JobHook {
 
     func cleanup(_ key: ContainerKey, in runner: JobRunner) async {
         await (runner.host as? any CallHost)?.discardInputs(of: key.job)
+    }
+
+    /// The record of a call that still waits for this container's result.
+    private func call(of key: ContainerKey, in runner: JobRunner) async -> JobRecord? {
+        guard let record = await runner.newestState.job(key.job), record.call != nil,
+            record.incarnation == key.incarnation, record.node == runner.node, record.state.mayHaveContainer,
+            record.state != .stopping
+        else { return nil }
+        return record
     }
 }

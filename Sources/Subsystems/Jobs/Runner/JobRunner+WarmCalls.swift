@@ -12,7 +12,7 @@ extension JobRunner {
     /// Runs a call of a warm function, which has no container.
     ///
     /// It stays `starting` until its start and end are reported together. So nothing tries to checkpoint or migrate it,
-    /// and an agent that is restarted meanwhile posts it again.
+    /// and an agent that is restarted meanwhile posts it again, unless it had the answers already.
     func callService(_ record: JobRecord, _ key: ContainerKey) {
         operate(.start) { [self] in
             let (began, limit) = (now(), record.specification.terms.longestRun ?? Self.warmCallLimit)
@@ -39,7 +39,8 @@ extension JobRunner {
             commands.append(
                 .job(.exited(job: job, incarnation: key.incarnation, exit: exit, consumed: nil, time: now()))
             )
-            await report(commands)
+            // This agent stops, and the next one needs the call's folder.
+            guard await !report(commands).isEmpty else { return }
             await host?.discardInputs(of: job)
         }
     }

@@ -1,5 +1,5 @@
 package import AccessRules
-internal import JobModel
+package import JobModel
 internal import FoundationEssentials
 internal import Glibc
 internal import LinuxSystem
@@ -52,12 +52,14 @@ extension ContainerRuntime {
     /// Copies the content of a folder of the agent's into one of the user's; nil only makes that one.
     ///
     /// The folder above `path` must be there: on a node that lacks a shared one, the output would stay unseen. `names`
-    /// are folders below it. With `hidesNames`, an error names nothing below `path`.
+    /// are folders below it. With `hidesNames`, an error names nothing below `path`. With `modified`, the copies get
+    /// that modification time, and a repetition leaves the finished ones alone.
     package func deliver(
         _ source: String?,
         to path: String,
         below names: [String] = [],
         hidesNames: Bool = false,
+        modified: Timestamp? = nil,
         under securityContext: SecurityContext?
     ) async throws {
         let pathGuard = pathGuard(securityContext)
@@ -89,6 +91,7 @@ extension ContainerRuntime {
                         source + entry.path,
                         entry.status.kind,
                         mode: entry.status.mode,
+                        modified: modified,
                         to: root + entry.path,
                         as: account
                     )
@@ -170,11 +173,14 @@ extension ContainerRuntime {
         _ source: String,
         _ kind: FileSystem.Status.Kind,
         mode: UInt32,
+        modified: Timestamp? = nil,
         to path: String,
         as account: Account
     ) throws {
         // A file appears whole or not at all, and takes the place of a link instead of following it.
-        let part = FileSystem.parent(of: path) + "/.godwit-\(UInt64.random(in: 0 ... .max))"
+        let part = FileSystem.parent(of: path) + "/.godwit-\(stableHash(source))"
+        // An agent that was killed during this copy has left it.
+        if kind != .folder { try account.withRights { _ = unsafe unlink(part) } }
         switch kind {
         case .other: return
         case .folder:
@@ -184,11 +190,21 @@ extension ContainerRuntime {
             let target = FileSystem.linkTarget(source) ?? ""
             try account.withRights { try FileSystem.link(part, to: target) }
         case .file:
+            if let modified, let there = try account.withRights({ FileSystem.status(path) }), there.kind == .file,
+                there.modified == modified, there.size == FileSystem.status(source)?.size
+            {
+                return
+            }
             let file = try OwnedDescriptor(opening: source, O_RDONLY | O_NOFOLLOW)
             try account.withRights {
                 do {
                     let copy = try FileSystem.create(part, mode: mode & 0o755 | 0o600)
                     try file.copy(to: copy, path: path)
+                    if let (seconds, rest) = modified?.rawValue.quotientAndRemainder(dividingBy: 1_000_000_000) {
+                        let time = timespec(tv_sec: Int(seconds), tv_nsec: Int(rest))
+                        // Some network file systems refuse it, and the file matters more than its time.
+                        _ = unsafe futimens(copy.rawValue, [time, time])
+                    }
                     try copy.synchronize(path: path)
                 } catch {
                     _ = unsafe unlink(part)

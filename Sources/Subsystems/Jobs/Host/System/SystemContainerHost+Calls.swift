@@ -4,7 +4,7 @@ package import JobModel
 import LinuxSystem
 
 extension SystemContainerHost: CallHost {
-    /// Has a folder for each call that is being started, with its inputs.
+    /// Has a folder for each call that is active here, with its inputs and how far its result is stored.
     package var callsFolder: String { "\(runtime.configuration.stateFolder)/calls" }
 
     package func storeResult(of key: ContainerKey, for call: JobRecord) async throws {
@@ -51,8 +51,9 @@ extension SystemContainerHost: CallHost {
         _ source: String,
         to path: String,
         below names: [String],
+        modified: Timestamp?,
         under securityContext: SecurityContext?
     ) async throws {
-        try await runtime.deliver(source, to: path, below: names, hidesNames: true, under: securityContext)
+        try await runtime.deliver(source, to: path, below: names, hidesNames: true, modified: modified, under: securityContext)
     }
 }
