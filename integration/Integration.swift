@@ -26,6 +26,7 @@ let scenarios: [any Scenario.Type] = [
     AuditAndUsage.self, RecordBenchmark.self, TriggerFolders.self, TriggerServers.self,
     BackupAndRestore.self, LogsAcrossRestart.self, GatewayInterfaces.self,
     FunctionFolders.self, FunctionsOfOSCAR.self, FunctionBurst.self,
+    FunctionRestarts.self, FunctionSites.self, FunctionAutoscaling.self,
     ServiceUpdates.self, ServiceFailures.self, ServiceFeatures.self, ServiceScaling.self,
     ServiceLatency.self, ServiceAutoscaling.self, ServiceBenchmark.self,
     FunctionCalls.self, FunctionModel.self, FunctionBenchmark.self, PageCostBenchmark.self, PageScaleBenchmark.self,

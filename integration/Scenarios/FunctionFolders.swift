@@ -11,6 +11,18 @@ struct FunctionFolders: ServiceScenario {
     static let ownSettings = ServiceFailures.ownSettings
 }
 
+/// A call's agent is killed between the end of its program and the report of that end.
+struct FunctionRestarts: ServiceScenario {
+    static let name = "FunctionRestarts"
+    static let promise = "a restarted agent stores no result twice, and none of a call that has run elsewhere"
+    static let folder = "functions"
+    static let module = "restarts"
+    static let nodes = FunctionFolders.nodes
+    static let settings = FunctionFolders.settings
+    static let ownSettings = FunctionFolders.ownSettings
+    static let isLong = true
+}
+
 /// The figures of bursts on the page of performance.
 struct FunctionBurst: ServiceScenario {
     static let name = "FunctionBurst"

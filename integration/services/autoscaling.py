@@ -27,8 +27,8 @@ def up_and_down(cluster: Cluster) -> None:
     second.expect_no_loss()
 
 
-def machine(cluster: Cluster) -> None:
-    """An instance that fits on no node gets a new machine, and the proxy reaches it there."""
+def add_machine_class(cluster: Cluster, *options: object) -> int:
+    """Defines the class `extra` of one local machine; returns its memory in MiB, which is that of the first node."""
     node, providers = cluster.ingress, cluster.folder / "providers"
     provider = {"kind": "local", "folder": str(cluster.folder / "machines"), "subnet": "10.99.0.0/24"}
     providers.mkdir(mode=0o700)
@@ -36,8 +36,14 @@ def machine(cluster: Cluster) -> None:
     node.kill()
     node.start(f"machines.providers={providers}")
     memory = int(eventually("the agent", lambda: cluster.ask("node", "list"))["nodes"][0]["memoryBytes"]) >> 20
-    size = ("--cpus", 1, "--memory", f"{memory}MiB", "--maximum", 1, "--boot", "3s", "--site", "north")
+    size = ("--memory", f"{memory}MiB", "--maximum", 1, "--site", "north", *options)
     eventually("the provider", lambda: cluster.godwit("scale", "set", "extra", "--provider", "local", *size))
+    return memory
+
+
+def machine(cluster: Cluster) -> None:
+    """An instance that fits on no node gets a new machine, and the proxy reaches it there."""
+    memory = add_machine_class(cluster, "--cpus", 1, "--boot", "3s")
     resources = SMALL | {"memory": f"{memory * 6 // 10}MiB"}
     large = cluster.service("large", instances={"min": 1, "max": 2}, resources=resources, objective=LATENCY).begin()
     expect(not cluster.ask("scale", "status").get("machines"), "a machine was started before it was needed")

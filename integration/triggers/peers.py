@@ -21,9 +21,13 @@ class Server:
 
     url: str
 
-    def __init__(self, node: Node, folder: Path) -> None:
+    def __init__(self, node: Node | str, folder: Path) -> None:
+        """A string names a machine of `integration/sites` that has no agent."""
         self.folder = folder
-        self.enter = ["nsenter", f"--net=/proc/{node.process}/ns/net"]
+        if isinstance(node, Node):
+            self.enter = ["nsenter", f"--net=/proc/{node.process}/ns/net"]
+        else:
+            self.enter = ["nsenter", f"--net=/run/netns/{os.environ['GODWIT_SITES']}-{node}"]
         folder.mkdir()
 
     def run(self, *words: object, data: bytes = b"") -> str:
@@ -83,7 +87,8 @@ class MinIO(ObjectStore):
         if webhook:
             target = {"ENABLE": "on", "ENDPOINT": webhook, "AUTH_TOKEN": token}
             variables |= {f"MINIO_NOTIFY_WEBHOOK_{key}_GODWIT": value for key, value in target.items()}
-        with self.serving(PROGRAMS / "minio", "server", "--address", "127.0.0.1:9000", "data", **variables):
+        address = self.url.removeprefix("http://")
+        with self.serving(PROGRAMS / "minio", "server", "--address", address, "data", **variables):
             self.await_bucket()
             if webhook:
                 queue = "<Queue>arn:minio:sqs::GODWIT:webhook</Queue><Event>s3:ObjectCreated:*</Event>"

@@ -54,6 +54,13 @@ extension SystemContainerHost: CallHost {
         modified: Timestamp?,
         under securityContext: SecurityContext?
     ) async throws {
-        try await runtime.deliver(source, to: path, below: names, hidesNames: true, modified: modified, under: securityContext)
+        try await runtime.deliver(
+            source,
+            to: path,
+            below: names,
+            hidesNames: true,
+            modified: modified,
+            under: securityContext
+        )
     }
 }
