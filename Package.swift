@@ -133,6 +133,7 @@ let layers: [[Target]] = [
             module("HAProxy", ["LinuxSystem"]),
             module("HTTPClient", ["CCurl", "CExpat", "LinuxSystem"]),
             module("OpenID", ["COpenSSL", "Digests", "HTTPClient"]),
+            module("BatchSystem", ["LinuxSystem"]),
             module("Providers", ["LinuxSystem", "HTTPClient"]),
             module("GPU", ["ResourceSamples", "CNVML", "LinuxSystem"]),
         ]
@@ -317,7 +318,7 @@ let layers: [[Target]] = [
             data: [
                 "Benchmarks", "workloads", "LateTasks", "ThreadSanitizer", "late-tasks", "library", "providers",
                 "login", "machines", "monitoring", "services", "sites", "slurm", "test", "traces", "tutorials",
-                "functions", "isolation", "records", "triggers", "web", "README.md",
+                "functions", "hpc", "isolation", "records", "triggers", "web", "README.md",
             ]
         ),
         tests("ClusterModelTests", ["JobFile"]),

@@ -24,6 +24,7 @@ package struct AgentConfiguration: Sendable, Equatable {
     package var containerLogs = ContainerLogConfiguration()
     package var log = LogConfiguration()
     package var machines = MachineConfiguration()
+    package var batch = BatchConfiguration()
     package var notify = NotifyRules()
     package var shutdown = ShutdownConfiguration()
     package var limits = LimitConfiguration()
@@ -278,4 +279,18 @@ package struct MachineConfiguration: Sendable, Equatable {
     package var providers = "/etc/godwit/providers"
     /// Where it reads that its own machine is taken back; nil: it does not look.
     package var noticeAddress: String?
+}
+
+/// The batch system of the site on whose login node this agent runs.
+package struct BatchConfiguration: Sendable, Equatable {
+    /// The least time between two queries.
+    package var interval = Duration.seconds(30)
+    /// A folder that the compute nodes see too; nil: `godwit-batch` in the user's home.
+    package var folder: String?
+    /// Replaces `sbatch`.
+    package var submit: String?
+    /// Replaces `squeue`.
+    package var query: String?
+    /// Replaces `scancel`.
+    package var cancel: String?
 }

@@ -188,6 +188,46 @@ extension ConfigurationField {
                 + "node is drained in time."
         ) { $0.hasPrefix("http://") || $0.hasPrefix("https://") ? $0 : nil },
         .duration(
+            .batch,
+            "interval",
+            \.batch.interval,
+            .seconds(1) ... .seconds(600),
+            "The least time between two queries, each of which covers all pilots and mirrored jobs. A longer time in "
+                + "/etc/godwit/batch-interval wins."
+        ),
+        .optional(
+            .batch,
+            "folder",
+            \.batch.folder,
+            unit: "absolute path",
+            example: "/scratch/ada/godwit",
+            "A folder that the compute nodes see too, for scripts, files and logs; by default ~/godwit-batch."
+        ) { $0.hasPrefix("/") ? $0 : nil },
+        .optional(
+            .batch,
+            "submit",
+            \.batch.submit,
+            unit: "absolute path",
+            example: "/home/ada/pbs/submit",
+            "A program that replaces sbatch."
+        ) { $0.hasPrefix("/") ? $0 : nil },
+        .optional(
+            .batch,
+            "query",
+            \.batch.query,
+            unit: "absolute path",
+            example: "/home/ada/pbs/query",
+            "A program that replaces squeue."
+        ) { $0.hasPrefix("/") ? $0 : nil },
+        .optional(
+            .batch,
+            "cancel",
+            \.batch.cancel,
+            unit: "absolute path",
+            example: "/home/ada/pbs/cancel",
+            "A program that replaces scancel."
+        ) { $0.hasPrefix("/") ? $0 : nil },
+        .duration(
             .shutdown,
             "grace",
             \.shutdown.grace,

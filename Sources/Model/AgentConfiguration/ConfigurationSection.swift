@@ -2,7 +2,7 @@
 package enum ConfigurationSection: String, Sendable, CaseIterable {
     case identity, listen, cluster, gossip, folders, cgroup, network, programs, metrics, https, ingress, sampling
     case qos, checkpoints, images, containerLogs, log
-    case machines, notify, shutdown, limits
+    case machines, batch, notify, shutdown, limits
 
     /// How variables of the environment for this section begin: `GODWIT_CONTAINER_LOGS_`.
     var variablePrefix: String { "GODWIT_\(screaming(rawValue))_" }
@@ -28,6 +28,7 @@ package enum ConfigurationSection: String, Sendable, CaseIterable {
         case .containerLogs: "Standard output and error of containers."
         case .log: "The agent's own log, on standard error."
         case .machines: "Autoscaling (`godwit scale`)."
+        case .batch: "The batch system, such as Slurm, to which an agent on a login node submits pilots and mirrored jobs."
         case .notify:
             "Allowed destinations of job notifications. The leader sends them, so use the same values on all "
                 + "eligible voters."

@@ -1,4 +1,5 @@
 import AgentConfiguration
+import BatchSystem
 import JobModel
 import Control
 import LinuxSystem
@@ -7,6 +8,21 @@ import YAML
 
 // The providers through which an agent starts and stops machines.
 extension AgentProgram {
+    /// The batch system of `batch.*` and its shared folder; touches neither.
+    static func batchSystem(_ configuration: AgentConfiguration) throws -> (queue: BatchQueue, folder: String) {
+        let (batch, file) = (configuration.batch, BatchQueue.siteIntervalFile)
+        var interval = batch.interval
+        if let text = try? FileSystem.readLine(file) {
+            guard let least = try? Duration(text: text), least <= .seconds(600) else {
+                throw Failure("\(file): expected a duration of up to 10m, such as 120s", exitCode: 78)
+            }
+            interval = max(interval, least)
+        }
+        let commands = ReplacedCommands(submit: batch.submit, query: batch.query, cancel: batch.cancel)
+        let folder = batch.folder ?? "\(environment["HOME"] ?? configuration.folders.state)/godwit-batch"
+        return (BatchQueue(commands, interval: interval), folder)
+    }
+
     /// Reads the files of `machines.providers`.
     static func providers(_ configuration: AgentConfiguration) throws -> [String: any Provider] {
         let folder = configuration.machines.providers

@@ -112,6 +112,7 @@ struct SystemAgent: Sendable {
             relay: relay
         )
         dependencies.hostFirewall = SystemHostFirewall()
+        dependencies.batch = try AgentProgram.batchSystem(configuration)
         dependencies.providers = try AgentProgram.providers(configuration)
         if let notice = configuration.machines.noticeAddress.map(SpotNotice.init(address:)) {
             dependencies.reclaimNotice = { try await notice.read() != nil }

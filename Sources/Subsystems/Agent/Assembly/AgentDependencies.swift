@@ -1,5 +1,6 @@
 import HAProxy
 import AgentConfiguration
+import BatchSystem
 import Certificates
 import Cluster
 import JobModel
@@ -45,6 +46,8 @@ struct AgentDependencies: Sendable {
     var containers = JobContainers()
     /// The certificates and the connections that they vouch for; nil on a network in memory, which has neither.
     var tls: (context: ReloadableTLSContext, server: LateServer, peers: PeerConnections)?
+    /// The batch system, and a folder that its compute nodes see; nil in memory.
+    var batch: (queue: BatchQueue, folder: String)?
     /// What this agent can call, by name.
     var providers: [String: any Provider] = [:]
     /// Says whether this machine is taken back; nil where nobody does that.

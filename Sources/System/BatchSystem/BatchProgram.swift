@@ -1,0 +1,62 @@
+import ClusterModel
+import LinuxSystem
+
+/// Runs a client program of a batch system.
+enum BatchProgram {
+    /// Longer than Slurm's own timeouts and retries, so that its message is the one that is shown.
+    private static let timeout = Duration.seconds(110)
+    private static let outputLimit = 16 << 20
+
+    /// Jobs inherit the environment, and these would configure their agents or change what the commands do and print.
+    private static let withheld = [
+        "GODWIT_", "SQUEUE_", "SCANCEL_", "SBATCH_WAIT=", "SBATCH_ARRAY_INX=", "SLURM_TIME_FORMAT=",
+    ]
+
+    /// Returns standard output; `kind` classifies a failure by the exit status and what the program said.
+    static func run(
+        _ program: String,
+        _ arguments: [String] = [],
+        variables: [String] = [],
+        folder: String = "/",
+        kind: (Int32, String) -> BatchError.Kind
+    ) async throws(BatchError) -> String {
+        let replaced = withheld + variables.map { String($0.prefix { $0 != "=" }) + "=" }
+        let environment = ProcessRunner.environment.filter { !replaced.contains(where: $0.hasPrefix) } + variables
+        let command = ProgramCommand(program, arguments, environment: environment, workingDirectory: folder)
+        let result: ProgramResult
+        do {
+            result = try await ProcessRunner.run(command, timeout: timeout, outputLimit: outputLimit)
+        } catch let error as SystemError {
+            // Only the failure of the start itself proves that nothing ran.
+            let hasNotRun = error.operation == "start" || error.operation == "find program"
+            throw BatchError(hasNotRun ? .refused : .uncertain, error.description)
+        } catch {
+            throw BatchError(.uncertain, "\(program) was interrupted")
+        }
+        guard !result.hasTimedOut else { throw BatchError(.uncertain, "\(program) did not end within \(timeout.text)") }
+        // A list that is cut short would lack jobs that exist.
+        guard !result.isTruncated else { throw BatchError(.uncertain, "\(program) printed more than 16 MiB") }
+        if result.isSuccess { return result.outputText }
+        let words = oneLine(result.complaint)
+        guard case .exited(let code) = result.exit else {
+            throw BatchError(.uncertain, "\(program) ended with \(result.exit)")
+        }
+        throw BatchError(kind(code, result.complaint), words.isEmpty ? "\(program) ended with \(result.exit)" : words)
+    }
+
+    /// Another program's words, fit for a log, a terminal and the replicated state.
+    static func oneLine(_ text: some StringProtocol) -> String {
+        escapingControls(String(String(text).split(whereSeparator: \.isNewline).joined(separator: "; ").prefix(300)))
+    }
+
+    /// Whether a text can be passed to a program as a job's ID.
+    static func isID(_ text: some StringProtocol) -> Bool {
+        (1...200).contains(text.utf8.count) && text.first != "-"
+            && text.allSatisfy { $0.isASCII && ($0.isLetter || $0.isNumber || "._-@[]".contains($0)) }
+    }
+
+    /// Reads seconds since 1970; nil for `N/A`, `Unknown` and the like.
+    static func time(_ text: Substring) -> Timestamp? {
+        Int(text).flatMap { (1..<9_000_000_000).contains($0) ? Timestamp(seconds: Double($0)) : nil }
+    }
+}

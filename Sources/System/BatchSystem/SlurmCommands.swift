@@ -1,0 +1,104 @@
+package import ClusterModel
+
+/// Slurm's `sbatch`, `squeue` and `scancel`, as `PATH` has them; a job's token is in its comment.
+package struct SlurmCommands: BatchCommands {
+    private static let commentPrefix = "godwit:"
+    /// The comment is last, since the user's other jobs may have a `|` in theirs.
+    private static let columns = [
+        "ArrayJobID", "State", "exit_code", "StartTime", "EndTime", "PreemptTime", "NumCPUs", "RestartCnt", "Reason",
+        "Comment",
+    ]
+
+    package init() {}
+
+    package func submit(_ request: BatchRequest) async throws(BatchError) -> String {
+        var words = request.options + ["--parsable", "--comment=\(Self.commentPrefix)\(request.token)"]
+        words.append("--chdir=\(request.folder)")
+        if let output = request.output { words.append("--output=\(output.replacing("%", with: "%%"))") }
+        let answer = try await BatchProgram.run(
+            "sbatch",
+            words + [request.script] + request.arguments,
+            variables: request.environment,
+            folder: request.folder
+        ) { Self.kind(ofFailure: $1) }
+        // A site's wrapper may print a banner first, and a federation appends `;CLUSTER`.
+        let ids = answer.split(whereSeparator: \.isNewline).compactMap { UInt32($0.prefix { $0 != ";" }) }
+        guard let id = ids.last else {
+            throw BatchError(.uncertain, "sbatch printed no job ID: \(BatchProgram.oneLine(answer))")
+        }
+        return String(id)
+    }
+
+    package func query() async throws(BatchError) -> [BatchJob] {
+        let format = Self.columns.map { "\($0):|" }.joined(separator: ",")
+        let words = ["--me", "--all", "--noheader", "--states=all", "--Format=\(format)"]
+        return Self.jobs(
+            in: try await BatchProgram.run("squeue", words, variables: ["SLURM_TIME_FORMAT=%s"]) { _, _ in .unavailable }
+        )
+    }
+
+    package func cancel(_ id: String) async throws(BatchError) {
+        do {
+            _ = try await BatchProgram.run("scancel", [id]) { _, _ in .uncertain }
+        } catch {
+            let isOver = ["Invalid job id", "already completing or completed"].contains { error.description.contains($0) }
+            guard isOver else { throw error }
+        }
+    }
+
+    /// When the job that this process runs in reaches its time limit; nil without a limit.
+    package func end(ofJob id: String) async throws(BatchError) -> Timestamp? {
+        let words = ["--noheader", "--jobs=\(id)", "--format=%e"]
+        let answer = try await BatchProgram.run("squeue", words, variables: ["SLURM_TIME_FORMAT=%s"]) { _, _ in
+            .unavailable
+        }
+        return BatchProgram.time(answer[...])
+    }
+
+    /// Slurm's exit status is 1 for every failure, so only its words tell whether a job may have been made.
+    package static func kind(ofFailure words: String) -> BatchError.Kind {
+        if words.contains("connect failure") || words.contains("temporarily unable") { return .unavailable }
+        let lost = [
+            "timed out", "Unable to contact", "Zero Bytes", "Unexpected message", "Communication", "Connection reset",
+            "Broken pipe", "receive failure", "Transport endpoint",
+        ]
+        return lost.contains { words.contains($0) } ? .uncertain : .refused
+    }
+
+    /// Reads the output of ``query()``, and skips the user's other jobs.
+    package static func jobs(in output: String) -> [BatchJob] {
+        output.split(whereSeparator: \.isNewline).compactMap { line in
+            let fields = line.split(separator: "|", omittingEmptySubsequences: false)
+            guard fields.count >= columns.count, UInt32(fields[0]) != nil,
+                let comment = fields[(columns.count - 1)...].last(where: { $0.hasPrefix(commentPrefix) })
+            else { return nil }
+            let token = String(comment.dropFirst(commentPrefix.count))
+            var job = BatchJob(id: String(fields[0]), token: token, state: state(fields[1]))
+            // It is a status as wait(2) gives it.
+            if job.state.isFinal, let status = Int(fields[2]) {
+                if status & 0x7F == 0 { job.exitCode = status >> 8 & 0xFF } else { job.signal = status & 0x7F }
+            }
+            (job.start, job.end) = (BatchProgram.time(fields[3]), BatchProgram.time(fields[4]))
+            job.preempted = BatchProgram.time(fields[5])
+            (job.cpus, job.restartCount) = (Int(fields[6]) ?? 0, Int(fields[7]) ?? 0)
+            job.reason = fields[8] == "None" ? "" : BatchProgram.oneLine(fields[8])
+            return job
+        }
+    }
+
+    private static func state(_ word: Substring) -> BatchJob.State {
+        switch word {
+        case "RUNNING", "SUSPENDED", "STOPPED", "SIGNALING", "RESIZING": .running
+        case "COMPLETING", "STAGE_OUT": .ending
+        case "COMPLETED": .completed
+        case "FAILED", "BOOT_FAIL", "DEADLINE": .failed
+        case "CANCELLED": .cancelled
+        case "TIMEOUT": .timeout
+        case "PREEMPTED": .preempted
+        case "OUT_OF_MEMORY": .outOfMemory
+        case "NODE_FAIL": .nodeFailure
+        // A state of a later release must not be taken for an end.
+        default: .pending
+        }
+    }
+}
