@@ -223,9 +223,10 @@ let layers: [[Target]] = [
                 "Agent",
                 [
                     "ResourceSamples", "QoS", "Placement", "YAML", "Storage", "Tunnels", "Containers", "ImageStore",
-                    "HAProxy", "Providers", "GPU", "Joining", "HTTPServer", "Gossip", "Secrets", "Sites", "Network",
-                    "Copies", "Jobs", "Cluster", "Certificates", "Users", "Ports", "Scaling", "Monitoring", "Services",
-                    "Ingress", "Records", "Notifications", "Files", "Functions", "Triggers", "Control", unixSignals,
+                    "HAProxy", "BatchSystem", "Providers", "GPU", "Joining", "HTTPServer", "Gossip", "Secrets", "Sites",
+                    "Network", "Copies", "Jobs", "Cluster", "Certificates", "Users", "Ports", "Scaling", "Monitoring",
+                    "Services", "Ingress", "Records", "Notifications", "Files", "Functions", "Triggers", "Control",
+                    unixSignals,
                 ]
             ),
         ]

@@ -28,7 +28,8 @@ package enum ConfigurationSection: String, Sendable, CaseIterable {
         case .containerLogs: "Standard output and error of containers."
         case .log: "The agent's own log, on standard error."
         case .machines: "Autoscaling (`godwit scale`)."
-        case .batch: "The batch system, such as Slurm, to which an agent on a login node submits pilots and mirrored jobs."
+        case .batch:
+            "The batch system, such as Slurm, to which an agent on a login node submits pilots and mirrored jobs."
         case .notify:
             "Allowed destinations of job notifications. The leader sends them, so use the same values on all "
                 + "eligible voters."

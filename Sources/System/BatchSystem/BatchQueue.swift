@@ -53,5 +53,7 @@ package actor BatchQueue {
     }
 
     /// How long until ``listing()`` queries again.
-    package var timeUntilNextQuery: Duration { last.map { max(.zero, interval - $0.began.duration(to: .now)) } ?? .zero }
+    package var timeUntilNextQuery: Duration {
+        last.map { max(.zero, interval - $0.began.duration(to: .now)) } ?? .zero
+    }
 }

@@ -33,7 +33,8 @@ package struct SlurmCommands: BatchCommands {
         let format = Self.columns.map { "\($0):|" }.joined(separator: ",")
         let words = ["--me", "--all", "--noheader", "--states=all", "--Format=\(format)"]
         return Self.jobs(
-            in: try await BatchProgram.run("squeue", words, variables: ["SLURM_TIME_FORMAT=%s"]) { _, _ in .unavailable }
+            in: try await BatchProgram.run("squeue", words, variables: ["SLURM_TIME_FORMAT=%s"]) { _, _ in .unavailable
+            }
         )
     }
 
@@ -41,7 +42,9 @@ package struct SlurmCommands: BatchCommands {
         do {
             _ = try await BatchProgram.run("scancel", [id]) { _, _ in .uncertain }
         } catch {
-            let isOver = ["Invalid job id", "already completing or completed"].contains { error.description.contains($0) }
+            let isOver = ["Invalid job id", "already completing or completed"].contains {
+                error.description.contains($0)
+            }
             guard isOver else { throw error }
         }
     }
