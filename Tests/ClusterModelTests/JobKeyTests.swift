@@ -52,6 +52,7 @@ struct JobKeyTests {
             "health": ["tcp": true], "liveness": ["command": ["true"]], "instances": "everyNode",
             "checkpoint": ["tcpEstablished": false, "recovery": "restore"],
         ],
+        ["name": "a", "batchScript": "#!/bin/sh hunter2"],
         ["name": "a", "image": "/i", "stdin": "/in"], ["name": "a", "image": "/i", "stdin": ["text": "hunter2"]],
         ["name": "a", "image": "/i", "stdin": ["from": "https://example.org/a?hunter2"]],
     ]

@@ -17,6 +17,7 @@ package struct JobKey: Sendable {
         case notify = "Notifications"
         case service = "Services"
         case function = "Functions"
+        case mirrored = "Mirrored jobs"
 
         fileprivate var declarations: [JobKey] {
             switch self {
@@ -32,6 +33,7 @@ package struct JobKey: Sendable {
             case .notify: JobKey.notify
             case .service: JobKey.service
             case .function: JobKey.function
+            case .mirrored: JobKey.mirrored
             }
         }
 
@@ -54,6 +56,9 @@ package struct JobKey: Sendable {
             case .function:
                 "A file with `function: NAME` is a function, for `godwit function apply`. Each call is a job with the "
                     + "file's other keys; `retries.limit` defaults to 2, and a deadline counts from the file's arrival."
+            case .mirrored:
+                "Slurm runs a mirrored job, without a container. The paths in `files[].to` and `output.paths` start at "
+                    + "its working folder, and #SBATCH lines take the place of `resources`."
             case .terms: "`godwit account list` and `godwit queue list` show what administrators have set."
             case .network: "Without `network`, a container shares its node's network."
             case .objective:

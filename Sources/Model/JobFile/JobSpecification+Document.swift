@@ -8,6 +8,9 @@ extension JobSpecification {
         .mapping(
             JobKey.writeOrder.map { section in
                 if isWarm, JobSpecificationParser.containerKeys.contains(section.name) { return (section.name, nil) }
+                if isMirrored, JobSpecificationParser.keysOfUnmirroredJobs.contains(where: { $0.key == section.name }) {
+                    return (section.name, nil)
+                }
                 let pairs = section.bindings.map { ($0.name, $0.binding.write(self)) }
                 guard section.isMapping else { return pairs[0] }
                 return (section.name, pairs.contains { $0.1 != nil } ? .mapping(pairs) : nil)

@@ -204,14 +204,15 @@ extension JobSpecificationParser {
         guard let text = containerPath(node, path) else { return nil }
         let covered =
             job.mounts.map(\.target) + ["/proc", "/sys", "/dev", "/etc/hosts", "/etc/hostname", "/etc/resolv.conf"]
-        if let mount = covered.first(where: { text == $0 || text.hasPrefix($0 + "/") }) {
+        if !job.isMirrored, let mount = covered.first(where: { text == $0 || text.hasPrefix($0 + "/") }) {
             reader.report(
                 node.place,
                 path,
                 "\(mount) is mounted over the container's own files; choose a path outside of it"
             )
         } else if text == "/" {
-            reader.report(node.place, path, "it cannot be the whole container; name a folder in it")
+            let whole = job.isMirrored ? "working folder" : "container"
+            reader.report(node.place, path, "it cannot be the whole \(whole); name a folder in it")
         }
         return text
     }

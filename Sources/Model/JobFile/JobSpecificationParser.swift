@@ -42,6 +42,7 @@ package struct JobSpecificationParser {
 
     private mutating func read(_ document: DocumentNode) {
         guard let root = reader.mapping(document, path: "") else { return }
+        beginMirroredJob(root)
         for section in JobKey.readOrder {
             let problemCount = reader.problems.count
             let mapping =
@@ -98,7 +99,7 @@ extension JobSpecificationParser {
     private static let imageKinds = ["ociLayout", "ociArchive", "rootfs", "rootfsArchive", "registry"]
 
     mutating func image(_ root: DocumentMapping) {
-        guard !job.isWarm else { return }
+        guard job.hasContainer else { return }
         if let image = imageSource(root).flatMap({ readable($0, at: root["image"]?.place ?? root.place) }) {
             job.image = image
         }
@@ -356,7 +357,7 @@ extension JobSpecificationParser {
         guard let text = reader.text(node, path: path, expected: "a path"), isPlain(text, at: node.place, path) else {
             return nil
         }
-        guard text.hasPrefix("/") else {
+        guard text.hasPrefix("/") || job.isMirrored else {
             reader.report(node.place, path, "'\(text)' must be absolute inside the container; write /\(text)")
             return nil
         }

@@ -24,6 +24,7 @@ package struct MigrationPlan: Sendable {
     package static func obstacle(to job: JobRecord) -> String? {
         let name = job.specification.name
         guard !job.state.isFinal else { return "it has ended" }
+        if job.specification.isMirrored { return "it is a mirrored job, which its batch system runs" }
         guard job.state == .running else {
             return
                 "it is \(job.state.rawValue), and only a running job can migrate; see `godwit job show \(name)`"

@@ -111,7 +111,7 @@ package struct PlacementCandidate: Sendable {
         likeness = specification.labels.map { $0.key + "\u{1F}" + $0.value }.joined(separator: "\u{1E}")
         seed = stableHash(view.id.rawValue)
         rate = pinned?.rawValue ?? demand.map { min($0.limit, $0.work / $0.deadline) } ?? 0
-        width = specification.resources.cpus.rawValue
+        width = specification.isMirrored ? 0 : specification.resources.cpus.rawValue
         devices = specification.resources.gpus
         spread = specification.spread
         isUnconstrained =
@@ -119,7 +119,7 @@ package struct PlacementCandidate: Sendable {
             && specification.constraints == JobSpecification.Constraints()
             && specification.terms.queue == nil && specification.resources.gpuKind == nil
             && specification.container.addedCapabilities == nil && specification.container.disk == nil
-            && specification.requiredCPUs == nil
+            && specification.requiredCPUs == nil && !specification.isMirrored
     }
 
     /// The same job after a time in which it does not run; nil when its deadline passes meanwhile.

@@ -19,6 +19,8 @@ package enum UnschedulableReason: Sendable, Equatable {
     case capability(String)
     /// The node takes only jobs that name it or its role.
     case takesNoJobs
+    /// The job is a mirrored one, and the node submits none.
+    case batchSystem
     /// Its disk has no room for another container.
     case fullDisk
     /// The checkpoint that the job goes on from is elsewhere.
@@ -47,7 +49,7 @@ package enum UnschedulableReason: Sendable, Equatable {
         case .memory(_, let total, let wanted), .disk(_, let total, let wanted): wanted <= total
         case .devices(_, let total, let wanted): wanted <= total
         case .cordoned, .draining, .site, .role, .name, .label, .takesNoJobs, .checkpoint, .platform, .vcpus, .pinned,
-            .bridge, .subnet, .queue, .gpuKind, .capability, .tooSmall:
+            .bridge, .subnet, .queue, .gpuKind, .capability, .batchSystem, .tooSmall:
             false
         }
     }
@@ -68,6 +70,7 @@ package enum UnschedulableReason: Sendable, Equatable {
         case .gpuKind: "gpuKind"
         case .capability: "capability"
         case .takesNoJobs: "takesNoJobs"
+        case .batchSystem: "batchSystem"
         case .fullDisk: "diskFull"
         case .checkpoint: "checkpoint"
         case .platform(let obstacle): obstacle.code
@@ -100,6 +103,7 @@ package enum UnschedulableReason: Sendable, Equatable {
         case .gpuKind(let kind): "has too few GPUs \(kind)"
         case .capability(let name): "does not allow the capability \(name)"
         case .takesNoJobs: "takes only jobs that name it or its role"
+        case .batchSystem: "submits no mirrored jobs (`slurm.mirror` on a login node)"
         case .fullDisk: "has a full or missing disk"
         case .checkpoint(let holders):
             "does not have the job's checkpoint, which is on \(holders.map { "node \($0)" }.joined(separator: " and "))"
@@ -132,6 +136,7 @@ package enum UnschedulableReason: Sendable, Equatable {
         case .gpuKind(let kind): "with too few GPUs \(kind)"
         case .capability(let name): "not allowing the capability \(name)"
         case .takesNoJobs: "taking only jobs that name them"
+        case .batchSystem: "submitting no mirrored jobs (`slurm.mirror` on a login node)"
         case .fullDisk: "with a full or missing disk"
         case .checkpoint: "without its checkpoint"
         case .platform(let obstacle): obstacle.summary
@@ -167,7 +172,7 @@ package enum UnschedulableReason: Sendable, Equatable {
     /// Whether a node that takes no jobs of its own accord refuses one, because it names neither the node nor its role.
     package static func isRefused(_ specification: JobSpecification, by record: NodeRecord) -> Bool {
         let constraints = specification.constraints
-        return !record.takesJobs && constraints.roles.isEmpty && constraints.nodes.isEmpty
+        return !record.takesJobs && constraints.roles.isEmpty && constraints.nodes.isEmpty && !specification.isMirrored
     }
 
     /// What the job's constraints say against a node; nil when they allow it.
@@ -190,6 +195,7 @@ package enum UnschedulableReason: Sendable, Equatable {
 
     /// What the job's constraints say against a node of the cluster; nil when they allow it.
     package static func constraint(of specification: JobSpecification, on record: NodeRecord) -> UnschedulableReason? {
+        if specification.isMirrored, !record.takesMirroredJobs { return .batchSystem }
         if let queue = specification.terms.queue, !record.serves(queue) { return .queue(queue) }
         if let kind = specification.resources.gpuKind, record.gpuCount(of: kind) < specification.resources.gpus {
             return .gpuKind(kind)

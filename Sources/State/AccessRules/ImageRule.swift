@@ -85,7 +85,7 @@ extension AccessPolicy {
     /// The most specific rule that allows a job's image; nil when no rule is needed.
     package func imageRule(for job: JobSpecification) throws(AccessDenial) -> ImageRule? {
         // The node's own programs have a setting of their own, and a warm function starts no container.
-        guard let images, !job.runsOnNodeFiles, !job.isWarm else { return nil }
+        guard let images, !job.runsOnNodeFiles, job.hasContainer else { return nil }
         let isUpload = job.files.imageDigest != nil
         if !isUpload, let rule = images.last(where: { $0.covers(job.image) }) { return rule }
         let image =

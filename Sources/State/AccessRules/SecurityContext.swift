@@ -114,7 +114,7 @@ extension AccessPolicy {
     package func admit(_ job: JobSpecification, of user: UserID) throws(AccessDenial) -> Account? {
         guard isClosed(.paths) || job.runsOnNodeFiles else { return nil }
         // With every other transport skopeo reads files or stores of the node, as root.
-        if case .registry(let reference) = job.image, !reference.hasPrefix("docker://"), !job.isWarm {
+        if case .registry(let reference) = job.image, !reference.hasPrefix("docker://"), job.hasContainer {
             throw AccessDenial(
                 "The image \(reference) would be read as root, which needs the admin role.",
                 remedy:

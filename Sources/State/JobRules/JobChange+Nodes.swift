@@ -68,7 +68,10 @@ extension JobChange {
     mutating func nodeGone(_ node: NodeID, cause: String) {
         trigger = Reason(nodes[node]?.state == .lost ? .nodeLost : .nodeLeft, node: node)
         if migrationNodeGone(node, cause: cause) { return }
-        if record.state.mayHaveContainer, record.node == node { return ended(.lost, cause: cause) }
+        if record.state.mayHaveContainer, record.node == node {
+            let waits = isMirrorUnreachable && record.request?.isCancel != true
+            return waits ? awaitMirror(because: cause) : ended(.lost, cause: cause)
+        }
         guard record.state == .queued || record.state == .suspended else { return }
         if record.assignedNode == node {
             record.assignment = nil

@@ -6,6 +6,7 @@ import StateCore
 extension JobChange {
     mutating func requestCheckpoint(stops: Bool, by user: UserID) throws(Refusal) {
         try record.requireNoParent()
+        try record.requireUnmirrored("checkpointed")
         try requireUnended(else: "nothing is left to checkpoint.")
         if stops { try record.requireNoService("stopped with a checkpoint") }
         guard record.state == .running || record.state == .checkpointing else {
@@ -39,6 +40,7 @@ extension JobChange {
     mutating func requestRestore(_ generation: CheckpointGeneration?, by user: UserID) throws(Refusal) {
         try record.requireNoParent()
         try record.requireNoService("restored")
+        try record.requireUnmirrored("restored")
         try requireUnended(else: "its checkpoints are deleted. Submit it again.")
         if generation != .beginning { try requireRestorable(generation) }
         switch record.state {
@@ -140,6 +142,7 @@ extension JobChange {
     mutating func resize(_ resize: Resize) throws(Refusal) {
         try requireUnended(else: "nothing is left to resize.")
         if record.isParent { try record.requireNoService("resized") }
+        try record.requireUnmirrored("resized")
         var parts: [String] = []
         var numbers: [Decision.Number] = []
         func note(_ name: String, _ value: Double?) { numbers.append(.init(name: name, value: value ?? 0)) }
@@ -211,6 +214,9 @@ extension JobChange {
             record.openCheckpoint = nil
             enter(.stopping, "Is being stopped: \(user) cancelled it.")
             if let exit = open?.exit { ended(exit) }
+            guard isMirrorUnreachable else { return }
+            decide(.reported(.warned, "Its node is lost, and cancels the batch job when it is back."))
+            ended(.lost)
         }
     }
 }

@@ -150,6 +150,7 @@ extension JobChange {
     mutating func nextIncarnation() {
         _ = record.takeIncarnation()
         record.failedMigrations = nil
+        record.mirror = nil
         record.incarnationStarted = nil
         record.openCheckpoint = nil
         record.iterationBase = record.resumption == nil ? record.ledger.total : record.iterationBase
@@ -157,6 +158,8 @@ extension JobChange {
             enter(.restoring, "Is being restored from checkpoint \(resumption.generation).")
         } else if record.totalIterations > 1 {
             enter(.starting, "Iteration \(record.completedIterations + 1) of \(record.totalIterations) is starting.")
+        } else if record.specification.isMirrored {
+            enter(.starting, "Is being submitted to the batch system.")
         } else {
             let isWarm = record.specification.isWarm
             enter(.starting, isWarm ? "Its service is working on it." : "Its container is being created.")
@@ -175,7 +178,7 @@ extension JobChange {
         record.failedRestores = []
         record.restoreObstacle = nil
         record.failedCheckpoints = nil
-        enter(.running, record.runningMessage)
+        enter(.running, record.mirror?.sentence ?? record.runningMessage)
         let isFirst = record.firstStarted == time
         if let resumption = record.resumption {
             record.resumption = nil
@@ -251,6 +254,8 @@ extension JobChange {
         case .checkpoint, nil:
             if record.instance != nil {
                 restartInstance(after: exit, ran: ran, cause: cause)
+            } else if record.specification.isMirrored, !exit.isSuccess {
+                mirroredJobFailed(exit, ran: ran, cause: cause)
             } else if let event = stoppedAtTimeLimit(exit) {
                 finish(event)
             } else if exit.isSuccess, let keptOutput, record.call != nil {
@@ -307,12 +312,14 @@ extension JobChange {
         nextIncarnation()
     }
 
-    private mutating func retry(_ exit: ContainerExit, ran: Duration?, because cause: String? = nil) {
+    mutating func retry(_ exit: ContainerExit, ran: Duration?, because cause: String? = nil) {
         trigger = trigger ?? exit.reason(on: record.node)
         var diagnosis = ExitDiagnosis(exit, of: record)
         if let cause { diagnosis.sentence = cause }
         // A call counts a failed start as an attempt, so that it does not hold up other files for minutes.
-        if case .notStarted = exit, keepsWaitingRestores, record.firstStarted != nil, record.call == nil {
+        if case .notStarted = exit, keepsWaitingRestores, record.firstStarted != nil, record.call == nil,
+            !record.specification.isMirrored
+        {
             return waitToStartAgain(diagnosis.sentence)
         }
         let retries = record.specification.retries

@@ -125,6 +125,8 @@ package struct JobRecord: Sendable, Codable, Equatable {
     var keptOutput: String?
     /// What is missing in its stored output; for a parent, the latest warning of a child.
     @Rare package internal(set) var outputWarning: String?
+    /// The batch job of a mirrored job's present or last incarnation; version 10.
+    @Rare package internal(set) var mirror: MirrorStatus?
 
     package init(_ submission: Submission) {
         id = submission.id
@@ -183,7 +185,10 @@ extension JobRecord {
     package var assignedNode: NodeID? { assignment?.node }
 
     /// The memory limit that holds now; nil means none.
-    package var memoryLimit: ByteCount? { limits.memory ?? specification.resources.memory }
+    package var memoryLimit: ByteCount? {
+        // A queue may have given it a default, but it takes none of its node's memory.
+        specification.isMirrored ? nil : limits.memory ?? specification.resources.memory
+    }
 
     /// The hard CPU ceiling that holds now; nil means none.
     package var cpuLimit: VCPUCount? {

@@ -57,8 +57,10 @@ extension JobTable {
     /// Refuses a departure that would take containers, or work that is nowhere else, with it.
     package func requireHarmless(_ departure: NodeDeparture, in cluster: JobContext) throws(Refusal) {
         let node = departure.node
+        // Mirrored jobs stay on a lost node, and must not keep it from being removed.
+        let isLost = cluster.nodes[node]?.state == .lost
         let left = jobs(in: .on(node)).filter {
-            ($0.state.mayHaveContainer && $0.node == node)
+            ($0.state.mayHaveContainer && $0.node == node && !(isLost && $0.specification.isMirrored))
                 || ($0.migration?.isSourceLost == false && $0.occupiedNodes.contains(node))
         }
         guard left.isEmpty else {

@@ -34,6 +34,10 @@ extension JobRecord {
         usage.site = node.flatMap { nodes[$0] }?.site.rawValue ?? ""
         // A warm call has no container; its service's instances hold the resources.
         guard !specification.isWarm else { return usage }
+        if specification.isMirrored {
+            usage.amounts.cpuHours = Double(mirror?.cpus ?? 0) * hours
+            return usage
+        }
         usage.amounts.cpuHours = held.vcpus * hours
         usage.amounts.cpuUsedHours = max(.zero, end.cpuTime - meter.cpuTime).inSeconds / 3600
         usage.amounts.memoryHours = held.memory / 0x1p30 * hours
@@ -62,7 +66,8 @@ extension JobChange {
         let goesOn = record.openMeter != nil && record.incarnationStarted == old?.incarnationStarted
         var usage: UsageRecord?
         if let old, let meter = old.openMeter {
-            let isCut = usesVersion10Rules && (record.demand != old.demand || time.day > meter.since.day)
+            let isResized = record.demand != old.demand || record.mirror?.cpus != old.mirror?.cpus
+            let isCut = usesVersion10Rules && (isResized || time.day > meter.since.day)
             guard !goesOn || isCut else { return nil }
             usage = old.usage(from: meter, to: now, nodes: nodes, machines: machines)
         }

@@ -5,6 +5,12 @@ extension NodeRecord {
     /// Of an agent that signs certificates.
     package static let issuerLabel = Label(key: "godwit-issuer", value: "yes")
 
+    /// Of an agent that submits mirrored jobs to a batch system.
+    package static let mirrorLabel = Label(key: "godwit-mirror", value: "yes")
+
+    /// Whether its agent submits mirrored jobs to a batch system.
+    package var takesMirroredJobs: Bool { labels.contains(Self.mirrorLabel) }
+
     /// Of an agent that runs a proxy for the routes of services.
     package static let ingressLabel = Label(key: "godwit-ingress", value: "yes")
 

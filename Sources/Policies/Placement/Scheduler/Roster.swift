@@ -25,6 +25,7 @@ struct Roster: Sendable {
         /// Where a checkpoint can go is a matter of its own for each.
         var checkpoint: [String]?
         var avoided: [NodeID]
+        var isMirrored: Bool
     }
 
     private(set) var records: [NodeRecord] = []
@@ -130,7 +131,8 @@ struct Roster: Sendable {
                     [$0.text, record.address?.description, record.specification.isIsolated ? "isolated" : nil]
                 } : nil,
             checkpoint: entry.map { ["\(record.id) \($0.generation)"] + $0.holders.map(\.rawValue) },
-            avoided: nodes
+            avoided: nodes,
+            isMirrored: record.specification.isMirrored
         )
         if let index = pools.index(forKey: wish) { return pools.values[index].number }
         var specification = record.specification

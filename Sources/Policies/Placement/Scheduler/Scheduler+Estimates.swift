@@ -58,7 +58,7 @@ extension Scheduler {
 
     mutating func rests() -> [(ticket: Ticket, count: Int, allowed: Int)] {
         arrays.keys.sorted().compactMap(state.job).compactMap { array in
-            guard array.mayBeget, earliestStart(of: array) == nil, !array.specification.isWarm else { return nil }
+            guard array.mayBeget, earliestStart(of: array) == nil, array.specification.hasContainer else { return nil }
             let throttled = state.count(of: .throttled(by: array.id))
             let live = state.count(of: .children(of: array.id)) - throttled
             // While a function has a backlog, it also has throttled calls; without those its number is out of date.

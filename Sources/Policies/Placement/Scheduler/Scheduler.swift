@@ -233,7 +233,7 @@ extension JobRecord {
     /// Tasks and calls do, and jobs without a deadline that have any terms or require their CPUs;
     /// an instance of a service shares them, like a job with a deadline, unless it requires them.
     var holdsCPU: Bool {
-        guard !specification.isWarm else { return false }
+        guard specification.hasContainer else { return false }
         guard instance == nil else { return specification.requiredCPUs != nil }
         return isTask || specification.array != nil || specification.function != nil
             || specification.objective == nil

@@ -33,7 +33,7 @@ extension Command {
         case .checkpoint(let command): command.claim
         case .copy(let command): command.claim
         case .steer(.frozen(let job, _, _, _)), .flow(.keepOutput(let job, _, _, _)): .job(job)
-        case .flow(.warnOfOutput(let job, _, _, _)): .job(job)
+        case .flow(.warnOfOutput(let job, _, _, _)), .flow(.mirror(let job, _, _, _)): .job(job)
         case .service(.reportHealth(let job, _, _, _)): .job(job)
         case .migration(let command): command.claim
         case .machine(.reclaim(let node, _)): .itself(node)

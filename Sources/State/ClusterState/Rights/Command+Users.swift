@@ -25,7 +25,7 @@ extension Command {
         case .flow(.trigger(let job, _, _)): .onJob(job, "Started a run of")
         case .flow(.raiseVersion): nil
         case .flow(.takeTurn), .flow(.settleNotification), .flow(.keepOutput): nil
-        case .flow(.warnOfOutput): nil
+        case .flow(.warnOfOutput), .flow(.mirror): nil
         case .job(.requestCancel(let job, _, _, _)): .onJob(job, "Cancelled")
         case .checkpoint(.requestCheckpoint(let job, let stops, _, _)):
             .onJob(job, stops ? "Asked to checkpoint and stop" : "Asked to checkpoint")

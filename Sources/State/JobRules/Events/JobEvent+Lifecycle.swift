@@ -89,7 +89,8 @@ extension JobEvent {
     static func completed(_ job: JobRecord, after duration: Duration) -> Self {
         let what =
             job.specification.kind == .iterative ? "all \(job.totalIterations) iterations" : "after \(duration.text)"
-        return Self(.completed, "Completed \(what) with \(job.ledger.total.text) of CPU time.")
+        let use = job.mirror.map { "as batch job \($0.id)" } ?? "with \(job.ledger.total.text) of CPU time"
+        return Self(.completed, "Completed \(what) \(use).")
     }
 
     /// `children` sums up the children of a parent.

@@ -21,17 +21,19 @@ package enum FlowCommand: SubsystemCommand {
     case keepOutput(job: JobID, incarnation: Incarnation, sentence: String, time: Timestamp)
     /// The output of a container that has ended is incomplete; the job's end carries the warning.
     case warnOfOutput(job: JobID, incarnation: Incarnation, sentence: String, time: Timestamp)
+    /// What the batch system says about a mirrored job.
+    case mirror(job: JobID, incarnation: Incarnation, status: MirrorStatus, time: Timestamp)
 
     /// The names in the stored form.
     package enum CodingKeys: String, CodingKey, CaseIterable {
         case submitTogether, restartTasks, takeTurn, settleNotification, keepOutput
         case cancelRange, trigger, raiseVersion
-        case warnOfOutput
+        case warnOfOutput, mirror
     }
 
     package var requiredVersion: Int {
         switch self {
-        case .warnOfOutput, .cancelRange, .trigger, .raiseVersion, .restartTasks(_, _, _, _, _, .some): 10
+        case .warnOfOutput, .mirror, .cancelRange, .trigger, .raiseVersion, .restartTasks(_, _, _, _, _, .some): 10
         case .submitTogether(let first, _) where first.flow?.templates != nil: 10
         case .submitTogether(let first, let others): ([first] + others).reduce(9) { max($0, $1.requiredVersion) }
         default: 9
@@ -47,7 +49,7 @@ package enum FlowCommand: SubsystemCommand {
         switch self {
         case .submitTogether(let first, _): first.time
         case .raiseVersion: nil
-        case .cancelRange(_, _, _, _, let time), .trigger(_, _, let time): time
+        case .cancelRange(_, _, _, _, let time), .trigger(_, _, let time), .mirror(_, _, _, let time): time
         case .restartTasks(_, _, _, _, let time, _), .takeTurn(_, _, _, let time),
             .settleNotification(_, _, _, let time),
             .keepOutput(_, _, _, let time), .warnOfOutput(_, _, _, let time):
@@ -96,6 +98,10 @@ extension JobTable {
         case .settleNotification(let notification, let isSent, let sentence, let time):
             return try change(notification.job, at: time, in: cluster) { (change) throws(Refusal) in
                 try change.settle(notification, isSent: isSent, sentence)
+            }
+        case .mirror(let job, let incarnation, let status, let time):
+            return try change(job, at: time, in: cluster) { (change) throws(Refusal) in
+                try change.mirror(status, of: incarnation)
             }
         case .keepOutput(let job, let incarnation, let sentence, let time),
             .warnOfOutput(let job, let incarnation, let sentence, let time):

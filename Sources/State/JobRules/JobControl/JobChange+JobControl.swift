@@ -12,10 +12,12 @@ extension JobChange {
         switch steering.verb {
         case .hold:
             guard !record.state.mayHaveContainer else {
+                try record.requireUnmirrored("held once it is submitted")
                 throw refuse("only a job that waits is held", "Pause it with `godwit job pause \(name)`.")
             }
             halt(\.hold, steering)
         case .pause:
+            try record.requireUnmirrored("paused")
             // An array stands still as a whole, with the tasks that wait.
             guard record.state.mayHaveContainer || record.isPaused || record.isParent || record.parent != nil else {
                 throw refuse("only a job that runs is paused", "Keep it from starting with `godwit job hold \(name)`.")
@@ -104,6 +106,7 @@ extension JobChange {
     }
 
     private func requireHarmless(_ terms: SchedulingOptions, isAdministrator: Bool) throws(Refusal) {
+        try record.requireUnmirrored("changed once it is submitted")
         let before = record.specification.terms
         guard (terms.account, terms.queue, terms.reservation) == (before.account, before.queue, before.reservation)
         else {

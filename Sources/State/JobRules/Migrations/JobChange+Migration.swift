@@ -6,6 +6,7 @@ import StateCore
 extension JobChange {
     mutating func beginMigration(_ order: MigrationOrder) throws(Refusal) {
         try requireUnended(else: "nothing is left to migrate.")
+        try record.requireUnmirrored("migrated")
         guard record.state == .running, let source = record.node else {
             throw refuse("only a running job can be migrated", remedyUntilItRuns)
         }
@@ -206,9 +207,10 @@ extension JobRecord {
         totalIterations > 1 ? "Iteration \(completedIterations + 1) of \(totalIterations) runs." : "Runs."
     }
 
-    /// The message of a running job, for programs; nil in other states.
+    /// The message of a running job, or of one that a batch system has, for programs; nil otherwise.
     package var stateReason: Reason? {
-        state == .running ? Reason(totalIterations > 1 ? .iterating : .running) : nil
+        if let mirror, state.mayHaveContainer { return mirror.asReason }
+        return state == .running ? Reason(totalIterations > 1 ? .iterating : .running) : nil
     }
 }
 

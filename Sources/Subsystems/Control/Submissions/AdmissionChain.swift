@@ -114,6 +114,14 @@ package struct AdmissionChain: Sendable {
                 // It has no container.
                 if job.isWarm { continue }
                 let state = await replica.state
+                if job.isMirrored {
+                    // In a cluster it runs only on a node of its owner.
+                    guard call.peer.right != .admin, state.isStandalone else { continue }
+                    throw RPCFailure(
+                        .forbidden,
+                        "a mirrored job would run as this agent's Unix user, which needs the admin role"
+                    )
+                }
                 // An administrator's restart of a user's job keeps what that had.
                 if call.peer.right != .admin { job.container.isIsolated = state.access.isClosed(.privacy) ? true : nil }
                 if job.hasOnlyLoopback, state.network.settings != nil { job.network = JobSpecification.Network() }

@@ -1,0 +1,83 @@
+import JobModel
+
+extension JobKey {
+    static let mirrored: [JobKey] = [
+        JobKey(JobSpecification.batchScriptKey, "a path, a URL, or a text that begins with `#!`", default: "none")
+            .since(10).private()
+            .help(
+                "the script that the agent on your login node submits to Slurm, instead of an `image`; it gets "
+                    + "`arguments` and `env`"
+            )
+            .custom(
+                read: { $0.batchScript($1) },
+                write: { $0.isMirrored ? .text(JobSpecification.batchScriptPath) : nil }
+            )
+    ]
+}
+
+extension JobSpecificationParser {
+    /// Keys that a mirrored job cannot have, with the remedy.
+    static let keysOfUnmirroredJobs: KeyValuePairs = [
+        "image": "the script uses the site's own software",
+        "command": "the script is the command, and `arguments` are its arguments",
+        "resources": "ask for them in #SBATCH lines",
+        "objective": "the batch system decides when it runs",
+        "checkpoint": "it cannot be checkpointed",
+        "service": "a service needs containers",
+        "reservation": "name one of the site in an #SBATCH line",
+        "workingDirectory": "it starts in a folder of its own",
+        "stdin": "redirect the input in the script",
+        "stop": "the batch system stops it",
+        "onPartition": "it always runs on",
+        "mounts": noContainer, "user": noContainer, "network": noContainer, "hostname": noContainer,
+        "attended": noContainer, "capabilities": noContainer, "ulimits": noContainer, "pull": noContainer,
+        "registryLogin": noContainer,
+    ]
+
+    private static let noContainer = "it has no container"
+
+    /// Makes the job a mirrored one before the other keys are read, since their paths depend on that.
+    mutating func beginMirroredJob(_ root: DocumentMapping) {
+        guard root[JobSpecification.batchScriptKey] != nil else { return }
+        job.extraKeys[JobSpecification.batchScriptKey] = ExtraKey("", version: 10, isPrivate: false)
+        // Every job has an image. No registry is asked for this one, and it names no path of a node.
+        job.image = .registry(reference: "batch:script")
+        // So that no drain or reservation restarts it.
+        job.checkpoint.recovery = .fail
+    }
+
+    /// Adds the script to the input files, and refuses the keys of containers.
+    fileprivate mutating func batchScript(_ root: DocumentMapping) {
+        let (key, target) = (JobSpecification.batchScriptKey, JobSpecification.batchScriptPath)
+        guard let node = root[key] else { return }
+        for (other, why) in Self.keysOfUnmirroredJobs where !faultyKeys.contains(other) {
+            guard let place = root[other]?.place else { continue }
+            reader.report(place, other, "a job with `\(key)` cannot have this key: \(why); remove it")
+        }
+        if job.terms.warning != nil, let place = root["timeLimit"]?.place {
+            reader.report(place, "timeLimit", "write only the time, and ask for a signal with #SBATCH --signal")
+        }
+        guard let text = reader.text(node, path: key, expected: "a path such as ./job.sh") else { return }
+        let inputs = job.files.inputs ?? []
+        // A document that Godwit wrote has the script in `files`.
+        if text == target, inputs.contains(where: { $0.target == target }) { return }
+        let source: InputFile.Source?
+        if text.hasPrefix("#!") {
+            source = .text(text)
+            if text.utf8.count > InputFile.textLimit {
+                reader.report(node.place, key, "it is longer than 64 KiB; put it into a file, and name that")
+            }
+        } else if text.contains(where: \.isNewline) {
+            return reader.report(node.place, key, "a script begins with a line such as #!/bin/bash; add it")
+        } else {
+            source = self.source(node, key)
+        }
+        if case .storage = source { reader.report(node.place, key, "name a file, or an http or https URL") }
+        guard let source else { return }
+        let others = inputs.filter { $0.target != target }
+        if others.count == JobFiles.entryLimit {
+            reader.report(node.place, key, "it counts among the \(JobFiles.entryLimit) `files`; remove one of those")
+        }
+        job.files.inputs = others + [InputFile(source, target: target)]
+    }
+}

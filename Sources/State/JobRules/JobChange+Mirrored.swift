@@ -1,0 +1,109 @@
+package import JobModel
+import NodeRules
+package import StateCore
+
+/// What a batch system last said about a mirrored job.
+package struct MirrorStatus: Sendable, Codable, Equatable {
+    /// Most characters of each text.
+    package static let textLimit = 200
+
+    /// The batch system's own job ID.
+    package var id: String
+    /// In Slurm's words, such as `PENDING`, `RUNNING` or `TIMEOUT`.
+    package var state: String
+    /// Why it waits; empty if the batch system does not say.
+    package var reason = ""
+    package var estimatedStart: Timestamp?
+    /// The cores of its allocation; 0 while it has none.
+    package var cpus = 0
+    /// Set while its node is lost, so that the node reports again when it is back.
+    var isOutdated: Bool?
+
+    package init(id: String, state: String) { (self.id, self.state) = (id, state) }
+
+    var sentence: String {
+        let start = estimatedStart.map { "; estimated start \($0)" } ?? ""
+        return "Batch job \(id) is \(state)\(reason.isEmpty ? "" : " (\(reason))")\(start)."
+    }
+
+    var asReason: Reason {
+        var reason = Reason(.mirrored, numbers: ["cores": Double(cpus)], names: ["batchJob": id, "batchState": state])
+        reason.numbers["estimatedStartUnixSeconds"] = estimatedStart?.seconds
+        reason.names["batchReason"] = self.reason.isEmpty ? nil : self.reason
+        return reason
+    }
+}
+
+extension Reason.Code {
+    /// A batch system has the job.
+    package static let mirrored = Self(rawValue: "mirrored")
+}
+
+extension JobRecord {
+    /// Refuses for a mirrored job what needs a container; `verb` is a past participle.
+    package func requireUnmirrored(_ verb: String) throws(Refusal) {
+        guard specification.isMirrored else { return }
+        throw Refusal(
+            .conflict,
+            "'\(specification.name)' is a mirrored job, which cannot be \(verb): its batch system runs it. Cancel it, "
+                + "or use that system's commands on the login node."
+        )
+    }
+}
+
+// A mirrored job is `starting` while it waits in the batch system's queue.
+extension JobChange {
+    mutating func mirror(_ status: MirrorStatus, of incarnation: Incarnation) throws(Refusal) {
+        try require(incarnation)
+        guard record.specification.isMirrored, record.state.mayHaveContainer else {
+            throw Refusal(.stale, "Job \(record.id) has no batch job.")
+        }
+        let texts = [status.id, status.state, status.reason]
+        guard texts.allSatisfy({ $0.unicodeScalars.count <= MirrorStatus.textLimit }),
+            (0...100_000_000).contains(status.cpus)
+        else { throw Refusal(.invalid, "The status of the batch job of \(record.id) is out of bounds.") }
+        let before = record.mirror
+        record.mirror = status
+        if record.state != .stopping { record.message = status.sentence }
+        // Reasons and estimates change too often for the history.
+        guard before?.id != status.id || before?.state != status.state else { return }
+        decide(JobEvent(before == nil ? .placed : .queued, reason: status.asReason, status.sentence))
+    }
+
+    /// Whether the node that follows the batch job is lost.
+    var isMirrorUnreachable: Bool {
+        record.specification.isMirrored && record.node.flatMap { nodes[$0] }?.state == .lost
+    }
+
+    /// Keeps the job on a lost node: its batch job runs on, and another start would double it.
+    mutating func awaitMirror(because cause: String) {
+        record.mirror?.isOutdated = true
+        let sentence = "\(cause) The batch job is not affected, and is followed again when the node is back."
+        record.message = sentence
+        decide(.reported(.warned, sentence))
+    }
+
+    /// Retries or ends a mirrored job that did not succeed.
+    mutating func mirroredJobFailed(_ exit: ContainerExit, ran: Duration?, cause: String?) {
+        let name = record.mirror.map { "Batch job \($0.id)" } ?? "Its batch job"
+        let (state, logs) = (record.mirror?.state ?? "", "See `godwit job logs \(record.specification.name)`.")
+        let sentence: String
+        switch exit {
+        case _ where state == "TIMEOUT":
+            let remedy = "Raise `timeLimit`, or #SBATCH --time if it has none."
+            return finish(JobEvent(.failed, code: "timeLimit", "\(name) reached its time limit. \(remedy)"))
+        case _ where state == "CANCELLED":
+            // Somebody wanted it to end, so it is not retried.
+            return finish(JobEvent(.failed, "\(name) was cancelled in the batch system. \(logs)"))
+        case .notStarted: return retry(exit, ran: ran)
+        case .exited(let code) where state == "FAILED": sentence = "\(name) ended with exit code \(code). \(logs)"
+        case .signalled(let number, _) where state == "FAILED":
+            sentence = "\(name) was ended by signal \(number). \(logs)"
+        case .exited, .signalled: sentence = "\(name) ended as \(state). \(logs)"
+        case .fenced, .shutdown, .outOfDisk, .lost:
+            let why = cause ?? "The batch system has forgotten it, and it left no exit status."
+            return finish(JobEvent(.failed, "\(name) is lost. \(why) It may have run, so it is not submitted again."))
+        }
+        retry(exit, ran: ran, because: sentence)
+    }
+}
