@@ -26,7 +26,8 @@ import Testing
     @Test func `runc's last error is found among its other lines`() {
         let log = """
             {"level":"warning","msg":"unable to get oom kill count","time":"2026-01-01T00:00:00Z"}
-            {"level":"error","msg":"runc run failed: unable to start container process: exec: \\"/x\\": stat /x: no such file or directory","time":"2026-01-01T00:00:00Z"}
+            {"level":"error","msg":"runc run failed: unable to start container process: \
+            exec: \\"/x\\": stat /x: no such file or directory","time":"2026-01-01T00:00:00Z"}
             """
         let message = RuntimeLog.lastError(in: log)
         #expect(message == "unable to start container process: exec: \"/x\": stat /x: no such file or directory")

@@ -79,7 +79,7 @@ package final class WebServer: Sendable {
         // A tunnel may give a private server another port.
         let isKnown =
             settings.address.map { WebSettings.Address.withoutUsualPort(host, isSecure: $0.isSecure) == $0.host }
-            ?? WebSettings.isLoopback(host)
+            ?? isLoopbackHost(host)
         guard isKnown else {
             throw APIError(
                 .misdirectedRequest,

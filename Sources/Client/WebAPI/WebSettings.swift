@@ -1,3 +1,4 @@
+import ClusterModel
 package import ControlAPI
 import Transport
 
@@ -22,7 +23,7 @@ package struct WebSettings: Sendable {
             guard isSecure || text.hasPrefix("http://"), let name = parts.first?.lowercased(),
                 rest.allSatisfy({ $0.isASCII && ($0.isLetter || $0.isNumber || "-._~:/[]".contains($0)) })
             else { throw RPCFailure(.invalid, "write the address as https://HOST[:PORT][/PATH]") }
-            guard isSecure || WebSettings.isLoopback(name) else {
+            guard isSecure || isLoopbackHost(name) else {
                 throw RPCFailure(.invalid, "tokens would cross the network unencrypted; use an https:// address")
             }
             (host, path) = (Self.withoutUsualPort(name, isSecure: isSecure), Array(parts.dropFirst()))
@@ -59,11 +60,4 @@ package struct WebSettings: Sendable {
 
     /// With a slash at both ends.
     var basePath: String { (address?.path ?? []).map { "/" + $0 }.joined() + "/" }
-
-    /// Whether a host, with or without a port, is this machine's loopback under one of its usual names.
-    package static func isLoopback(_ host: String) -> Bool {
-        ["127.0.0.1", "localhost", "[::1]"].contains { name in
-            host == name || host.hasPrefix(name + ":") && UInt16(host.dropFirst(name.count + 1)) != nil
-        }
-    }
 }

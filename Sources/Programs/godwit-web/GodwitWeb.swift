@@ -147,7 +147,7 @@ struct GodwitWeb: AsyncParsableCommand {
         guard let colon = text.lastIndex(of: ":"), let port = UInt16(text[colon...].dropFirst()),
             colon > text.startIndex
         else { throw RPCFailure(.invalid, "write --listen as HOST:PORT, for example 127.0.0.1:7480") }
-        guard certificate != nil || allowPlainHttp || WebSettings.isLoopback(text) else {
+        guard certificate != nil || allowPlainHttp || isLoopbackHost(text) else {
             let remedy =
                 local ? "listen on 127.0.0.1, and use an SSH tunnel" : "add --certificate, or --allow-plain-http"
             throw RPCFailure(.invalid, "tokens would reach \(text) unencrypted; \(remedy)")

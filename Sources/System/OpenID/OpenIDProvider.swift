@@ -104,10 +104,6 @@ package struct OpenIDProvider: Sendable, Hashable {
 
     private static func isLoopback(_ url: String) -> Bool {
         guard let scheme = ["http://", "https://"].first(where: url.hasPrefix) else { return false }
-        let authority = url.dropFirst(scheme.count).prefix { $0 != "/" }
-        return ["127.0.0.1", "localhost", "[::1]"].contains { host in
-            authority == host
-                || authority.hasPrefix(host + ":") && UInt16(authority.dropFirst(host.count + 1)) != nil
-        }
+        return isLoopbackHost(url.dropFirst(scheme.count).prefix { $0 != "/" })
     }
 }

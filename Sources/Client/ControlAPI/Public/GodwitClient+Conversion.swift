@@ -56,7 +56,7 @@ extension GodwitClient {
             by: submitter.context,
             now: { Date().timeIntervalSince1970 },
             sleep: { try await Task.sleep(for: $0) },
-            connect: { BorrowedConnection(client: control, user: user) }
+            connect: { SubmissionConnection(client: control, user: user) }
         )
         submission.conversion = try options.conversion(ofFile: document.file)
         submission.report = { event in
@@ -94,25 +94,11 @@ extension SubmissionFailure {
 }
 
 /// The client's connection, which stays open after a submission.
-private struct BorrowedConnection: AgentConnection {
+private struct SubmissionConnection: BorrowedConnection {
     let client: ControlClient
     let user: String?
 
     func call<Request, Reply>(_ method: Method<Request, Reply>, _ request: Request) async throws -> Reply {
         try await client.call(method, request)
     }
-
-    func follow<Request, Reply>(
-        _ method: Method<Request, Reply>,
-        _ request: Request,
-        while receive: (Reply) throws -> Bool
-    ) async throws {
-        for try await reply in client.stream(method, request) where try !receive(reply) { break }
-    }
-
-    func exchange<Request, Reply>(_ method: Method<Request, Reply>, _ request: Request) -> RPCExchange<Request, Reply> {
-        client.exchange(method, request)
-    }
-
-    func close() async {}
 }

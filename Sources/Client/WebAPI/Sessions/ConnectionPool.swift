@@ -114,7 +114,7 @@ actor ConnectionPool {
 }
 
 /// The cluster as one credential reaches it; a call that is safe to repeat survives the loss of its agent.
-final class PooledConnection: AgentConnection {
+final class PooledConnection: BorrowedConnection {
     private let credential: Credential
     private let pool: ConnectionPool
     private let current: Mutex<ControlClient>
@@ -126,7 +126,7 @@ final class PooledConnection: AgentConnection {
 
     var user: String? { credential.token?.user?.rawValue ?? pool.ownerName }
 
-    private var client: ControlClient { current.withLock { $0 } }
+    var client: ControlClient { current.withLock { $0 } }
 
     /// The same with a connection that is open now.
     func refreshed() async throws -> PooledConnection { try await PooledConnection(credential, from: pool) }
@@ -149,21 +149,6 @@ final class PooledConnection: AgentConnection {
             }
         }
     }
-
-    func follow<Request, Reply>(
-        _ method: Method<Request, Reply>,
-        _ request: Request,
-        while receive: (Reply) throws -> Bool
-    ) async throws {
-        for try await reply in client.stream(method, request) where try !receive(reply) { break }
-    }
-
-    func exchange<Request, Reply>(_ method: Method<Request, Reply>, _ request: Request) -> RPCExchange<Request, Reply> {
-        client.exchange(method, request)
-    }
-
-    /// The pool keeps the connection.
-    func close() {}
 
     private func retrying<Value>(
         if isHarmless: () -> Bool,
