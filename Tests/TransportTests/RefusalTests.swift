@@ -232,9 +232,11 @@ struct RefusalTests {
         limits.maximumHandshakes = 8
         // Within it 8 at a time of the flood are let in, and afterwards one that does say something.
         limits.handshakeTimeout = .seconds(5)
-        try await withServer(cluster, configuration: RPCServerConfiguration(software: "x", limits: limits)) {
-            server,
-            port in
+        let reports = Mutex(0)
+        let configuration = RPCServerConfiguration(software: "x", limits: limits) { event in
+            if case .refused(_, let reason) = event, reason.contains("(limit 8)") { reports.withLock { $0 += 1 } }
+        }
+        try await withServer(cluster, configuration: configuration) { server, port in
             let flood = try await withThrowingTaskGroup { group in
                 for _ in 0..<200 {
                     group.addTask {
@@ -248,6 +250,8 @@ struct RefusalTests {
             #expect(server.statistics.handshakeCount <= 8)
             for channel in flood { try await channel.closeFuture.get() }
             try await until("all connections are closed") { server.statistics.connectionCount == 0 }
+            // Each report follows a connection that was let in.
+            #expect((1...50).contains(reports.withLock { $0 }))
             // On a busy machine the limit may be over before it has said hello.
             var client = try? await connect(cluster.user(), port)
             while client == nil { client = try? await connect(cluster.user(), port) }

@@ -11,6 +11,8 @@ package enum RPCServerEvent: Sendable {
     case opened(PeerIdentity, address: String)
     /// A peer was sent away, and why.
     case refused(address: String, String)
+    /// The server ended a connection that it had accepted, and why; not reported when the peer ends it.
+    case closed(address: String, String)
 }
 
 /// How an RPC server behaves.
@@ -75,6 +77,8 @@ package final class RPCServer: Sendable {
         var connections: [ObjectIdentifier: Connection] = [:]
         var statistics = RPCServerStatistics()
         var isStopping = false
+        /// Whether a limit kept the last connection out.
+        var isFull = false
     }
     private let state = Mutex(State())
 
@@ -155,11 +159,19 @@ package final class RPCServer: Sendable {
     package func accept(_ channel: any Channel) -> EventLoopFuture<Void> {
         let limits = configuration.limits
         let id = ObjectIdentifier(channel)
+        var refusal: String?
         let isWelcome = state.withLock { state in
-            guard !state.isStopping, state.statistics.connectionCount < limits.maximumConnections,
-                state.statistics.handshakeCount < limits.maximumHandshakes
-            else {
+            let (open, handshakes) = (state.statistics.connectionCount, state.statistics.handshakeCount)
+            let wasFull = state.isFull
+            state.isFull = open >= limits.maximumConnections || handshakes >= limits.maximumHandshakes
+            guard !state.isStopping, !state.isFull else {
                 state.statistics.turnedAwayCount += 1
+                // Only the first of a series is reported, so that a flood does not fill the log.
+                if state.isFull, !wasFull {
+                    refusal =
+                        "\(open) connections are open (limit \(limits.maximumConnections)), \(handshakes) of them in "
+                        + "the handshake (limit \(limits.maximumHandshakes)); new ones are closed until some end"
+                }
                 return false
             }
             state.connections[id] = Connection(channel: channel)
@@ -167,6 +179,7 @@ package final class RPCServer: Sendable {
             state.statistics.handshakeCount += 1
             return true
         }
+        if let refusal { configuration.observe(.refused(address: channel.peerAddress, refusal)) }
         guard isWelcome else { return channel.close() }
         channel.closeFuture.whenComplete { [self] _ in
             state.withLock { state in
@@ -268,4 +281,9 @@ package final class RPCServer: Sendable {
         for (channel, _) in connections { _ = try? await channel.closeFuture.get() }
         abortion.cancel()
     }
+}
+
+extension Channel {
+    /// For logs.
+    var peerAddress: String { remoteAddress?.description ?? "unknown address" }
 }

@@ -1,4 +1,5 @@
 import ClusterModel
+import Glibc
 import RPCMessages
 import NIO
 import SwiftProtobuf
@@ -82,8 +83,13 @@ final class RPCServerConnection: ChannelDuplexHandler {
     }
 
     func errorCaught(context: ChannelHandlerContext, error: any Error) {
-        if case .handshaking = state, let error = error as? TLSError {
-            report(.refused(address: address, error.message))
+        switch (state, error) {
+        case (.handshaking, let error as TLSError): report(.refused(address: address, error.message))
+        case (.ended, _): break
+        // Clients often exit without closing their connection.
+        case (_, let error as TLSError) where error.code == .truncated: break
+        case (_, let error as IOError) where [ECONNRESET, EPIPE].contains(error.errnoCode): break
+        default: report(.closed(address: address, (error as? TLSError)?.message ?? "\(error)"))
         }
         // TLS closes the channel by itself after a failed handshake, when the peer had time to read the alert.
         if let error = error as? TLSError, error.code != .truncated { return }
@@ -291,6 +297,7 @@ final class RPCServerConnection: ChannelDuplexHandler {
         idleCheck = context?.eventLoop.assumeIsolated().scheduleTask(deadline: deadline) { [weak self] () -> Void in
             guard let self else { return }
             if self.streams.isEmpty, self.lastFrameAt + self.limits.idleTimeout <= .now() {
+                self.report(.closed(address: self.address, "it was idle for \(self.limits.idleTimeout.seconds) s"))
                 self.drain()
             } else {
                 self.watchIdleness()
@@ -402,7 +409,7 @@ final class RPCServerConnection: ChannelDuplexHandler {
     }
 
     lazy var host = context?.remoteAddress?.ipAddress ?? ""
-    private var address: String { context?.remoteAddress?.description ?? "unknown address" }
+    private var address: String { context?.channel.peerAddress ?? "" }
 
     private func report(_ event: RPCServerEvent) { server.configuration.observe(event) }
 }

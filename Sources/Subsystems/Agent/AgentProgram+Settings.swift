@@ -181,6 +181,8 @@ extension AgentProgram {
                     logger.debug("connection.opened", metadata: ["peer": "\(peer)", "address": "\(address)"])
                 case .refused(let address, let reason):
                     logger.info("connection.refused", metadata: ["address": "\(address)", "reason": "\(reason)"])
+                case .closed(let address, let reason):
+                    logger.info("connection.closed", metadata: ["address": "\(address)", "reason": "\(reason)"])
                 }
             },
             isEndless: handler.isEndless
