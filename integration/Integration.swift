@@ -146,6 +146,7 @@ enum Integration {
         guard wantsAll || !chosen.isEmpty else { fail("name a scenario, --short or --all") }
         guard geteuid() == 0 else { fail("containers need root") }
 
+        do { try ScenarioRun.markAtWork() } catch { fail("\(error)") }
         if let parent { SideBySide.endWith(parent: parent) }
         let selected = scenarios.filter { wantsAll && !$0.isBenchmark || chosen.contains($0.name) }
         if selected.count == 1, selected[0] is any SitesScenario.Type { ThreeSites.leaveNetworkOfMachine() }

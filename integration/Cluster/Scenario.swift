@@ -141,9 +141,14 @@ final class ScenarioRun: Sendable {
         for maker in makers { await ScenarioNetwork.removeAll(of: maker) }
     }
 
+    private static let processName = "integration"
+
+    /// Keeps other runs from killing this one's agents as leftovers, whatever this program's file is called.
+    static func markAtWork() throws { try FileSystem.writeValue(processName, to: "/proc/self/comm") }
+
     /// Whether a process runs scenarios now.
     static func isAtWork(_ pid: Int32) -> Bool {
-        (try? FileSystem.readLine("/proc/\(pid)/comm")) == "integration"
+        (try? FileSystem.readLine("/proc/\(pid)/comm")) == processName
     }
 
     /// Where the programs are.
