@@ -77,4 +77,20 @@ def slow_clients(cluster: Cluster) -> None:
         stranger.with_token(token).ask("GET", "status")
 
 
-CHECKS = [document, slow_clients]
+def greedy_clients(cluster: Cluster) -> None:
+    """Neither an address nor a user that holds every connection keeps others out."""
+    tokens = [create_token(cluster, user)["secret"] for user in ("ada", "administrator")]
+    for credential in {}, {"Authorization": f"Bearer {tokens[0]}"}:
+        with shared_server(cluster) as stranger, contextlib.ExitStack() as stack:
+            # With a credential all share one address, as behind a proxy.
+            source = "127.0.0.1" if credential else "127.0.0.2"
+            for _ in range(520):
+                connection = stack.enter_context(contextlib.closing(stranger.connect()))
+                connection.source_address = (source, 0)
+                with contextlib.suppress(ConnectionError):
+                    connection.request("GET", "/api/v1/nothing", headers=credential)
+                    connection.getresponse().read()
+            stranger.with_token(tokens[1]).ask("GET", "status")
+
+
+CHECKS = [document, slow_clients, greedy_clients]

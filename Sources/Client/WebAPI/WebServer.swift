@@ -59,6 +59,8 @@ package final class WebServer: Sendable {
         if endpoint?.isPublic != true {
             let credential = try await sessions.credential(of: call)
             call.authenticated = (credential, try await PooledConnection(credential, from: pool))
+            // The agent has verified the name by now.
+            if let user = credential.token?.user { request.countAgainstUser(user.rawValue) }
         }
         guard !candidates.isEmpty else {
             throw APIError(.notFound, "no such path; \(settings.basePath)api/v1/openapi.json lists them")

@@ -17,6 +17,8 @@ extension HTTPListener {
         package var client: PeerIdentity?
         /// Returns the next piece of the body, and nil at its end; throws ``BodyFailure``.
         package var readBody: @Sendable () async throws -> ByteBuffer? = { nil }
+        /// Counts the connection against an authenticated user instead of the client's address.
+        package var countAgainstUser: @Sendable (String) -> Void = { _ in }
 
         /// The `Host` header, if there is one.
         package var host: String? { headers.first(name: "host") }

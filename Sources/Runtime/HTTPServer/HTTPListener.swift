@@ -19,7 +19,7 @@ package struct HTTPListener: Service {
     package struct Limits: Sendable {
         /// Other methods are refused; nil leaves that to the function that responds.
         package var methods: [HTTPMethod]? = [.GET, .HEAD]
-        /// Further connections are closed at once.
+        /// Beyond it, the client address or user that holds the most connections loses its newest.
         package var connections = 256
         /// The request line and all headers.
         package var headerBytes = 32 << 10
@@ -41,7 +41,7 @@ package struct HTTPListener: Service {
     private let security: Security?
     private let limits: Limits
     private let respond: @Sendable (Request) async -> Response
-    private let connections = ConnectionCount()
+    private let connections: OpenConnections
 
     package init(
         host: String,
@@ -52,6 +52,7 @@ package struct HTTPListener: Service {
         respond: @escaping @Sendable (Request) async -> Response
     ) {
         (self.host, self.port, self.group, self.security, self.limits) = (host, port, group, security, limits)
+        connections = OpenConnections(limit: limits.connections)
         self.respond = { request in
             guard let methods = limits.methods, !methods.contains(request.method) else { return await respond(request) }
             return Response(
@@ -82,9 +83,7 @@ package struct HTTPListener: Service {
     }
 
     private func accept(_ channel: any Channel) throws {
-        let count = connections.value.add(1, ordering: .relaxed).newValue
-        channel.closeFuture.whenComplete { _ in connections.value.subtract(1, ordering: .relaxed) }
-        guard count <= limits.connections else { throw ChannelError.operationUnsupported }
+        guard connections.admit(channel) else { throw ChannelError.operationUnsupported }
         let pipeline = channel.pipeline.syncOperations
         var keepsAlive = true
         switch security {
@@ -104,7 +103,13 @@ package struct HTTPListener: Service {
             withEncoderConfiguration: HTTPResponseEncoder.Configuration(),
             withDecoderLimitConfiguration: decoder
         )
-        try pipeline.addHandler(HTTPConnection(limits: limits, keepsAlive: keepsAlive, respond: respond))
+        let id = ObjectIdentifier(channel)
+        let connection = HTTPConnection(limits: limits, keepsAlive: keepsAlive) { request in
+            var request = request
+            request.countAgainstUser = { connections.assign(id, toUser: $0) }
+            return await respond(request)
+        }
+        try pipeline.addHandler(connection)
     }
 }
 
@@ -112,6 +117,28 @@ private struct ListenFailure: Error, CustomStringConvertible {
     let description: String
 }
 
-private final class ConnectionCount: Sendable {
-    let value = Atomic(0)
+private final class OpenConnections: Sendable {
+    private let state: Mutex<(table: ConnectionTable<ObjectIdentifier>, channels: [ObjectIdentifier: any Channel])>
+
+    init(limit: Int) { state = Mutex((ConnectionTable(limit: limit), [:])) }
+
+    /// Returns whether the new connection may stay; another one may be closed for it.
+    func admit(_ channel: any Channel) -> Bool {
+        let (id, address) = (ObjectIdentifier(channel), channel.remoteAddress?.ipAddress)
+        let closed = state.withLock { state in
+            state.channels[id] = channel
+            return state.table.add(id, of: .init(address: address ?? "")).flatMap { state.channels.removeValue(forKey: $0) }
+        }
+        guard closed !== channel else { return false }
+        closed?.close(promise: nil)
+        channel.closeFuture.whenComplete { _ in
+            self.state.withLock { state in
+                state.table.remove(id)
+                state.channels[id] = nil
+            }
+        }
+        return true
+    }
+
+    func assign(_ id: ObjectIdentifier, toUser user: String) { state.withLock { $0.table.assign(id, to: .user(user)) } }
 }
