@@ -109,7 +109,11 @@ def private(cluster: Cluster) -> None:
         page = stranger.request("GET", "/")
         expect(page.status == 200 and "default-src 'none'" in page.headers["Content-Security-Policy"], "no page")
         expect(stranger.request("GET", "/", If_None_Match=page.headers["ETag"]).status == 304, "the page is not cached")
-        for path in "/../docs/deadline.svg", "/%2e%2e/docs/deadline.svg":
+        script = "/" + page.body.decode().split('src="')[1].split('"')[0]
+        expect("immutable" in stranger.request("GET", script).headers["Cache-Control"], "scripts are revalidated")
+        outdated = stranger.request("GET", "/version/0/app.js")
+        expect(outdated.headers["Cache-Control"] == "no-cache", "a script is cached under another version")
+        for path in "/version/0/../../docs/deadline.svg", "/../docs/deadline.svg", "/%2e%2e/docs/deadline.svg":
             stranger.ask("GET", path, status=404)
         for path in "status", "openapi.json", "nothing":
             stranger.ask("GET", path, status=401)

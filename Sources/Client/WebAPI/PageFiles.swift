@@ -4,15 +4,22 @@ import HTTPServer
 import LinuxSystem
 import NIOCore
 import NIOHTTP1
+import Synchronization
 
 /// The files of the web page; they are the same for everybody and hold no data.
-struct PageFiles: Sendable {
+///
+/// `index.html` names the others below `version/DIGEST/`, so a browser need not ask whether each has changed.
+final class PageFiles: Sendable {
     private static let mediaTypes = [
         "html": "text/html; charset=utf-8", "js": "text/javascript; charset=utf-8", "css": "text/css; charset=utf-8",
         "svg": "image/svg+xml", "png": "image/png",
     ]
 
-    let folder: String
+    private let folder: String
+    /// The digest of all files, when `index.html` was last served.
+    private let lastVersion = Mutex("")
+
+    init(folder: String) { self.folder = folder }
 
     func response(for path: [String], to request: Request) throws -> Response {
         guard [.GET, .HEAD].contains(request.method) else {
@@ -20,17 +27,36 @@ struct PageFiles: Sendable {
             refusal.headers.add(name: "allow", value: "GET, HEAD")
             throw refusal
         }
-        let name = path.isEmpty ? "index.html" : path.joined(separator: "/")
+        let wanted = path.count > 2 && path[0] == "version" ? path[1] : nil
+        let name = path.isEmpty ? "index.html" : path.dropFirst(wanted == nil ? 0 : 2).joined(separator: "/")
         guard path.allSatisfy(Self.isPlain), let ending = name.split(separator: ".").last,
-            let type = Self.mediaTypes[String(ending)], let bytes = try? FileSystem.read(folder + "/" + name)
+            let type = Self.mediaTypes[String(ending)], var bytes = try? FileSystem.read(folder + "/" + name)
         else { throw APIError(.notFound, "the page has no such file; the API is below api/v1") }
+        if name == "index.html" {
+            bytes = Array(
+                String(decoding: bytes, as: UTF8.self).replacing("\"./", with: "\"version/\(try version())/").utf8
+            )
+        }
         // Packages give all files one time, so only the content tells versions apart.
         let digest = try RunningDigest()
         digest.update(bytes)
         let tag = "\"\(digest.text().prefix(32))\""
-        let headers: HTTPHeaders = ["content-type": type, "etag": tag, "cache-control": "no-cache"]
+        // A page from before an upgrade gets the new files, but must not keep them under its own version.
+        let isCurrent = wanted == lastVersion.withLock { $0 }
+        let caching = isCurrent ? "max-age=31536000, immutable" : "no-cache"
+        let headers: HTTPHeaders = ["content-type": type, "etag": tag, "cache-control": caching]
         if request.headers["if-none-match"].contains(tag) { return Response(.notModified, headers: headers) }
         return Response(.ok, headers: headers, body: .whole(ByteBuffer(bytes: bytes)))
+    }
+
+    private func version() throws -> String {
+        let digest = try RunningDigest()
+        for entry in try FileSystem.tree(at: folder + "/") where entry.status.kind != .folder {
+            digest.update(Array(entry.path.utf8) + ((try? FileSystem.read(folder + entry.path)) ?? []))
+        }
+        let version = String(digest.text().prefix(16))
+        lastVersion.withLock { $0 = version }
+        return version
     }
 
     private static func isPlain(_ part: String) -> Bool {

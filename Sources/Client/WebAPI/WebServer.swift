@@ -1,5 +1,6 @@
 import ClusterModel
 package import HTTPServer
+import Joining
 import NIOCore
 import NIOHTTP1
 

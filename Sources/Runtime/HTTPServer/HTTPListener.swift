@@ -127,7 +127,9 @@ private final class OpenConnections: Sendable {
         let (id, address) = (ObjectIdentifier(channel), channel.remoteAddress?.ipAddress)
         let closed = state.withLock { state in
             state.channels[id] = channel
-            return state.table.add(id, of: .init(address: address ?? "")).flatMap { state.channels.removeValue(forKey: $0) }
+            return state.table.add(id, of: .init(address: address ?? "")).flatMap {
+                state.channels.removeValue(forKey: $0)
+            }
         }
         guard closed !== channel else { return false }
         closed?.close(promise: nil)
