@@ -38,7 +38,7 @@ package enum CRIUKernelCache {
         let criu = try candidates.lazy.compactMap(Tool.find).first ?? Tool("criu").path
         let script = #"mount -t tmpfs -o size=1m,mode=0700 godwit /run && "$1" check >/dev/null 2>&1; exec cat "$2""#
         let result = try await Tool("unshare", package: "util-linux").run(
-            ["--mount", "--propagation", "private", "/bin/sh", "-c", script, "sh", criu, path],
+            ["--mount", "--propagation", "private", BundledPrograms.shell, "-c", script, "sh", criu, path],
             timeout: .seconds(45)
         )
         guard result.isSuccess, !result.output.isEmpty, result.output.count <= byteLimit else {

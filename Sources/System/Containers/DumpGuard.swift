@@ -23,7 +23,7 @@ final class DumpGuard: Sendable {
         let script = "read -r line <&3; printf '\(octal)' >&4"
         let (pid, writing) = try OwnedDescriptor.pipe().take { (reading, writing) throws(SystemError) in
             let pid = try ProcessRunner.spawn(
-                ProgramCommand("/bin/sh", ["-c", script], environment: [], startsSession: true),
+                ProgramCommand(BundledPrograms.shell, ["-c", script], environment: [], startsSession: true),
                 inherited: [reading.rawValue, socket]
             )
             return (pid, writing.release())

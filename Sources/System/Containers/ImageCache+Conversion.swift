@@ -85,7 +85,7 @@ extension ImageCache {
 
     @discardableResult
     private func runSkopeo(_ arguments: [String], for name: String) async throws -> ProgramResult {
-        let result = try await Tool(skopeo, package: "skopeo").run(arguments, timeout: timeout)
+        let result = try await Tool(skopeo, package: "skopeo").run(Self.withPolicy(arguments), timeout: timeout)
         if result.isSuccess { return result }
         if saysDiskIsFull(result.complaint) { throw diskFull("unpacking \(name)") }
         throw damaged(name, result.complaint)

@@ -151,12 +151,26 @@ extension ImageCache {
         return "\(remedy) If it is a file or folder, write ./\(name)."
     }
 
+    /// skopeo refuses to work without a policy, which a machine that only has the archive lacks.
+    static func withPolicy(_ arguments: [String]) -> [String] {
+        guard !arguments.contains("--policy"), let policy = BundledPrograms.substitute(for: "/etc/containers/policy.json")
+        else { return arguments }
+        return ["--policy", policy] + arguments
+    }
+
+    private static var skopeoEnvironment: [String] {
+        guard let file = BundledPrograms.certificates, ProcessRunner.environmentVariable("SSL_CERT_FILE") == nil else {
+            return ProcessRunner.environment
+        }
+        return ProcessRunner.environment + ["SSL_CERT_FILE=\(file)"]
+    }
+
     @discardableResult
     private func runSkopeo(_ arguments: [String], for name: String) async throws -> ProgramResult {
         let result = try await Tool(skopeo, package: "skopeo").run(
-            arguments,
+            Self.withPolicy(arguments),
             // Proxies, certificates and credential helpers are set there.
-            environment: ProcessRunner.environment,
+            environment: Self.skopeoEnvironment,
             timeout: timeout
         )
         if result.isSuccess { return result }

@@ -233,6 +233,6 @@ package actor ProxyProcess {
     private func run(_ arguments: [String]) async throws -> ProgramResult {
         guard let program = Self.program else { throw ProxyFailure("There is no haproxy. \(Self.remedy)") }
         let words = ["-c", #"exec "$@" 3<>"$0""#, folder + "/log", program] + arguments
-        return try await ProcessRunner.run(.tool("/bin/sh", words), timeout: .seconds(30))
+        return try await ProcessRunner.run(.tool(BundledPrograms.shell, words), timeout: .seconds(30))
     }
 }

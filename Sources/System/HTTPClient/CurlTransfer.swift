@@ -1,5 +1,6 @@
 internal import CCurl
 internal import ClusterModel
+internal import LinuxSystem
 
 /// One request through libcurl; it blocks its thread.
 final class CurlTransfer {
@@ -71,7 +72,9 @@ final class CurlTransfer {
             texts.append((CURLOPT_AWS_SIGV4, "aws:amz:\(signature.scope)"))
             texts += [(CURLOPT_USERNAME, signature.key), (CURLOPT_PASSWORD, signature.secret)]
         }
-        if let file = request.caFile { texts += [(CURLOPT_CAINFO, file), (CURLOPT_CAPATH, nil)] }
+        if let file = request.caFile ?? BundledPrograms.certificates {
+            texts += [(CURLOPT_CAINFO, file), (CURLOPT_CAPATH, nil)]
+        }
         if var text = request.caText {
             texts += [(CURLOPT_CAINFO, nil), (CURLOPT_CAPATH, nil)]
             let isSet = text.withUTF8 { bytes in

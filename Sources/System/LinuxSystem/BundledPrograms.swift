@@ -1,16 +1,43 @@
-/// Where the CRIU and wireguard-go are that Godwit was tested with.
+/// Where the programs and files are that Godwit's package or archive brings.
 package enum BundledPrograms {
+    /// The folder of the relocatable archive that this program was started from; nil for any other installation.
+    package static let archive: String? = FileSystem.linkTarget("/proc/self/exe")
+        .map { FileSystem.parent(of: FileSystem.parent(of: $0)) }
+        .flatMap { FileSystem.exists($0 + "/lib/ld.so") && FileSystem.exists($0 + "/libexec/runc") ? $0 : nil }
+
     /// Where the package has them, and where `install-criu` and `install-wireguard` put them for a build from source.
-    private static let folders = ["/usr/lib/godwit", "/opt/godwit"]
+    private static let installed = ["/usr/lib/godwit", "/opt/godwit"]
 
     /// The places of CRIU, best first.
-    package static let criu: [String] = folders.map { $0 + "/criu/bin/criu" } + ["criu"]
+    package static let criu: [String] = (archive.map { [$0] } ?? installed).map { $0 + "/criu/bin/criu" } + ["criu"]
     /// The places of wireguard-go, best first.
-    static let wireGuard: [String] = folders.map { $0 + "/wireguard/bin/wireguard-go" } + ["wireguard-go"]
+    static let wireGuard: [String] =
+        (archive == nil ? installed : []).map { $0 + "/wireguard/bin/wireguard-go" } + ["wireguard-go"]
+
+    /// The shell for Godwit's own scripts.
+    package static let shell = archive.map { $0 + "/libexec/sh" } ?? "/bin/sh"
+
+    /// A search path with the archive's programs first.
+    package static func searchedFirst(in path: String) -> String { archive.map { "\($0)/libexec:\(path)" } ?? path }
+
+    /// The CA certificates for the archive's libraries, which know only Debian's place; nil outside the archive.
+    ///
+    /// The machine's own come first, since they include those of its site.
+    package static let certificates: String? = archive.map { archive in
+        ["/etc/ssl/certs/ca-certificates.crt", "/etc/pki/tls/certs/ca-bundle.crt", "/etc/ssl/ca-bundle.pem"]
+            .first { FileSystem.exists($0) } ?? archive + "/share/ca-certificates.crt"
+    }
+
+    /// The archive's copy of a file or folder that the machine lacks; nil when the machine has it, or there is none.
+    package static func substitute(for path: String) -> String? {
+        guard let archive, !FileSystem.exists(path), let name = path.split(separator: "/").last else { return nil }
+        return "\(archive)/share/\(name)"
+    }
 
     /// What to do about a missing program, without a full stop; `installer` fetches it for a build from source.
     package static func remedy(_ installer: String = "install-criu") -> String {
-        FileSystem.exists(folders[0])
+        if archive != nil { return "Unpack Godwit's archive again, which carries it" }
+        return FileSystem.exists(installed[0])
             ? "Install Godwit's package again, which carries it" : "Run agents/packaging/\(installer)"
     }
 }

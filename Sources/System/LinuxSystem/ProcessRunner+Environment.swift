@@ -34,7 +34,7 @@ extension ProcessRunner {
         where !folders.contains(folder) {
             folders.append(folder)
         }
-        return folders.joined(separator: ":")
+        return BundledPrograms.searchedFirst(in: folders.joined(separator: ":"))
     }()
 
     /// Whether a variable is one that systemd.exec(5) sets for the main process of a service.
@@ -59,7 +59,7 @@ extension ProgramCommand {
     package var withOpenUmask: ProgramCommand {
         var command = self
         (command.program, command.arguments) = (
-            "/bin/sh", ["-c", #"umask 022 && exec "$@""#, "sh", program] + arguments
+            BundledPrograms.shell, ["-c", #"umask 022 && exec "$@""#, "sh", program] + arguments
         )
         return command
     }

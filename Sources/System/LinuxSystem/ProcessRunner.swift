@@ -308,12 +308,12 @@ package enum ProcessRunner {
     ///
     /// - Parameters:
     ///   - name: a name or a path.
-    ///   - searchPath: folders with colons between them; nil takes `PATH` of this process.
+    ///   - searchPath: folders with colons between them; nil takes the archive's programs and `PATH`.
     /// - Returns: the path, or nil when there is no such program.
     package static func find(_ name: String, in searchPath: String? = nil) -> String? {
         if name.contains("/") { return FileSystem.isExecutable(name) ? name : nil }
-        let folders =
-            searchPath ?? environmentVariable("PATH") ?? "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"
+        let own = environmentVariable("PATH") ?? "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"
+        let folders = searchPath ?? BundledPrograms.searchedFirst(in: own)
         return folders.split(separator: ":").lazy.map { "\($0)/\(name)" }.first { FileSystem.isExecutable($0) }
     }
 

@@ -7,7 +7,7 @@ import LinuxSystem
 struct ScheduleController: LeaderController {
     let name = "job.schedule"
 
-    private static let folder = "/usr/share/zoneinfo"
+    private static let folder = BundledPrograms.substitute(for: "/usr/share/zoneinfo") ?? "/usr/share/zoneinfo"
 
     func steps(_ view: LeaderView) -> [LeaderStep] {
         // Schedules and failed starts may date from before an upgrade.

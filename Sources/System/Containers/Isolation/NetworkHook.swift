@@ -15,7 +15,7 @@ final class NetworkHook: Sendable {
     static func declaration(in folder: ContainerFolder) -> RuntimeSpecification.Hook {
         let script =
             #"read -r state; printf '%s\n' "$state" >"$0.question" && read -r word <"$0.answer" && [ "$word" = yes ]"#
-        return .init(path: "/bin/sh", args: ["sh", "-c", script, folder.path + "/network"], timeout: 30)
+        return .init(path: BundledPrograms.shell, args: ["sh", "-c", script, folder.path + "/network"], timeout: 30)
     }
 
     init(in folder: ContainerFolder) throws(SystemError) {

@@ -30,7 +30,7 @@ extension LocalMachine {
             """
         try FileSystem.writeAtomically(text, to: configuration, mode: 0o600)
         // nsenter(1) becomes its program; ip-netns(8) would also make a mount namespace, which CRIU refuses.
-        var words = ["--net=\(NetworkNamespace.path(title))", "/bin/sh", "-c", Self.gate, "boot"]
+        var words = ["--net=\(NetworkNamespace.path(title))", BundledPrograms.shell, "-c", Self.gate, "boot"]
         words += [program, "run", "--config", configuration]
         words += launch.seeds.flatMap { ["--join", $0] } + settings.flatMap { ["--set", $0] }
         let environment = Programs.environment(from: ProcessRunner.environment)
