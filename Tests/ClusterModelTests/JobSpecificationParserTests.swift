@@ -262,15 +262,12 @@ struct JobImageTests {
         expectProblem(minimal, at: "image", "no folder is known", folder: "")
     }
 
-    @Test func imagesOfOtherSystemsSayHowToBringThemOver() {
-        let remedy = "apptainer build --sandbox /home/me/tool /home/me/tool.sif"
-        expectProblem(minimal.with("image", "./tool.sif"), at: "image", remedy)
-        expectProblem(minimal.with("image", "tool.sif"), at: "image", remedy)
-        expectProblem(
-            minimal.with("image", ["rootfsArchive": "tool.sif"]),
-            at: "image",
-            "image: {rootfs: /home/me/tool}"
-        )
+    @Test func `A SIF image is a file however its path is written, and needs agents that can unpack it`() throws {
+        for image: Sketch in ["./tool.sif", "tool.sif", ["rootfsArchive": "tool.sif"]] {
+            let job = try parse(minimal.with("image", image))
+            #expect(job.image == .rootArchive(path: "/home/me/tool.sif") && job.safeVersion == 10)
+        }
+        #expect(try parse(minimal.with("image", ["rootfs": "/srv/tool.sif"])).safeVersion == 1)
     }
 
     private func expectProblem(

@@ -141,17 +141,71 @@ import Testing
         }
     }
 
-    @Test func `An image of Apptainer is told by its content`() async throws {
+    /// A SIF file whose second descriptor is a partition with this file system and content.
+    private func sif(fileSystem: UInt8, _ content: [UInt8]) -> [UInt8] {
+        var bytes = [UInt8](repeating: 0, count: 2048)
+        func put(_ value: Int, at place: Int, count: Int = 8) {
+            for index in 0..<count { bytes[place + index] = UInt8(truncatingIfNeeded: value >> (8 * index)) }
+        }
+        bytes.replaceSubrange(32..<41, with: "SIF_MAGIC".utf8)
+        put(2, at: 88)
+        put(128, at: 96)
+        let start = 128 + 585
+        put(0x1_0000_4004, at: start, count: 5)
+        put(2048, at: start + 17)
+        put(content.count, at: start + 25)
+        (bytes[start + 201], bytes[start + 205]) = (fileSystem, 2)
+        return bytes + content
+    }
+
+    @Test func `An image of Apptainer is told by its content, and a bad one says what is wrong`() async throws {
         try await withForms { folder, images in
-            let script = "#!/usr/bin/env run-singularity\n"
-            let header = script + String(repeating: "\0", count: 32 - script.utf8.count) + "SIF_MAGIC\u{0}01\u{0}"
-            try FileSystem.writeAtomically(header, to: "\(folder)/image")
-            for source: JobSpecification.ImageSource in [
-                .ociFolder(path: "\(folder)/image", reference: nil), .rootArchive(path: "\(folder)/image"),
-            ] {
-                let error = await #expect(throws: ContainerError.self) { try await images.prepare(source) }
-                #expect(error?.remedy.contains("apptainer build --sandbox") == true)
+            let script = """
+                mkdir -p root/bin root/.singularity.d && cp /bin/sh root/bin/ && cp /bin/true root/.singularity.d/runscript
+                ln -s \(folder)/outside root/.godwit-sif && mksquashfs root root.sqsh -quiet -no-progress
+                """
+            _ = try await shell(script, in: folder)
+            let content = try FileSystem.read("\(folder)/root.sqsh", limit: 1 << 24)
+            let whole = sif(fileSystem: 1, content)
+            let forms = [
+                "sif": whole, "old": Array("#!/usr/bin/env run-singularity\n".utf8) + content, "plain": content,
+            ]
+            for (name, bytes) in forms {
+                let path = "\(folder)/\(name)"
+                try FileSystem.writePlain(bytes, to: path)
+                for source: JobSpecification.ImageSource in [
+                    .ociFolder(path: path, reference: nil), .ociArchive(path: path, reference: nil),
+                    .rootArchive(path: path),
+                ] {
+                    let image = try await images.prepare(source)
+                    #expect(image.entryPoint == ["/.singularity.d/runscript"] && image.hasLauncher == true)
+                    #expect(FileSystem.status(image.rootFolder + SIFLauncher.path)?.kind == .file)
+                }
             }
+            #expect(!FileSystem.exists("\(folder)/outside"))
+            let bad = [
+                "cut off": Array(whole.dropLast()), "is encrypted": sif(fileSystem: 5, content),
+                "no SquashFS": sif(fileSystem: 2, content), "could not be unpacked": sif(fileSystem: 1, [1, 2, 3]),
+            ]
+            for (words, bytes) in bad {
+                try FileSystem.writePlain(bytes, to: "\(folder)/\(words)")
+                let error = await #expect(throws: ContainerError.self) {
+                    try await images.prepare(.rootArchive(path: "\(folder)/\(words)"))
+                }
+                #expect(error?.code == .imageInvalid && error?.reason.contains("/\(words) ") == true)
+                #expect(error?.reason.replacing("/\(words)", with: "").contains(words) == true)
+            }
+        }
+    }
+
+    @Test func `A job's variables win over a SIF image's, and their names are never evaluated`() async throws {
+        try await withForms { folder, _ in
+            let script = SIFLauncher.script(for: "/bin/sh").replacing("/.singularity.d/env", with: folder)
+            try FileSystem.writeAtomically(script, to: "\(folder)/launcher")
+            try FileSystem.writeAtomically("export A=image B=image; set -- false", to: "\(folder)/90-environment.sh")
+            let list = SIFLauncher.variable(keeping: ["A", "a;exit", "1x"])
+            let said = try await shell("env 'A=$(job) \"x' '\(list)' sh launcher printenv A B", in: folder)
+            #expect(said == "$(job) \"x\nimage")
         }
     }
 

@@ -24,7 +24,8 @@ extension JobKey {
                 "a root file system on the node, never modified; `/` uses the node's own software, if "
                     + "administrators allow that"
             ),
-        JobKey("image.rootfsArchive", "path of a tar").help("a tar archive of a root file system"),
+        JobKey("image.rootfsArchive", "path of a tar or SIF file")
+            .help("a tar archive of a root file system, or an image of Apptainer; short form: `./image.sif`"),
         JobKey("image.registry", "a reference")
             .help(
                 "a registry image, as Docker or skopeo name it; short form: `python:3.12-slim` or "

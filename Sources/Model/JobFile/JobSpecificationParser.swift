@@ -100,9 +100,7 @@ extension JobSpecificationParser {
 
     mutating func image(_ root: DocumentMapping) {
         guard job.hasContainer else { return }
-        if let image = imageSource(root).flatMap({ readable($0, at: root["image"]?.place ?? root.place) }) {
-            job.image = image
-        }
+        if let image = imageSource(root) { job.image = image }
     }
 
     private mutating func imageSource(_ root: DocumentMapping) -> JobSpecification.ImageSource? {
@@ -145,12 +143,11 @@ extension JobSpecificationParser {
 
     private static let archiveEndings = [".tar", ".tar.gz", ".tgz"]
 
-    /// Reads the name of an image in a registry, or a path of an OCI layout: a tar when it ends so, else a folder.
+    /// Reads the name of an image in a registry, or a path: a SIF file or an OCI tar by its ending, else a folder.
     private mutating func shorthand(_ text: String, at place: DocumentPlace) -> JobSpecification.ImageSource? {
-        // An image of Apptainer is refused as such, however its path is written.
         let isPath =
             text.hasPrefix("/") || text.hasPrefix("./") || text.hasPrefix("../") || text.hasPrefix("~/") || text == "."
-            || (!text.contains("://") && Self.apptainerEndings.contains { text.lowercased().hasSuffix($0) })
+            || (!text.contains("://") && JobSpecification.ImageSource.rootArchive(path: text).isSIF)
         guard isPath else {
             if let reference = RegistryReference.complete(text) { return .registry(reference: reference) }
             let name = text.lowercased()
@@ -174,33 +171,11 @@ extension JobSpecificationParser {
             path = String(text.dropLast(base.count)) + base[..<colon]
         }
         guard let resolved = resolve(path, at: place, "image") else { return nil }
+        let file = JobSpecification.ImageSource.rootArchive(path: resolved)
+        if file.isSIF, reference == nil { return file }
         let isArchive = Self.archiveEndings.contains { path.hasSuffix($0) }
         return isArchive
             ? .ociArchive(path: resolved, reference: reference) : .ociFolder(path: resolved, reference: reference)
-    }
-
-    private static let apptainerEndings = [".sif", ".simg"]
-
-    /// Refuses images that only another system reads, and says how to bring them over.
-    private mutating func readable(
-        _ image: JobSpecification.ImageSource,
-        at place: DocumentPlace
-    ) -> JobSpecification.ImageSource? {
-        let path: String
-        switch image {
-        case .ociFolder(let given, _), .ociArchive(let given, _), .rootArchive(let given): path = given
-        // A folder that Apptainer has unpacked may be called so, too.
-        case .rootFolder, .registry: return image
-        }
-        guard let end = Self.apptainerEndings.first(where: { path.lowercased().hasSuffix($0) }) else { return image }
-        let folder = path.dropLast(end.count)
-        reader.report(
-            place,
-            "image",
-            "this is an image of Apptainer (Singularity); unpack it with `apptainer build --sandbox \(folder) \(path)`, and write "
-                + "image: {rootfs: \(folder)}"
-        )
-        return nil
     }
 
     mutating func command(_ node: DocumentNode) -> [String]? {

@@ -26,6 +26,7 @@ extension JobSpecification {
 
     /// The state version from which all agents run this job alike; at least ``requiredVersion``.
     package var safeVersion: Int {
+        if image.isSIF { return max(10, requiredVersion) }
         // Version 9 accepted a pattern as a plain path, and stored nothing for it.
         if let output = files.output, output.requiredPaths != nil || output.paths.contains(where: JobOutput.isPattern) {
             return max(10, requiredVersion)
@@ -45,5 +46,16 @@ extension JobSpecification {
         // In this order, as version 6 has it: a submission with both may stand in a log as accepted at version 5.
         if network != nil { return 5 }
         return checkpoint.spaceLimit == nil ? 1 : 6
+    }
+}
+
+extension JobSpecification.ImageSource {
+    /// Whether it is named as an image of Apptainer (Singularity) is.
+    package var isSIF: Bool {
+        switch self {
+        case .ociFolder(let path, _), .ociArchive(let path, _), .rootArchive(let path):
+            [".sif", ".simg"].contains(where: path.lowercased().hasSuffix)
+        case .rootFolder, .registry: false
+        }
     }
 }

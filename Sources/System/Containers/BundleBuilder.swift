@@ -25,7 +25,7 @@ struct BundleBuilder {
         let image = request.image
         // As Kubernetes has it with `command` and `args`.
         let isGiven = !request.command.isEmpty || !request.arguments.isEmpty
-        let arguments =
+        var arguments =
             (request.command.isEmpty ? image.entryPoint : request.command)
             + (isGiven ? request.arguments : image.command)
         guard !arguments.isEmpty else {
@@ -35,6 +35,7 @@ struct BundleBuilder {
                 remedy: "Give the job a `command`."
             )
         }
+        if image.hasLauncher == true { arguments.insert(SIFLauncher.path, at: 0) }
         var (user, home) = try user(of: request)
         let devices = try DeviceEdits(request.devices)
         if !devices.groups.isEmpty {
@@ -197,6 +198,7 @@ struct BundleBuilder {
         set(request.image.environment)
         set(devices)
         for variable in request.environment { set(variable.name, variable.value) }
+        if request.image.hasLauncher == true { set([SIFLauncher.variable(keeping: request.environment.map(\.name))]) }
         return names.map { "\($0)=\(values[$0] ?? "")" }
     }
 

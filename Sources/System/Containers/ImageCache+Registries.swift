@@ -153,7 +153,8 @@ extension ImageCache {
 
     /// skopeo refuses to work without a policy, which a machine that only has the archive lacks.
     static func withPolicy(_ arguments: [String]) -> [String] {
-        guard !arguments.contains("--policy"), let policy = BundledPrograms.substitute(for: "/etc/containers/policy.json")
+        guard !arguments.contains("--policy"),
+            let policy = BundledPrograms.substitute(for: "/etc/containers/policy.json")
         else { return arguments }
         return ["--policy", policy] + arguments
     }

@@ -246,18 +246,22 @@ package actor ImageCache {
             try requireRootFileSystem(file.path, name: path)
             return PreparedImage(key: ImageKey(rawValue: "folder-\(fingerprint(path))"), rootFolder: path)
         case .rootArchive(let path):
-            let archive = try archive(path, "root file system tar", by: pathGuard, access)
+            let archive = try archive(path, "image archive", by: pathGuard, access)
             let key = ImageKey(rawValue: "tar-\(fingerprint(archive.identity))\(owner)")
             if let image = stored(key) { return image }
             let file = try await archive.open()
             defer { withExtendedLifetime(file) {} }
+            if SIFFile.isOne(file) { return try await unpackSIF(file, named: path, as: key) }
             return try await store(key) { root, _ in
                 try await unpackTar(file, named: path, into: root)
                 try requireRootFileSystem(root, name: path)
                 return PreparedImage(key: key, rootFolder: root)
             }
         case .ociFolder(let path, let reference):
-            let (_, status) = try existing(path, "OCI image layout", by: pathGuard)
+            let (file, status) = try existing(path, "OCI image layout", by: pathGuard)
+            if status.kind == .file, SIFFile.isOne(file) {
+                return try await make(.rootArchive(path: path), by: pathGuard, access)
+            }
             guard status.kind == .folder else { throw wrongKind(path, "a folder; for a tar use `image.ociArchive`") }
             guard pathGuard.securityContext != nil else {
                 return try await unpack(OCILayout(folder: path, name: path), reference: reference)
@@ -277,6 +281,7 @@ package actor ImageCache {
             let file = try await archive.open()
             defer { withExtendedLifetime(file) {} }
             let image = try await inTemporaryFolder { temporary in
+                if SIFFile.isOne(file) { return try await make(.rootArchive(path: path), by: pathGuard, access) }
                 try await unpackTar(file, named: path, into: temporary)
                 guard OCILayout.isDockerArchive(temporary) else {
                     return try await unpack(
@@ -340,13 +345,13 @@ package actor ImageCache {
                 if saysDiskIsFull(result.complaint) { throw diskFull("unpacking \(layout.name)") }
                 throw damaged(layout.name, result.complaint)
             }
-            return describe(found.configuration, key: key, root: root)
+            return describe(found.configuration.config, key: key, root: root)
         }
     }
 
-    private func describe(_ configuration: OCIImage.Configuration, key: ImageKey, root: String) -> PreparedImage {
+    func describe(_ execution: OCIImage.Configuration.Execution?, key: ImageKey, root: String) -> PreparedImage {
         var image = PreparedImage(key: key, rootFolder: root)
-        guard let execution = configuration.config else { return image }
+        guard let execution else { return image }
         image.entryPoint = execution.entryPoint ?? []
         image.command = execution.command ?? []
         image.environment = execution.environment ?? []
@@ -402,27 +407,12 @@ package actor ImageCache {
                 remedy: "Write the \(what)'s full path on the node."
             )
         }
-        if let file = try pathGuard.open(path, for: .image), let status = file.status {
-            if status.kind == .file { try refuseSIF(file, named: path) }
-            return (file, status)
-        }
+        if let file = try pathGuard.open(path, for: .image), let status = file.status { return (file, status) }
         throw ContainerError(
             .imageMissing,
             "There is no \(what) at \(path) on this node.",
             remedy:
                 "Check the path; it must exist on a node, and the agent must be able to read it."
-        )
-    }
-
-    /// Tells of an Apptainer or Singularity image, whatever it is called: `SIF_MAGIC` follows its 32 bytes of launch
-    /// script.
-    private func refuseSIF(_ file: HeldFile, named path: String) throws {
-        let head = (try? FileSystem.readHead(file.path, count: 41)) ?? []
-        guard head.dropFirst(32).elementsEqual("SIF_MAGIC".utf8) else { return }
-        throw ContainerError(
-            .imageInvalid,
-            "\(path) is an Apptainer (Singularity) image, which Godwit cannot run.",
-            remedy: "Unpack it with `apptainer build --sandbox FOLDER \(path)`, and write `image: {rootfs: FOLDER}`."
         )
     }
 
@@ -434,7 +424,7 @@ package actor ImageCache {
         )
     }
 
-    private func requireRootFileSystem(_ root: String, name: String) throws {
+    func requireRootFileSystem(_ root: String, name: String) throws {
         if let names = try? FileSystem.list(root), !names.isEmpty { return }
         throw ContainerError(
             .imageInvalid,

@@ -2,8 +2,8 @@ package import JobModel
 
 /// Names one image by what it contains, so that a restored container gets exactly the files that it was dumped on.
 ///
-/// `sha256-HEX` is an OCI manifest; `tar-HEX` a root file system tar, by path, size, time and inode; `folder-HEX` a
-/// folder, by path. What was unpacked for an account ends in `-of-UID`, what a user sent in `-by-USER`, and what
+/// `sha256-HEX` is an OCI manifest; `tar-HEX` a root file system tar or a SIF file, by path, size, time and inode;
+/// `folder-HEX` a folder, by path. What was unpacked for an account ends in `-of-UID`, what a user sent in `-by-USER`, and what
 /// another node gave in `@NODE`. `node-HEX` stands for the node's own programs.
 package struct ImageKey: Identifier {
     package let rawValue: String
@@ -75,6 +75,8 @@ package struct PreparedImage: Sendable, Codable, Equatable {
     package var size: ByteCount
     /// What its registry called it when it was last asked for; see ``PinnedImage``.
     package var registryDigest: String?
+    /// Whether its programs are started through ``SIFLauncher``.
+    var hasLauncher: Bool?
 
     /// As a job or a checkpoint remembers it.
     package var pin: PinnedImage { PinnedImage(key, registryDigest: registryDigest) }
