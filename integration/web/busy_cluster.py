@@ -1,6 +1,8 @@
 """Fills a cluster of two sites with the work of a small research institute."""
 
 import json
+import os
+import subprocess
 from typing import Any
 
 from cluster import Cluster, Service
@@ -8,6 +10,7 @@ from expectations import eventually
 from tabs import script
 
 USERS = ("ada", "administrator")
+MACHINE_SUBNET = "10.99.0.0/24"
 TRAINING = """
 epoch=0
 while :; do
@@ -97,12 +100,24 @@ def add_tools(cluster: Cluster) -> None:
         cluster.godwit("function", "apply", "-", text=json.dumps(document))
 
 
+def route_to_machines(cluster: Cluster) -> None:
+    """The machines are on a bridge of the first node, but must reach whichever node of their site leads."""
+
+    def on(node: str, *words: str) -> None:
+        subprocess.run(["nsenter", f"--net=/run/netns/{os.environ['GODWIT_SITES']}-{node}", *words], check=True)
+
+    on(cluster.ingress.name, "sysctl", "--quiet", "net.ipv4.ip_forward=1")
+    for name in cluster.nodes.keys() & {"north2", "north3"}:
+        on(name, "ip", "route", "replace", MACHINE_SUBNET, "via", "10.1.0.1")
+
+
 def add_machines(cluster: Cluster) -> None:
     """Restarts the first agent with a provider, and adds a class of its machines."""
     providers = cluster.folder / "providers"
-    provider = {"kind": "local", "folder": str(cluster.folder / "machines"), "subnet": "10.99.0.0/24"}
+    provider = {"kind": "local", "folder": str(cluster.folder / "machines"), "subnet": MACHINE_SUBNET}
     providers.mkdir(mode=0o700)
     (providers / "local.yaml").write_text(json.dumps(provider | {"range": "10.99.0.100-10.99.0.199"}))
+    route_to_machines(cluster)
     cluster.ingress.kill()
     cluster.ingress.start(f"machines.providers={providers}")
     words = "cloud --provider local --cpus 1 --memory 2GiB --maximum 8 --site north --boot 3s"
@@ -122,6 +137,6 @@ def fill(cluster: Cluster) -> Service:
     cluster.godwit("job", "checkpoint", "segment-mri")
     cluster.godwit("job", "migrate", "segment-mri", "--to", "north2" if job != "north2" else "north3")
     cluster.godwit("node", "cordon", "south1")
-    # Last, so that it gets no job: only the first agent has a route to it.
+    # Last, so that it gets none of the jobs above.
     cluster.godwit("scale", "set", "cloud", "--minimum", 1)
     return service

@@ -69,6 +69,8 @@ def every_view(cluster: Cluster) -> None:
                 photograph(page, f"{look}-sign-in")
                 faults += accessibility_faults(page)
         expect(not faults, "\n".join(faults))
+        states = {node["name"]: node["state"] for node in cluster.ask("node", "list")["nodes"]}
+        expect(states.get("cloud-1") == "alive", f"the machine has not stayed in the cluster: {states}")
         used = [
             sample.get("consumedCpuSeconds", 0) for sample in cluster.ask("job", "explain", "segment-mri")["samples"]
         ]
