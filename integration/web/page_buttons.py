@@ -1,6 +1,7 @@
 """The catalogue, the keyboard, and the buttons that `page_use` leaves out."""
 
 import json
+import tarfile
 from pathlib import Path
 
 import busy_cluster
@@ -106,15 +107,25 @@ def job_buttons(cluster: Cluster) -> None:
         page.get_by_text("Exit code 3").wait_for()
         page.keyboard.press("Escape")
         more(page)
+        sample = cluster.folder / "größe $(x).txt"
+        sample.write_text("uploaded\n" * 100)
+        confirm(page, "Upload a file", "Upload", file=sample, folder="/usr/bin")
+        more(page)
         with page.expect_download() as started:
             confirm(page, "Download files", "Download", folder="/usr/bin")
-        expect(b"./wc" in Path(started.value.path()).read_bytes(), "the archive lacks a file")
+        with tarfile.open(started.value.path()) as archive:
+            copy = archive.extractfile(f"./{sample.name}")
+            expect("./wc" in archive.getnames(), "the archive lacks a file")
+            expect(copy is not None and copy.read() == sample.read_bytes(), "the uploaded file differs")
         confirm(page, "Checkpoint")
         page.get_by_role("button", name="Verify").click()
         page.get_by_text("is intact").wait_for()
         with page.expect_download() as started:
             page.get_by_role("link", name="Export").click()
-        expect(Path(started.value.path()).stat().st_size > 10_000, "the exported checkpoint is empty")
+        exported = Path(started.value.path())
+        more(page)
+        confirm(page, "Import a checkpoint", "Import", file=exported)
+        expect(any(one["generation"] > 1 for one in cluster.ask("job", "show", "buttons")["checkpoints"]), "nothing was imported")
         more(page)
         confirm(page, "Restore")
         state_in_title(page, "Running").wait_for()
@@ -126,6 +137,18 @@ def job_buttons(cluster: Cluster) -> None:
         confirm(page, "Cancel job")
         confirm(page, "Restart")
         state_in_title(page, "Running").wait_for()
+
+        visit(page, "jobs")
+        cluster.jobs.append("imported")
+        confirm(page, "Import a checkpoint", "Import", file=exported, name="imported")
+        state_in_title(page, "Suspended").wait_for()
+
+        visit(page, "submit")
+        page.get_by_label("Image, if the file names none").fill("debian:12-slim")
+        page.get_by_label("Job file").fill("#!/bin/sh\n#SBATCH --job-name=converted\ntrue\n")
+        page.get_by_role("button", name="Convert").click()
+        eventually("the conversion", lambda: "name: converted" in page.get_by_label("Job file").input_value())
+        page.get_by_label("Job file").fill("")
 
         for name in ("many-1", "many-2"):
             busy_cluster.submit(cluster, script(cluster, "/bin/sleep 600", name=name), "administrator")

@@ -126,12 +126,16 @@ def state_in_title(page: Page, state: str) -> Locator:
     return page.locator(".title").get_by_text(state, exact=True)
 
 
-def confirm(page: Page, button: str, verb: str | None = None, **fields: str) -> None:
+def confirm(page: Page, button: str, verb: str | None = None, **fields: str | Path) -> None:
     """Presses a button, fills in its dialog by the fields' names, and waits until that has been accepted."""
     page.get_by_role("main").get_by_role("button", name=button, exact=True).click()
     dialog = page.get_by_role("dialog")
     for name, value in fields.items():
-        dialog.locator(f"[name={name}]").fill(value)
+        field = dialog.locator(f"[name={name}]")
+        if isinstance(value, Path):
+            field.set_input_files(value)
+        else:
+            field.fill(value)
     dialog.get_by_role("button", name=verb or button, exact=True).click()
     dialog.wait_for(state="hidden")
 

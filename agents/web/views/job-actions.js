@@ -1,6 +1,6 @@
 // The buttons of jobs.
 
-import {asProblem, downloadAddress, mayChange, path, send, stream, timeout} from "../api.js";
+import {asProblem, downloadAddress, mayChange, path, queryText, send, stream, timeout} from "../api.js";
 import {actButton, askButton, show} from "../dialog.js";
 import {h} from "../dom.js";
 import {count, decoded, duration, parseBytes, parseDuration} from "../format.js";
@@ -8,6 +8,7 @@ import {printable} from "../log.js";
 import {button, menu} from "../parts.js";
 import {address} from "../route.js";
 import {download} from "../table.js";
+import {tarOf} from "../tar.js";
 import {hasEnded} from "./job-parts.js";
 import {editAsNew} from "./submit.js";
 
@@ -97,6 +98,42 @@ function filesButton({id, name}) {
   return askButton("Download files", question, async (values) =>
     download(downloadAddress(path`jobs/${id}/files`, values)),
   );
+}
+
+/** @param {Wire.JobSummary} job */
+function uploadButton({id, name}) {
+  const fields = [
+    {name: "file", label: "File", type: "file", required: true},
+    {name: "folder", label: "Folder in the container", required: true},
+  ];
+  const text = "A file of the same name is replaced. The container must have tar.";
+  return askButton(
+    "Upload a file",
+    {title: `Copy a file into ${name}`, text, fields, verb: "Upload"},
+    async (values) => {
+      const file = /** @type {File} */ (/** @type {unknown} */ (values.file));
+      await send("PUT", path`jobs/${id}/files` + queryText({folder: values.folder}), tarOf(file));
+      return `${file.name} is copied.`;
+    },
+  );
+}
+
+/**
+ * Adds an exported checkpoint to a job, or makes a new job of it.
+ * @param {string} [into]
+ */
+export function importButton(into) {
+  const fields = [
+    {name: "file", label: "Exported checkpoint", type: "file", required: true},
+    ...(into ? [] : [{name: "name", label: "Name of the new job", hint: "Leave it empty for the original name."}]),
+  ];
+  const text = into ? "It becomes this job's newest checkpoint." : "It becomes a suspended job, which you can restore.";
+  const question = {title: "Import a checkpoint", text, fields, verb: "Import"};
+  return askButton("Import a checkpoint", question, async ({file, name}) => {
+    const reply = await send("POST", `checkpoints${queryText({into, name})}`, /** @type {any} */ (file));
+    location.hash = address("jobs", reply.jobId, {tab: "checkpoints"});
+    return reply.message;
+  });
 }
 
 /**
@@ -226,10 +263,11 @@ export function jobActions({job = {}, specificationJson = "", checkpoints}) {
     state === "suspended" && restore,
     menu([
       !halt && state === "running" && steer("Pause", "being paused"),
-      hasContainer && [resize, commandButton(job), filesButton(job)],
+      hasContainer && [resize, commandButton(job), filesButton(job), uploadButton(job)],
       hasContainer && checkpoints && restore,
       counts?.failed && !counts.nextTurnUnixSeconds && restart,
       changeButton(job),
+      !counts && importButton(job.id),
       copy,
     ]),
     cancel,

@@ -8,7 +8,7 @@ import {read} from "../live.js";
 import {card, empty, loaded} from "../parts.js";
 import {address, route, setQuery} from "../route.js";
 import {allPages, csvButton, filters, pager, table} from "../table.js";
-import {listActions} from "./job-actions.js";
+import {importButton, listActions} from "./job-actions.js";
 import {column, jobLink} from "./job-parts.js";
 
 const unfoldedCount = 10;
@@ -116,5 +116,6 @@ export function jobList(title, parent) {
 export const jobs = () => ({
   title: "Jobs",
   note: "Tasks, scheduled runs and the jobs of workflows are folded under their parent.",
+  actions: maySubmit() && importButton(),
   body: jobList("All jobs"),
 });

@@ -1,7 +1,7 @@
 // Submitting a file. The cluster checks it while the user types.
 
-import {asProblem, idempotencyKey, maySubmit, queryText, send} from "../api.js";
-import {toast} from "../dialog.js";
+import {asProblem, idempotencyKey, maySubmit, queryText, request, send} from "../api.js";
+import {actButton, toast} from "../dialog.js";
 import {byId, h, redraw} from "../dom.js";
 import {bytes, capitalized, fullMoment, message, number} from "../format.js";
 import {keep} from "../live.js";
@@ -55,16 +55,24 @@ function kindOf({kind, text} = draft) {
 }
 
 /**
+ * The address and the body of a request with the draft.
  * @param {string} resource
- * @param {RequestInit} options
+ * @returns {[string, FormData]}
  */
-function sendDraft(resource, options, allowInfeasible = false) {
+function withDraft(resource, allowInfeasible = false) {
   const {text, fileName, image, accept, attachments} = draft;
   const body = new FormData();
   body.append("file", new Blob([text]), fileName || "job");
   for (const file of attachments) body.append("attachment", file, file.name);
   const query = {fileName, image, accept, allowInfeasible, utcOffsetMinutes: -new Date().getTimezoneOffset()};
-  return send("POST", resource + queryText(query), body, options);
+  return [resource + queryText(query), body];
+}
+
+/** Replaces another system's file by the same as a Godwit job file. */
+async function convert() {
+  const [resource, body] = withDraft("convert");
+  change({text: await (await request(resource, {method: "POST", body})).text(), fileName: "", accept: []});
+  Object.assign(byId("file"), {value: draft.text});
 }
 
 async function plan(signal = planning.signal) {
@@ -72,7 +80,7 @@ async function plan(signal = planning.signal) {
   if (!resource || signal.aborted) return;
   draft.isChecking = true;
   redraw();
-  const answer = await sendDraft(resource, {signal}).then(
+  const answer = await send("POST", ...withDraft(resource), {signal}).then(
     (reply) => ({reply}),
     (error) => ({problem: asProblem(error)}),
   );
@@ -131,7 +139,8 @@ async function onsubmit(event) {
   Object.assign(draft, {isSending: true, isChecking: false});
   redraw();
   try {
-    const reply = await sendDraft(kinds[kind].resource, {headers: {"Idempotency-Key": draft.key}}, draft.force);
+    const headers = {"Idempotency-Key": draft.key};
+    const reply = await send("POST", ...withDraft(kinds[kind].resource, draft.force), {headers});
     const results = reply.results ?? [reply];
     const made = results[0].service ?? results[0].function ?? results[0];
     const section = {service: "services", function: "catalogue"}[kind] ?? "jobs";
@@ -304,6 +313,7 @@ export function submit() {
     ),
   );
   const pickers = [
+    draft.text && kindOf() === "job" && actButton("Convert", convert, "quiet"),
     filePicker("Open a file", open, false),
     filePicker("Attach", (files) => change({attachments: [...draft.attachments, ...files]})),
   ];
