@@ -32,6 +32,8 @@ struct PageScaleBenchmark: BrowserScenario {
 
     /// Half of the jobs wait and half have ended; the other nodes have joined, but have no agents.
     func prepare(_ sites: ThreeSites) async throws {
+        // The checks then copy the state of that earlier run.
+        guard environmentVariable("GODWIT_FILLED") == nil else { return }
         let (agent, folder) = (sites.cluster.agents[0], sites.run.folder)
         try await agent.ask { client in
             try await withThrowingDiscardingTaskGroup { lanes in

@@ -1,9 +1,15 @@
-"""PageScaleBenchmark: 50,000 jobs wait and 50,000 have ended; 499 of the 500 nodes have joined but do not run."""
+"""PageScaleBenchmark: 50,000 jobs wait and 50,000 have ended; 499 of the 500 nodes have joined but do not run.
 
+Filling the cluster takes minutes. GODWIT_FILLED can name the folder of an earlier run with `--keep`, whose state is used.
+"""
+
+import os
+import shutil
 import statistics
+from pathlib import Path
 
 from cluster import Cluster
-from expectations import note
+from expectations import eventually, note
 from page_cost import signed_in
 
 # For each view, a text that it shows only when its data has arrived.
@@ -14,6 +20,21 @@ VIEWS = {
     "jobs?sort=name": "job-1000",
     "nodes": "absent1",
 }
+
+
+def reuse_filled(cluster: Cluster) -> None:
+    """Restarts the agent with the state and the certificates of GODWIT_FILLED, if that is set."""
+    if not (earlier := os.environ.get("GODWIT_FILLED")):
+        return
+    node = cluster.ingress
+    node.kill()
+    for name in "ca", f"{node.name}/state":
+        shutil.rmtree(cluster.folder / name)
+        shutil.copytree(Path(earlier, name), cluster.folder / name)
+    for name in "administrator.pem", f"{node.name}/node.pem":
+        shutil.copy(Path(earlier, name), cluster.folder / name)
+    node.start()
+    eventually("the state", lambda: cluster.ask("status").get("jobsQueued") == 50_000)
 
 
 def first_views(cluster: Cluster) -> None:
@@ -35,4 +56,4 @@ def first_views(cluster: Cluster) -> None:
             note(f"{view}: median {statistics.median(times):.0f} ms ({min(times):.0f} to {max(times):.0f})")
 
 
-CHECKS = (first_views,)
+CHECKS = (reuse_filled, first_views)
