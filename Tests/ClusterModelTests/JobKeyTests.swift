@@ -35,7 +35,7 @@ struct JobKeyTests {
             "after": [["job": "b[1]", "on": "end"]], "ifNever": "wait",
         ],
         [
-            "name": "a", "image": "/i", "expandCommand": true, "logFile": "/work/out",
+            "name": "a", "image": "/i", "expandCommand": true, "logFile": "/work/out", "checkpoint": ["portable": true],
             "resources": ["requireCpus": true], "stop": ["allProcesses": true, "atTimeLimit": true],
         ],
         ["name": "a", "image": "/i", "files": [["text": "hunter2", "to": "/a"]]],

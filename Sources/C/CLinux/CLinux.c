@@ -6,6 +6,7 @@
 #include <fcntl.h>
 #include <linux/if_packet.h>
 #include <linux/if_tun.h>
+#include <linux/perf_event.h>
 #include <malloc.h>
 #include <net/if.h>
 #include <sched.h>
@@ -325,6 +326,75 @@ int godwit_user_namespace(const char *map) {
     pthread_sigmask(SIG_SETMASK, &before, NULL);
     errno = code;
     return namespace;
+}
+
+pid_t godwit_hold_namespaces(void) {
+    int ends[2], code = 0;
+    if (pipe2(ends, O_CLOEXEC) != 0) return -1;
+    pid_t child = fork();
+    if (child == 0) {
+        code = unshare(CLONE_NEWUSER | CLONE_NEWNS) == 0 ? 0 : errno;
+        prctl(PR_SET_PDEATHSIG, SIGKILL, 0, 0, 0);
+        if (write(ends[1], &code, sizeof code) == sizeof code && code == 0) pause();
+        _exit(0);
+    }
+    if (child < 0) code = errno;
+    close(ends[1]);
+    if (child > 0 && read(ends[0], &code, sizeof code) != sizeof code) code = ECHILD;
+    close(ends[0]);
+    if (code == 0) return child;
+    if (child > 0) kill(child, SIGKILL), waitpid(child, NULL, 0);
+    errno = code;
+    return -1;
+}
+
+int godwit_enter_namespaces(pid_t pid) {
+    // Entering a mount namespace changes the working directory.
+    char directory[4096];
+    int hasDirectory = getcwd(directory, sizeof directory) != NULL;
+    int process = godwit_pidfd_open(pid);
+    if (process < 0) return -1;
+    int result = setns(process, CLONE_NEWUSER | CLONE_NEWNS), code = errno;
+    close(process);
+    if (result == 0 && hasDirectory && chdir(directory) != 0) return chdir("/");
+    errno = code;
+    return result;
+}
+
+int godwit_try_overlay(pid_t pid, const char *folder) {
+    pid_t child = fork();
+    if (child == 0) {
+        const char *options = "lowerdir=lower,upperdir=upper,workdir=work,userxattr";
+        int works = godwit_enter_namespaces(pid) == 0 && unshare(CLONE_NEWNS) == 0 && chdir(folder) == 0 &&
+                    setxattr("upper", "user.godwit", "", 0, 0) == 0 &&
+                    mount("overlay", "lower", "overlay", 0, options) == 0;
+        _exit(works ? 0 : errno);
+    }
+    int status = 0;
+    if (child < 0 || waitpid(child, &status, 0) < 0) return -1;
+    errno = WIFEXITED(status) ? WEXITSTATUS(status) : ECHILD;
+    return status == 0 ? 0 : -1;
+}
+
+int godwit_task_clock(void) {
+    struct perf_event_attr attributes = {
+        .type = PERF_TYPE_SOFTWARE, .size = sizeof attributes, .config = PERF_COUNT_SW_TASK_CLOCK,
+        // An ordinary user must exclude the kernel; this clock counts system time all the same.
+        .inherit = 1, .exclude_kernel = 1, .exclude_hv = 1,
+    };
+    return (int)syscall(SYS_perf_event_open, &attributes, 0, -1, -1, PERF_FLAG_FD_CLOEXEC);
+}
+
+int godwit_set_processors(pid_t thread, int first, int count) {
+    cpu_set_t own, set;
+    if (sched_getaffinity(getpid(), sizeof own, &own) != 0) return -1;
+    CPU_ZERO(&set);
+    for (int processor = 0, position = 0; processor < CPU_SETSIZE; processor++) {
+        if (!CPU_ISSET(processor, &own)) continue;
+        if (position >= first && position - first < count) CPU_SET(processor, &set);
+        position++;
+    }
+    return sched_setaffinity(thread, sizeof set, &set);
 }
 
 int godwit_bind_mapped(const char *source, const char *target, int user_namespace) {

@@ -1,4 +1,5 @@
 /* The C library for godwit-shim: Embedded Swift has no module Glibc. */
+#include <dirent.h>
 #include <errno.h>
 #include <fcntl.h>
 #include <poll.h>

@@ -117,6 +117,13 @@ package struct CgroupConfiguration: Sendable, Equatable {
 
 /// Programs that the agent runs; a name without `/` is looked for in PATH.
 package struct ProgramConfiguration: Sendable, Equatable {
+    /// What runs containers.
+    package enum Runtime: String, Sendable, CaseIterable { case auto, runc, apptainer, none }
+
+    /// `auto` is runc, or Apptainer for an ordinary user who cannot make user namespaces.
+    package var runtime = Runtime.auto
+    /// The site's Apptainer.
+    package var apptainer = "apptainer"
     /// The OCI runtime.
     package var runc = "runc"
     /// Checkpoint and restore in user space, 4.2 or newer.
@@ -261,6 +268,8 @@ package struct LimitConfiguration: Sendable, Equatable {
     package var fileCache = ByteCount.gibibytes(50)
     /// Linux capabilities that jobs may add here, sorted.
     package var capabilities: [String] = []
+    /// Whether jobs with `checkpoint.portable` run here.
+    package var portableJobs = true
     /// Older ended jobs that this agent keeps on its disk.
     package var archivedJobs = 250_000
     /// Ended jobs that stay in the replicated state.

@@ -238,6 +238,13 @@ extension ConfigurationField {
             "The buffer for packets that arrive while a container is frozen for a checkpoint; when it is full, "
                 + "the oldest are dropped."
         ),
+        .choice(
+            .programs,
+            "runtime",
+            \.programs.runtime,
+            "What runs containers for an agent without root: `auto` tries runc, then Apptainer. Root uses runc."
+        ),
+        .path(.programs, "apptainer", \.programs.apptainer, "The site's Apptainer.", isAbsolute: false),
         .path(.programs, "runc", \.programs.runc, "The OCI runtime, 1.1 or newer.", isAbsolute: false),
         .path(
             .programs,

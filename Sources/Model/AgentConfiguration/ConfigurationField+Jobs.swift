@@ -284,6 +284,12 @@ extension ConfigurationField {
         } read: { node, path, configuration, reader in
             configuration.limits.capabilities = reader.capabilities(node, path: path)
         },
+        .flag(
+            .limits,
+            "portableJobs",
+            \.limits.portableJobs,
+            "Whether jobs with `checkpoint.portable`, which have no seccomp filter, may run on this node."
+        ),
         .integer(
             .limits,
             "endedJobs",

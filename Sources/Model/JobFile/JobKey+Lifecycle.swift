@@ -33,6 +33,12 @@ extension JobKey {
         JobKey("checkpoint.tcpEstablished", "`true` or `false`", default: "`false`")
             .help("whether checkpoints preserve established TCP connections")
             .field(\.checkpoint.tcpEstablished, .flag, writtenIf: { $0.service != nil }),
+        JobKey("checkpoint.portable", "`true` or `false`", default: "`false`").since(10)
+            .help(
+                "whether the job can be checkpointed and restored on nodes without root too. It then runs without a "
+                    + "seccomp filter, as root of its own user namespace, and cannot keep TCP connections"
+            )
+            .optionalField(\.container.isPortable, .trueOrNil),
         JobKey("checkpoint.replicas", "0 to 8", default: "1")
             .help(
                 "how many other nodes store each checkpoint, if they have space; the job survives the loss of "

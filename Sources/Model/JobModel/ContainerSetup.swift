@@ -27,6 +27,8 @@ package struct ContainerSetup: Sendable, Codable, Equatable {
     package var stopsAtTimeLimit: Bool?
     /// Whether it runs only where `resources.cpus` are free for it.
     package var requiresCPUs: Bool?
+    /// Whether it runs without a seccomp filter, and CRIU without privileges; nil rather than false.
+    package var isPortable: Bool?
     /// Where the program writes its messages, if not to the job's log.
     package var logFile: String?
     /// Sorted names of ``LinuxCapability/all``; they win over the dropped ones.

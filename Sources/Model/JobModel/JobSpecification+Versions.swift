@@ -39,7 +39,7 @@ extension JobSpecification {
         if service != nil || function != nil || after?.contains(where: { $0.on == .ready }) == true { return 10 }
         let setup = container
         let flags = [setup.stopsAllProcesses, setup.stopsAtTimeLimit, setup.requiresCPUs, files.expandsCommand]
-        if flags.contains(where: { $0 != nil }) || setup.logFile != nil || isIsolated { return 10 }
+        if flags.contains(where: { $0 != nil }) || setup.logFile != nil || isIsolated || isPortable { return 10 }
         if hasFlow || hasTerms || hasFiles || givenContainer != nil || notify != nil { return 9 }
         if retries.finalExitCodes != nil { return 9 }
         if !arguments.isEmpty { return 7 }

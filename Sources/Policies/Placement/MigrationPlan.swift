@@ -66,6 +66,11 @@ package struct MigrationPlan: Sendable {
                 reason: "It cannot be migrated: node \(source) has no working CRIU; run `godwitd doctor` there."
             )
         }
+        if origin?.canCheckpoint(job.specification) == false {
+            return Choice(
+                reason: "It cannot be migrated: node \(source) cannot \(job.specification.checkpointFeature.ability)."
+            )
+        }
         let candidate = PlacementCandidate(job, now: now).leaving(origin)
         if wish == source.rawValue {
             return Choice(reason: "It runs on node \(source) already; choose another node.")

@@ -50,6 +50,7 @@ package struct NodeView: Sendable {
             deviceLimit: record.deviceCount,
             isOpen: record.acceptsAssignments && !isSuspect && record.vcpus > .zero,
             takesJobs: record.takesJobs,
+            hasAllFeatures: record.missingFeatures.isEmpty,
             machineRank: record.machineRank,
             seed: stableHash(record.node.rawValue)
         )
@@ -149,6 +150,7 @@ struct NodeMeans: Sendable {
     /// Whether it takes new jobs at all at the moment.
     let isOpen: Bool
     let takesJobs: Bool
+    let hasAllFeatures: Bool
     let machineRank: Int?
     let seed: UInt64
     /// Promised bytes.
@@ -163,6 +165,7 @@ struct NodeMeans: Sendable {
         deviceLimit: Int,
         isOpen: Bool,
         takesJobs: Bool,
+        hasAllFeatures: Bool = true,
         machineRank: Int?,
         seed: UInt64
     ) {
@@ -171,6 +174,7 @@ struct NodeMeans: Sendable {
         self.deviceLimit = deviceLimit
         self.isOpen = isOpen
         self.takesJobs = takesJobs
+        self.hasAllFeatures = hasAllFeatures
         self.machineRank = machineRank
         self.seed = seed
     }

@@ -17,6 +17,8 @@ package enum UnschedulableReason: Sendable, Equatable {
     case gpuKind(GPUKind)
     /// Its administrators do not allow a capability that the job adds.
     case capability(String)
+    /// Its agent lacks something that the job needs.
+    case lacks(NodeFeature)
     /// The node takes only jobs that name it or its role.
     case takesNoJobs
     /// The job is a mirrored one, and the node submits none.
@@ -49,7 +51,7 @@ package enum UnschedulableReason: Sendable, Equatable {
         case .memory(_, let total, let wanted), .disk(_, let total, let wanted): wanted <= total
         case .devices(_, let total, let wanted): wanted <= total
         case .cordoned, .draining, .site, .role, .name, .label, .takesNoJobs, .checkpoint, .platform, .vcpus, .pinned,
-            .bridge, .subnet, .queue, .gpuKind, .capability, .batchSystem, .tooSmall:
+            .bridge, .subnet, .queue, .gpuKind, .capability, .batchSystem, .lacks, .tooSmall:
             false
         }
     }
@@ -69,6 +71,7 @@ package enum UnschedulableReason: Sendable, Equatable {
         case .queue: "queue"
         case .gpuKind: "gpuKind"
         case .capability: "capability"
+        case .lacks: "feature"
         case .takesNoJobs: "takesNoJobs"
         case .batchSystem: "batchSystem"
         case .fullDisk: "diskFull"
@@ -102,6 +105,7 @@ package enum UnschedulableReason: Sendable, Equatable {
         case .queue(let queue): "lacks the labels of queue \(queue)"
         case .gpuKind(let kind): "has too few GPUs \(kind)"
         case .capability(let name): "does not allow the capability \(name)"
+        case .lacks(let feature): "cannot \(feature.ability)"
         case .takesNoJobs: "takes only jobs that name it or its role"
         case .batchSystem: "submits no mirrored jobs (`slurm.mirror` on a login node)"
         case .fullDisk: "has a full or missing disk"
@@ -135,6 +139,7 @@ package enum UnschedulableReason: Sendable, Equatable {
         case .queue(let queue): "without the labels of queue \(queue)"
         case .gpuKind(let kind): "with too few GPUs \(kind)"
         case .capability(let name): "not allowing the capability \(name)"
+        case .lacks(let feature): "unable to \(feature.ability)"
         case .takesNoJobs: "taking only jobs that name them"
         case .batchSystem: "submitting no mirrored jobs (`slurm.mirror` on a login node)"
         case .fullDisk: "with a full or missing disk"
@@ -201,6 +206,7 @@ package enum UnschedulableReason: Sendable, Equatable {
             return .gpuKind(kind)
         }
         if let name = specification.container.capability(refusedBy: record.labels) { return .capability(name) }
+        if let feature = specification.feature(among: record.missingFeatures) { return .lacks(feature) }
         if let wanted = specification.container.disk, let total = record.disk, wanted > total {
             return .disk(free: total, total: total, wanted: wanted)
         }
@@ -244,6 +250,9 @@ package enum UnschedulableReason: Sendable, Equatable {
         if let checkpoint = job.checkpoint, !checkpoint.travels, !checkpoint.holders.contains(record.node) {
             return .checkpoint(checkpoint.holders)
         }
+        if job.checkpoint != nil || job.platform != nil, !record.hasCheckpointFeature(for: job.specification) {
+            return .lacks(job.specification.checkpointFeature)
+        }
         if let obstacle = job.platformObstacle(on: record) { return .platform(obstacle) }
         if let obstacle = network(to: job, on: node) { return obstacle }
         if record.isDraining { return .draining }
@@ -270,5 +279,19 @@ package enum UnschedulableReason: Sendable, Equatable {
         // Last: nodes come back, and what one lacks it lacks whether or not it is there.
         if record.state == .lost { return .absent(.lost) }
         return node.isSuspect ? .suspect : nil
+    }
+}
+
+extension NodeFeature {
+    /// What a node without it cannot do.
+    var ability: String {
+        switch self {
+        case .containers: "run containers"
+        case .cgroups: "use cgroups"
+        case .userIDs: "run a job as another `user` than root"
+        case .isolation: "isolate a job, as `privacy` demands"
+        case .checkpoints: "checkpoint or restore a job without `checkpoint.portable`"
+        case .portableCheckpoints: "run a job with `checkpoint.portable`"
+        }
     }
 }

@@ -51,6 +51,9 @@ extension NodeRecord {
     /// What of its disk jobs may be promised; nil when it did not say.
     package var disk: ByteCount? { label(Self.diskKey).flatMap { try? ByteCount(text: $0) } }
 
+    /// What its agent has said that it lacks.
+    package var missingFeatures: [NodeFeature] { NodeFeature.missing(by: labels) }
+
     /// Whether it has said that it signs certificates.
     package var isIssuer: Bool { labels.contains(Self.issuerLabel) }
 

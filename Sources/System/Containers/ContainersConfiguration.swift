@@ -2,6 +2,16 @@ package import JobModel
 
 /// Where containers live on this node, and with which programs they are run.
 package struct ContainersConfiguration: Sendable, Equatable {
+    /// What runs containers.
+    package enum Engine: Sendable, Equatable {
+        case runc
+        /// With the path of the site's program.
+        case apptainer(String)
+        /// Nothing; the node runs no containers.
+        case none
+    }
+
+    package var engine = Engine.runc
     /// Containers' folders and images, on a disk; it must allow overlayfs (ext4, xfs, btrfs, tmpfs do).
     package var stateFolder: String
     /// runc's own state, gone after a boot; best on tmpfs.

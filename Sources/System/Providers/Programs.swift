@@ -46,7 +46,7 @@ enum Programs {
         while let step = rest.popFirst() {
             let next = "\(here)/\(step)"
             guard let status = FileSystem.status(next), linkCount < 40 else { return "\(next) cannot be inspected" }
-            guard status.user == 0 || status.user == geteuid() else {
+            guard Privileges.current.trusts(owner: status.user) else {
                 return "\(next) belongs to user \(status.user), who could act as the agent; chown it to root"
             }
             if let target = FileSystem.linkTarget(next) {

@@ -80,6 +80,10 @@ int godwit_spawn_change_folder(
 /// How many CPUs the scheduler lets this process use; -1 with errno on failure.
 int godwit_usable_cpu_count(void);
 
+/// Confines a thread to `count` of the CPUs that this process may use, from the one at position `first` on.
+int godwit_set_processors(pid_t thread, int first, int count);
+/// A counter of the CPU time of the calling thread and all that it starts from now on; reads as 8 bytes of nanoseconds.
+int godwit_task_clock(void);
 /// Sets with whose rights the calling thread alone uses files (setfsuid(2), setgroups(2)); -1 with errno on failure.
 int godwit_set_file_rights(uid_t user, gid_t group, const gid_t *_Nullable groups, size_t count);
 
@@ -156,6 +160,12 @@ int godwit_unmount(const char *_Nonnull target, int flags);
 /// Makes a user namespace with this map of user and group IDs (user_namespaces(7)), and gives a descriptor of it.
 int godwit_user_namespace(const char *_Nonnull map);
 
+/// Forks a child that waits in a new user and mount namespace until it is killed; for a process with one thread.
+pid_t godwit_hold_namespaces(void);
+/// Enters the user and mount namespace of a process, both or neither; for a process with one thread; Linux 5.8.
+int godwit_enter_namespaces(pid_t pid);
+/// Has a child in those namespaces mount an overlay of the folders `lower`, `upper` and `work` in `folder`.
+int godwit_try_overlay(pid_t pid, const char *_Nonnull folder);
 /// Binds a folder to another, with its owners shifted as in a user namespace (mount_setattr(2)); Linux 5.12.
 int godwit_bind_mapped(const char *_Nonnull source, const char *_Nonnull target, int user_namespace);
 

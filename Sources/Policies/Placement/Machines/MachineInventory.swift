@@ -113,7 +113,9 @@ struct MachineInventory {
                 takesJobs: like?.takesJobs ?? true,
                 network: known?.network ?? networks[kind],
                 platform: like?.platform,
-                labels: known?.labels ?? like?.labels.filter { $0.key == LinuxCapability.labelKey } ?? [],
+                labels: known?.labels ?? like?.labels.filter {
+                    [LinuxCapability.labelKey, NodeFeature.labelKey].contains($0.key)
+                } ?? [],
                 time: .epoch
             )
             node.gpus = like?.gpus ?? (room.gpus > 0 ? Array(repeating: settings.gpuKind, count: Int(room.gpus)) : nil)

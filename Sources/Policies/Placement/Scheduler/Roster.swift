@@ -18,6 +18,7 @@ struct Roster: Sendable {
         var gpuKind: GPUKind?
         var gpus: Int
         var capabilities: [String]?
+        var features: [NodeFeature]
         var disk: ByteCount?
         var requiredCPUs: VCPUCount?
         var pinned: VCPUCount?
@@ -123,6 +124,7 @@ struct Roster: Sendable {
             gpuKind: resources.gpuKind,
             gpus: resources.gpuKind == nil ? min(1, resources.gpus) : resources.gpus,
             capabilities: record.specification.container.addedCapabilities,
+            features: NodeFeature.allCases.filter(record.specification.needs),
             disk: record.specification.container.disk,
             requiredCPUs: record.specification.requiredCPUs,
             pinned: waits ? record.heldAllocation : nil,

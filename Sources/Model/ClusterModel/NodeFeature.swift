@@ -1,0 +1,46 @@
+/// Something that an agent without root may lack.
+///
+/// A node lists what it lacks in one label, so a node that says nothing has everything.
+package enum NodeFeature: String, Sendable, CaseIterable {
+    /// Running containers at all.
+    case containers
+    /// Limits that the kernel enforces.
+    case cgroups
+    /// User IDs other than root in a container.
+    case userIDs
+    /// A network namespace for each container.
+    case isolation
+    /// Checkpoints of any job.
+    case checkpoints
+    /// Checkpoints of jobs with `checkpoint.portable`.
+    case portableCheckpoints
+
+    /// The key of the label.
+    package static let labelKey = "godwit-lacks"
+
+    /// The labels of a node that lacks these; none if it lacks nothing.
+    package static func labels(missing: Set<NodeFeature>) -> [Label] {
+        let names = allCases.filter(missing.contains).map(\.rawValue)
+        return names.isEmpty ? [] : [Label(key: labelKey, value: names.joined(separator: ","))]
+    }
+
+    /// What a node with these labels lacks; names of a later release are skipped.
+    package static func missing(by labels: [Label]) -> [NodeFeature] {
+        guard let label = labels.first(where: { $0.key == labelKey }) else { return [] }
+        return label.value.split(separator: ",").compactMap { NodeFeature(rawValue: String($0)) }
+    }
+
+    /// What its absence costs.
+    package var cost: String {
+        switch self {
+        case .containers: "No container can run."
+        case .cgroups:
+            "CPU is shared by affinity and by stopping processes, which a job can evade; memory is only polled, and "
+                + "the number of processes is not limited."
+        case .userIDs: "Jobs that set `user` are not placed here, and the user of an image is ignored."
+        case .isolation: "Jobs that `privacy` isolates are not placed here."
+        case .checkpoints: "Only jobs with `checkpoint.portable: true` are checkpointed, restored or migrated."
+        case .portableCheckpoints: "Jobs with `checkpoint.portable: true` are not placed here."
+        }
+    }
+}

@@ -1,0 +1,24 @@
+extension JobSpecification {
+    /// Whether it runs without a seccomp filter, so that it can be checkpointed and restored without root.
+    package var isPortable: Bool { givenContainer?.isPortable == true }
+
+    /// What a node needs to checkpoint or restore it.
+    package var checkpointFeature: NodeFeature { isPortable ? .portableCheckpoints : .checkpoints }
+
+    /// The first of a node's missing features that keeps the job from starting there.
+    package func feature(among missing: [NodeFeature]) -> NodeFeature? { missing.first(where: needs) }
+
+    /// Whether it cannot start on a node that lacks a feature.
+    package func needs(_ feature: NodeFeature) -> Bool {
+        if isMirrored { return false }
+        return switch feature {
+        case .containers: true
+        case .cgroups: false
+        // With the node's own programs `user` names the submitter, who runs the agent of such a node.
+        case .userIDs: !runsOnNodeFiles && !isPortable && !["0", "root"].contains(user?.prefix { $0 != ":" } ?? "0")
+        case .isolation: isIsolated
+        case .checkpoints: !isPortable && checkpoint.interval != nil
+        case .portableCheckpoints: isPortable
+        }
+    }
+}

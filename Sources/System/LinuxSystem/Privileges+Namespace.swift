@@ -1,0 +1,84 @@
+internal import CLinux
+internal import Glibc
+internal import Synchronization
+
+// The user and mount namespace in which an ordinary user's agent mounts images and runs runc. The kernel lets only a
+// process with one thread enter a user namespace.
+extension Privileges {
+    /// How many subordinate IDs are used; images have owners up to 65534.
+    private static let subordinateCount = 65_536
+
+    /// Enters the namespaces of the first of `members` that is alive, or else new ones; a failure is recorded.
+    ///
+    /// New ones are entered only after an overlay has been mounted in them, below the folder `trial`.
+    package static func enterNamespace(of members: [ProcessIdentity], trial: String) {
+        let own = current
+        do throws(SystemError) {
+            if !members.contains(where: { $0.isAlive && godwit_enter_namespaces($0.pid) == 0 }) {
+                try own.enterNewNamespace(trial: trial)
+            }
+            let ranges = try FileSystem.readText("/proc/self/uid_map").split(separator: "\n").count
+            state.withLock { $0.namespace = ranges > 1 ? .subordinateIDs : .singleID }
+        } catch {
+            state.withLock { $0.namespaceProblem = "cannot \(error.operation) \(error.path): \(error.reason)" }
+        }
+    }
+
+    private func enterNewNamespace(trial: String) throws(SystemError) {
+        // A subordinate range that the site lists may still be refused, so the second attempt does without.
+        if (try? enterNewNamespace(trial: trial, mapping: mapSubordinateIDs)) != nil { return }
+        try enterNewNamespace(trial: trial, mapping: mapOwnID)
+    }
+
+    private func enterNewNamespace(
+        trial: String,
+        mapping: (Int32) throws(SystemError) -> Void
+    ) throws(SystemError) {
+        let holder = try retrying("make", "a user namespace") { godwit_hold_namespaces() }
+        defer {
+            kill(holder, SIGKILL)
+            _ = try? ProcessControl.waitForChild(holder)
+        }
+        try mapping(holder)
+        let place = "\(trial)/.trial-\(holder)"
+        defer {
+            // The kernel leaves it without permissions.
+            _ = unsafe rmdir(place + "/work/work")
+            try? FileSystem.removeAll(place)
+        }
+        for name in ["lower", "upper", "work"] { try FileSystem.createFolder("\(place)/\(name)", mode: 0o700) }
+        _ = try retrying("mount an overlay in", trial) { unsafe godwit_try_overlay(holder, place) }
+        _ = try retrying("enter", "a user namespace") { godwit_enter_namespaces(holder) }
+    }
+
+    private func mapOwnID(of pid: Int32) throws(SystemError) {
+        try FileSystem.writeValue("deny", to: "/proc/\(pid)/setgroups")
+        try FileSystem.writeValue("0 \(user) 1\n", to: "/proc/\(pid)/uid_map")
+        try FileSystem.writeValue("0 \(group) 1\n", to: "/proc/\(pid)/gid_map")
+    }
+
+    private func mapSubordinateIDs(of pid: Int32) throws(SystemError) {
+        let name = unsafe getpwuid(user).map { unsafe String(cString: $0.pointee.pw_name) }
+        for (file, program, own) in [("/etc/subuid", "newuidmap", user), ("/etc/subgid", "newgidmap", group)] {
+            let names = ["\(user)"] + (name.map { [$0] } ?? [])
+            guard let first = Self.firstSubordinateID(of: names, in: try FileSystem.readText(file, limit: 16 << 20)),
+                let path = ProcessRunner.find(program)
+            else { throw SystemError("find subordinate IDs in", file, code: ENOENT) }
+            let map = ["\(pid)", "0", "\(own)", "1", "1", "\(first)", "\(Self.subordinateCount)"]
+            guard try ProcessControl.waitForChild(ProcessRunner.spawn(.tool(path, map))).isSuccess else {
+                throw SystemError("map subordinate IDs with", path, code: EPERM)
+            }
+        }
+    }
+
+    /// The start of a user's first range that is large enough for any image.
+    static func firstSubordinateID(of names: [String], in text: String) -> UInt32? {
+        for line in text.split(separator: "\n") {
+            let fields = line.split(separator: ":")
+            guard fields.count == 3, names.contains(String(fields[0])), Int(fields[2]) ?? 0 >= subordinateCount
+            else { continue }
+            return UInt32(fields[1])
+        }
+        return nil
+    }
+}

@@ -1,0 +1,54 @@
+internal import CLinux
+internal import Glibc
+internal import Synchronization
+
+/// Who started this process; in its own user namespace getuid(2) says root for anybody.
+package struct Privileges: Sendable, Equatable {
+    /// The namespace that an ordinary user's agent has entered.
+    package enum Namespace: Sendable, Equatable {
+        /// Only the user's own ID is mapped, to root.
+        case singleID
+        /// The IDs from 1 on are the user's subordinate ones (subuid(5)).
+        case subordinateIDs
+    }
+
+    /// The effective user ID on the machine.
+    package let user: UInt32
+    /// The effective group ID on the machine.
+    package let group: UInt32
+    /// Nil while the process is in the namespace that it was started in.
+    package internal(set) var namespace: Namespace?
+    /// Why it could not enter one.
+    package internal(set) var namespaceProblem: String?
+
+    static let state = Mutex(Privileges(user: geteuid(), group: getegid()))
+
+    /// Those of this process.
+    package static var current: Privileges { state.withLock { $0 } }
+
+    /// Whether root started it.
+    package var isRoot: Bool { user == 0 }
+
+    /// Whether files can be given to any user and group.
+    package var hasAllIDs: Bool { isRoot || namespace == .subordinateIDs }
+
+    /// Whether a file with this owner is root's or this user's.
+    ///
+    /// In a user namespace root's files cannot be told from other users': all show the overflow ID.
+    package func trusts(owner: UInt32) -> Bool {
+        owner == 0 || owner == geteuid() || namespace != nil && owner == 65_534
+    }
+}
+
+extension ProgramCommand {
+    /// The same command with the IDs of the user who started this process, for programs that tell them to a server.
+    package var asInvokingUser: ProgramCommand {
+        let privileges = Privileges.current
+        guard privileges.namespace != nil else { return self }
+        var command = self
+        command.program = ProcessRunner.find("unshare") ?? "/usr/bin/unshare"
+        command.arguments =
+            ["--map-user=\(privileges.user)", "--map-group=\(privileges.group)", "--", program] + arguments
+        return command
+    }
+}
