@@ -7,6 +7,7 @@ struct DiskWatchTests {
     private let a = ContainerID(rawValue: "a-1")
     private let b = ContainerID(rawValue: "b-1")
     private let c = ContainerID(rawValue: "c-1")
+    private let ada = UserID(rawValue: "ada")
     private let total = ByteCount.gibibytes(100)
     private let start = ContinuousClock.now
     private var watch = DiskWatch()
@@ -20,7 +21,7 @@ struct DiskWatchTests {
     }
 
     @Test mutating func `Layers are measured only when one may be too large`() {
-        watch.add(a, limit: .mebibytes(100))
+        watch.add(a, of: ada, limit: .mebibytes(100))
         let first = isDue(free: 9000)
         _ = killed([a: 40], free: 9000)
         // Space that others give back hides nothing.
@@ -30,19 +31,26 @@ struct DiskWatchTests {
     }
 
     @Test mutating func `A container over its limit is killed once`() {
-        watch.add(a, limit: .mebibytes(100))
+        watch.add(a, of: ada, limit: .mebibytes(100))
         let rounds = [100, 101, 102].map { killed([a: $0], free: 9000) }
         #expect(rounds == [[], [a], []])
     }
 
     @Test mutating func `On a full disk the largest without a reservation goes, and only while one grows`() {
-        watch.add(a, limit: .gibibytes(50))
-        for id in [b, c] { watch.add(id, limit: nil) }
+        watch.add(a, of: ada, limit: .gibibytes(50))
+        for id in [b, c] { watch.add(id, of: ada, limit: nil) }
         let roomy = killed([a: 9000, b: 500, c: 100], free: 3000)
         let still = killed([a: 9000, b: 500, c: 100], free: 2000)
         let growing = killed([a: 9000, b: 500, c: 101], free: 2000)
         // The space of the one that was killed is about to be free.
         let next = killed([a: 9000, c: 102], free: 2000)
         #expect([roomy, still, growing, next] == [[], [], [b], []])
+    }
+
+    @Test mutating func `Many small containers of one user count together`() {
+        watch.add(a, of: UserID(rawValue: "bo"), limit: nil)
+        for id in [b, c] { watch.add(id, of: ada, limit: nil) }
+        let victims = killed([a: 15, b: 9, c: 10], free: 2000)
+        #expect(victims == [c])
     }
 }

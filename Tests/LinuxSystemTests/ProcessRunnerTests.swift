@@ -15,6 +15,15 @@ import Testing
         #expect(!result.isSuccess && !result.hasTimedOut && !result.isTruncated)
     }
 
+    @Test(arguments: ["127.0.0.1", "192.0.2.1"])
+    func `a program connects only where it may`(allowed: String) async throws {
+        let script = "import socket; own = socket.create_server(('127.0.0.1', 0)); socket.create_connection(own.getsockname())"
+        let result = try await ProcessRunner.run(ProgramCommand("python3", ["-c", script]), timeout: patience) {
+            address, _ in address == allowed
+        }
+        #expect(allowed == "127.0.0.1" ? result.isSuccess : result.errorText.contains("Permission denied"))
+    }
+
     @Test func `gives arguments, environment and folder as they are`() async throws {
         let command = ProgramCommand(
             "/bin/sh",

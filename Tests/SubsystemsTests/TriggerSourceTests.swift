@@ -81,7 +81,7 @@ struct TriggerSourceTests {
         let trigger = FunctionTrigger(source)
         let order = ListingOrder(function: JobID(rawValue: "f"), owner: UserID(rawValue: "ada"), trigger: trigger)
         let login = Array("AWS_ACCESS_KEY_ID=a\nAWS_SECRET_ACCESS_KEY=b\nAWS_ENDPOINT_URL=http://s3.invalid".utf8)
-        return try await LocalSources(http: server) { _, _ in nil }.list(order, login: login, under: nil)
+        return try await LocalSources(http: server) { _, _ in nil }.list(order, login: login, under: nil, refusing: nil)
     }
 
     @Test func `A bucket is listed in pages, without folders and keys that would leave the input folder`() async throws

@@ -46,7 +46,9 @@ package enum ContainerExit: Sendable, Codable, Equatable {
     /// It was stopped because its machine shut down; version 10.
     case shutdown
     /// Its node killed it for its use of the disk; `limit` is nil when the node's disk was nearly full; version 10.
-    case outOfDisk(used: ByteCount, limit: ByteCount?)
+    ///
+    /// `fileCount` is set when the disk lacked inodes instead of space.
+    case outOfDisk(used: ByteCount, limit: ByteCount?, fileCount: Int64? = nil)
 
     /// Whether its node took it away, so that its end says nothing about the program.
     package var isInterruption: Bool { self == .fenced || self == .lost || self == .shutdown }

@@ -77,7 +77,7 @@ extension ContainerExit {
         case .fenced: Reason(.fenced, node: node)
         case .shutdown: Reason(.nodeShutdown, node: node)
         case .lost: Reason(.containerLost, node: node)
-        case .outOfDisk(let used, _): Reason(.outOfDisk, node: node, numbers: ["usedBytes": Double(used.rawValue)])
+        case .outOfDisk(let used, _, _): Reason(.outOfDisk, node: node, numbers: ["usedBytes": Double(used.rawValue)])
         }
     }
 }

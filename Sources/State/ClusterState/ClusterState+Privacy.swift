@@ -19,6 +19,24 @@ extension ClusterState {
         "0.0.0.0/8", "127.0.0.0/8", "169.254.0.0/16", "::/127", "fe80::/10", "fd00:ec2::/32",
     ].compactMap { IPPrefix($0) }
 
+    /// Enforcing `privacy` also isolates the work that was submitted before and has no container yet.
+    mutating func accept(_ command: AccessCommand) throws(Refusal) -> Acceptance {
+        let wasPrivate = context.isPrivate
+        var acceptance = try access.apply(command, audit: &auditLog)
+        guard !wasPrivate, context.isPrivate, case .setGates(_, _, let user?, let time, _) = command else {
+            return acceptance
+        }
+        // Jobs do not record their owner's role, and the state does not know that of a certificate.
+        let administrators = Set(
+            [user] + users.keys(at: time).filter { $0.role == .admin }.map(\.user)
+                + users.records.values.filter { $0.membership.flatMap(users.role) == .admin }.map(\.name)
+        )
+        jobTable.isolateUnstartedJobs(hasNetwork: network.settings != nil, at: time, in: context, into: &acceptance) {
+            !administrators.contains($0.submitter)
+        }
+        return acceptance
+    }
+
     /// Whose work a viewer may see.
     package func visibility(for viewer: Viewer) -> Visibility {
         Visibility(of: viewer, shares: shares, isPrivate: access.isClosed(.privacy))
@@ -44,29 +62,37 @@ extension ClusterState {
         return entry.reason.map { Self.publicEvents.contains($0.code) } == true
     }
 
-    /// Why a node may not download a job's file from an IP address; nil if it may.
+    /// Why a node may not connect to an IP address for the isolated work of an account; nil if it may.
     ///
     /// The node reaches what an isolated container must not: nodes' own services, metadata and other containers.
-    package func refusal(ofDownloadFrom text: String, port: UInt16, for job: JobRecord, on node: NodeID) -> String? {
-        guard job.specification.isIsolated else { return nil }
+    /// `localAddresses` are those of its interfaces.
+    package func refusal(
+        ofConnectionTo text: String,
+        port: UInt16,
+        for account: AccountID,
+        on node: NodeID,
+        localAddresses: [String]
+    ) -> String? {
+        func refusal(_ rest: String) -> String { "a node may not connect to \(text) for an isolated job\(rest)" }
         // An IPv6 socket can connect to an IPv4 address.
-        guard let address = IPAddress(String(text.trimmingPrefix("::ffff:"))) else {
-            return "an isolated job may not download from \(text)"
-        }
+        guard let address = IPAddress(String(text.trimmingPrefix("::ffff:"))) else { return refusal("") }
         let ofCluster = network.settings.map { [IPPrefix($0.range), $0.range6] } ?? []
-        let isOfNode = nodes.contains {
-            $0.address.hasPrefix("\(address):") || $0.address.hasPrefix("[\(address)]:")
-                || network.attachment(of: $0.node)?.report.underlay == address
-        }
+        let isOfNode =
+            localAddresses.contains { IPAddress($0) == address }
+            || nodes.contains {
+                $0.address.hasPrefix("\(address):") || $0.address.hasPrefix("[\(address)]:")
+                    || network.attachment(of: $0.node)?.report.underlay == address
+            }
         guard isOfNode || (Self.localNetworks + ofCluster).contains(where: { $0.contains(address) }) else { return nil }
-        guard let ipv4 = address.ipv4 else { return "an isolated job may not download from \(address); use IPv4" }
+        guard let ipv4 = address.ipv4 else { return refusal("; use an IPv4 address") }
         if access.openAddresses.contains(where: { $0.covers(ipv4, port: port, from: node) }) { return nil }
-        if jobs(in: .addressed).contains(where: { $0.address?.address == ipv4 && $0.shareAccount == job.shareAccount })
-        {
+        if jobs(in: .addressed).contains(where: { $0.address?.address == ipv4 && $0.shareAccount == account }) {
             return nil
         }
-        return "an isolated job may not download from \(address), which is link-local or belongs to a node or a "
-            + "container; an administrator allows it with `godwit access addresses add \(address):\(port)`"
+        return refusal(
+            ", because that address is link-local or belongs to a node or a container; an administrator allows it with "
+                + "`godwit access addresses add \(address):\(port)`"
+        )
     }
 
     /// Problems as a viewer may see them; those of hidden jobs are only counted.

@@ -55,11 +55,15 @@ package struct ExitDiagnosis: Sendable, Equatable {
                 + "cannot run twice."
         case .shutdown:
             sentence = "It was stopped because its node shut down."
-        case .outOfDisk(let used, let limit?):
+        case .outOfDisk(_, _, let fileCount?):
+            sentence =
+                "It was killed because its node's disk was nearly out of inodes, and it had created \(fileCount) files. "
+                + "Make the program write fewer files."
+        case .outOfDisk(let used, let limit?, nil):
             sentence =
                 "It was killed because its files and log took \(used), more than its limit of \(limit). Raise "
                 + "`resources.disk`, or make the program write less."
-        case .outOfDisk(let used, nil):
+        case .outOfDisk(let used, nil, nil):
             sentence =
                 "It was killed because its node's disk was nearly full, and its files and log took \(used). Reserve "
                 + "space with `resources.disk`, or make the program write less."

@@ -9,8 +9,6 @@ struct Download: Sendable {
     let store: FileStore
     let http: any HTTPClient
     let persistence: Persistence
-    /// See `HTTPRequest.refusal`.
-    var refusal: (@Sendable (String, UInt16) -> String?)?
 
     /// What one answer has come to.
     private struct Arrival {
@@ -60,7 +58,6 @@ struct Download: Sendable {
         _ progress: Progress
     ) async throws -> Bool {
         var request = plain
-        request.refusal = refusal
         // Without a version, the rest could be that of another file.
         let version = entry[note: "version"] ?? ""
         let offset = version.isEmpty ? 0 : entry.partSize
@@ -103,7 +100,7 @@ struct Download: Sendable {
 
     private func begin(_ head: HTTPAnswer, into entry: FileStore.Entry, at offset: Int64) throws -> Arrival {
         let length = head.headers["content-length"].flatMap { Int64($0) }.map { min(max(0, $0), 1 << 60) }
-        try store.requireRoom(for: length ?? 0)
+        try store.requireRoom(for: length ?? 0, of: entry.owner)
         guard head.status == 206 else {
             let writer = try store.writer(to: entry, anew: true)
             let tag = head.headers["etag"].flatMap { Self.isTag($0) ? $0 : nil }

@@ -77,7 +77,7 @@ extension FileService {
                     return try await download(input.name, from: trigger, into: folder, for: job, progress)
                 }
                 let (path, context) = ("\(folder)/\(number)", await replica.state.securityContext(of: job))
-                try store.requireRoom(for: input.size.rawValue, in: folder)
+                try store.requireRoom(for: input.size.rawValue, of: job.submitter)
                 try await host.copyInput(input.name, from: source, to: path, under: context)
                 return LocalInput(name: input.name, path: path)
             }
@@ -108,7 +108,8 @@ extension FileService {
             fileName += ".zip"
         }
         let scratch = FileStore(folder: folder, limit: .zero)
-        let download = await self.download(into: scratch, for: job)
+        scratch[shareOf: job.submitter] = store[shareOf: job.submitter]
+        let download = Download(store: scratch, http: await http(for: job), persistence: persistence)
         let digest = try await download.fetch(name, for: job.submitter, expecting: nil, progress) { request }
         return LocalInput(name: fileName, path: scratch.entry(digest, of: job.submitter).content)
     }
@@ -145,7 +146,8 @@ extension FileService {
         let (host, below) = (try callHost, specification.resultFolder)
         do {
             guard let output = specification.files.output else {
-                return try await host.keptOutputs.keep(folder, asResultOf: job.id, at: now())
+                try await requireRoom(for: job.id, keeping: folder)
+                return try await host.keptOutputs.keep(folder, asResultOf: job.id, of: job.submitter, at: now())
             }
             // The program has removed or replaced its output folder.
             guard FileSystem.status(folder)?.kind == .folder else { return }
@@ -219,7 +221,7 @@ extension FileService {
                 let size = FileSystem.status(input.path)?.size.rawValue ?? 0
                 request.source = try ObjectStorage.source(input.path, 0..<size)
             }
-            let (writer, failure) = (try store.writer(toFile: part), Shared<(any Error)?>(nil))
+            let (writer, failure) = (try store.writer(toFile: part, of: job.submitter), Shared<(any Error)?>(nil))
             request.sink = { _, bytes in
                 do { try writer.append(bytes) } catch { failure.value.withLock { $0 = error } }
                 return failure.value.withLock { $0 == nil }

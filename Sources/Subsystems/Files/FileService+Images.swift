@@ -1,9 +1,10 @@
-import JobModel
+package import JobModel
 import ClusterState
 import Containers
 import ControlMessages
 import Digests
 import FoundationEssentials
+import HTTPClient
 import Jobs
 import LinuxSystem
 import Methods
@@ -36,13 +37,21 @@ extension FileService {
     }
 
     /// Adds the present digest to the reference of an image in a registry, on the leader.
-    package func pinned(_ reference: String, login: (name: String, owner: String)?) async throws -> String {
+    package func pinned(_ reference: String, for job: JobSpecification, of owner: UserID) async throws -> String {
         var access = ImageAccess()
-        access.probe = { [registries] in await registries.digest(of: $0, logins: $1) }
-        if let (name, owner) = login {
-            access.login = (name, { [secrets] in try await secrets.secret(name, of: UserID(rawValue: owner)) })
+        await connect(&access, for: job.isIsolated ? job.terms.account ?? AccountID(rawValue: owner.rawValue) : nil)
+        if let name = job.files.registryLogin {
+            access.login = (name, { [secrets] in try await secrets.secret(name, of: owner) })
         }
         return try await host?.images.pinned(reference, access) ?? reference
+    }
+
+    /// Gives access to the registries that a job with this `isolatedAccount` may reach.
+    func connect(_ access: inout ImageAccess, for account: AccountID?) async {
+        access.connectionRefusal = await replica.state.connectionRefusal(for: account, on: node)
+        var probe = registries
+        probe.http = probe.http.refusing(access.connectionRefusal)
+        access.probe = { [probe] in await probe.digest(of: $0, logins: $1) }
     }
 
     // MARK: Giving
@@ -75,7 +84,8 @@ extension FileService {
         let entry = try packed(image, for: job)
         return try await store.holding(entry) {
             if let digest = entry[note: "known"], store.entry(digest, of: job.submitter).hasContent { return digest }
-            try store.requireRoom(for: image.size.rawValue)
+            await limitStorage(of: job.submitter, isLimited: job.specification.isIsolated)
+            try store.requireRoom(for: image.size.rawValue, of: job.submitter)
             try await host?.images.pack(image, to: entry.part)
             let digest = try await store.settle(entry, of: job.submitter, expecting: nil)
             try entry.set(note: "known", to: digest)

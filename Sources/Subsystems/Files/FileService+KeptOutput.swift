@@ -112,11 +112,14 @@ extension FileService {
             }
             let place = bucket.appending(names.joined(separator: "/"))
             let storage = try await ObjectStorage(secret: secrets.secret(name, of: job.submitter), named: name)
-            try await storage.probe(place, through: http, persistence)
+            try await storage.probe(place, through: http(for: job), persistence)
             // Only the node of a running job is given its secrets, so the output comes to the key.
-            if holder != node { try await host.keptOutputs.take(kept, from: holder, through: link) }
+            if holder != node {
+                if job.specification.isIsolated { try await requireRoom(of: job.submitter) }
+                try await host.keptOutputs.take(kept, from: holder, through: link)
+            }
             kept.node = node.rawValue
-            let links = try await upload(host.keptOutputs.folder(of: id), to: place, in: storage, for: job.id)
+            let links = try await upload(host.keptOutputs.folder(of: id), to: place, in: storage, for: job)
             guard links.isEmpty else {
                 throw RPCFailure(
                     .conflict,

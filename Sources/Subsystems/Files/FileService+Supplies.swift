@@ -19,7 +19,8 @@ extension FileService: JobSupplier {
         do { access.rule = try policy.imageRule(for: job.specification) } catch { access.denial = error }
         let files = job.specification.files
         (access.user, access.pull) = (job.submitter, files.pull ?? .newer)
-        access.probe = { [registries] in await registries.digest(of: $0, logins: $1) }
+        await connect(&access, for: job.isolatedAccount)
+        if job.specification.isIsolated { access.requireRoom = roomCheck(of: job.submitter) }
         if let name = files.registryLogin { access.login = (name, { try await self.secret(name, of: job) }) }
         // A node that only lends the image is not given the login.
         if access.login != nil, access.pull == .newer, !job.needsSupplies(on: node) { access.pull = .missing }
@@ -62,7 +63,7 @@ extension FileService: JobSupplier {
             do {
                 try await ObjectStorage(secret: values[name] ?? [], named: name).probe(
                     place,
-                    through: http,
+                    through: http(for: job),
                     persistence
                 )
             } catch let problem as FileProblem {
@@ -95,7 +96,7 @@ extension FileService: JobSupplier {
         let job = try await record(id)
         let name = job.specification.files.output?.login ?? ""
         let login = try await outlastingElections { try await secret(name, of: job) }
-        return try await upload(folder, to: place, in: ObjectStorage(secret: login, named: name), for: id)
+        return try await upload(folder, to: place, in: ObjectStorage(secret: login, named: name), for: job)
     }
 
     /// Repeats a request while no leader answers it: an election is no reason to fail hours of work.
@@ -112,13 +113,14 @@ extension FileService: JobSupplier {
         _ folder: String,
         to place: StoragePlace,
         in storage: ObjectStorage,
-        for id: JobID
+        for job: JobRecord
     ) async throws -> [String] {
+        let (id, http) = (job.id, await http(for: job))
         let all = try await tryOnThread { try FileSystem.tree(at: folder) }
         let files = all.filter { $0.status.kind == .file }
         let total = files.reduce(0) { min($0 + min($1.status.size.rawValue, 1 << 60), 1 << 60) }
         // The place of a call's result has the name of its input.
-        let shown = await replica.state.job(id)?.call == nil ? "\(place)" : "s3://\(place.bucket)"
+        let shown = job.call == nil ? "\(place)" : "s3://\(place.bucket)"
         try await Progress.telling({ await self.tell(id, .storingOutput(in: shown, progress: $0)) }) { progress in
             var done: Int64 = 0
             for file in files {
@@ -189,7 +191,7 @@ extension FileService: JobSupplier {
     }
 
     private func download(_ input: InputFile, of job: JobRecord, _ progress: Progress) async throws -> FileStore.Entry {
-        let download = await self.download(into: store, for: job)
+        let download = Download(store: store, http: await http(for: job), persistence: persistence)
         let name = "\(input.login ?? "") \(input.source)"
         let digest = try await download.fetch(name, for: job.submitter, expecting: input.digest, progress) {
             let login = if let name = input.login { try await secret(name, of: job) } else { [UInt8]?.none }
@@ -205,20 +207,13 @@ extension FileService: JobSupplier {
         return store.entry(digest, of: job.submitter)
     }
 
-    /// Downloads for a job, from the addresses that it may use.
-    func download(into store: FileStore, for job: JobRecord) async -> Download {
-        let state = await replica.state
-        return Download(store: store, http: http, persistence: persistence) { [node] in
-            state.refusal(ofDownloadFrom: $0, port: $1, for: job, on: node)
-        }
-    }
-
     /// Tells a job how far one of its files has come, and names that in what goes wrong.
     func bringing<Value>(
         _ what: String,
         to job: JobRecord,
         _ body: (Progress) async throws -> Value
     ) async throws -> Value {
+        await limitStorage(of: job.submitter, isLimited: job.specification.isIsolated)
         do {
             return try await Progress.telling(
                 { await self.tell(job.id, .fetching(what, on: self.node, progress: $0)) },

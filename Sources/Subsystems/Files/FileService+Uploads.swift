@@ -28,10 +28,15 @@ extension FileService {
         let owner = UserID(rawValue: replies.call.peer.commonName)
         let entry = store.entry(request.sha256, of: owner)
         try await failing {
+            if !entry.hasContent {
+                let isLimited = await replica.state.access.isClosed(.privacy) && replies.call.peer.right != .admin
+                await limitStorage(of: owner, isLimited: isLimited)
+                // Before its folder is made, which takes an inode even if nothing follows.
+                try store.requireRoom(for: size - min(size, entry.partSize), of: owner)
+            }
             try await store.holding(entry) {
                 guard !entry.hasContent else { return }
                 let writer = try store.writer(to: entry, anew: entry.partSize > size)
-                try store.requireRoom(for: size - writer.size)
                 try await replies.send(.with { $0.offsetBytes = UInt64(writer.size) })
                 for try await piece in further {
                     guard Int64(piece.data.count) <= size - writer.size else {

@@ -27,7 +27,7 @@ package final class FileService: Service {
     let caller: ServiceCaller
     let now: @Sendable () -> Timestamp
     /// A day is for terabytes; what stalls ends sooner.
-    let http: any HTTPClient = CurlClient(timeLimit: .seconds(86400), answerLimitBytes: 1 << 20)
+    private let http: any HTTPClient = CurlClient(timeLimit: .seconds(86400), answerLimitBytes: 1 << 20)
     /// With threads of its own, so that slow warm calls hold up no download.
     let serviceHTTP: any HTTPClient = CurlClient(
         timeLimit: .seconds(86400),
@@ -39,6 +39,8 @@ package final class FileService: Service {
     let logger: Logger
     /// The kept output that a command is storing or discarding.
     let busyOutputs = Mutex<Set<String>>([])
+    /// Lets one user's files be measured at a time.
+    let measuring = AsyncMutex()
 
     package init(
         node: NodeID,
@@ -66,16 +68,21 @@ package final class FileService: Service {
                 if isDue || !votes { watch = UploadWatch() }
                 if votes { watch.retry(await copyUploads(of: watch.jobsToCheck(in: state, now: .now)), now: .now) }
                 guard isDue else { continue }
-                await onThread { [store, now] in
-                    // Also on a worker: whoever has a file may have the only copy.
-                    let needed = state.jobs(in: .needingFiles).flatMap { job in
-                        job.specification.files.digests.map { store.entry($0, of: job.submitter) }
-                    }
-                    store.collect(keeping: Set(needed), now: now())
-                }
+                await collect(in: state)
                 await collectCalls()
                 nextCollection = .now + .seconds(600)
             }
+        }
+    }
+
+    /// Shrinks the store to its limit, or deletes all files of one user that no job has needed lately.
+    func collect(in state: ClusterState, of user: UserID? = nil) async {
+        await onThread { [store, now] in
+            // Also on a worker: whoever has a file may have the only copy.
+            let needed = state.jobs(in: .needingFiles).flatMap { job in
+                job.specification.files.digests.map { store.entry($0, of: job.submitter) }
+            }
+            store.collect(keeping: Set(needed), of: user, now: now())
         }
     }
 
@@ -88,6 +95,7 @@ package final class FileService: Service {
                 if isHere[entry] == nil {
                     do {
                         if !entry.hasContent {
+                            await limitStorage(of: job.submitter, isLimited: job.specification.isIsolated)
                             _ = try await copy(digest, of: job, Progress(), tries: Persistence(pauses: []))
                         }
                         isHere[entry] = true
@@ -100,6 +108,11 @@ package final class FileService: Service {
             }
         }
         return failed
+    }
+
+    /// The client for everything that this node requests on behalf of a job.
+    func http(for job: JobRecord) async -> any HTTPClient {
+        http.refusing(await replica.state.connectionRefusal(for: job.isolatedAccount, on: node))
     }
 
     func record(_ job: JobID) async throws -> JobRecord {

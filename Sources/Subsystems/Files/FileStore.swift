@@ -21,6 +21,7 @@ package final class FileStore: Sendable {
     /// A folder of the store.
     struct Entry: Sendable, Hashable {
         fileprivate let path: String
+        let owner: UserID
 
         var content: String { path + "/content" }
         var hasContent: Bool { FileSystem.exists(content) }
@@ -45,6 +46,7 @@ package final class FileStore: Sendable {
     private let folder: String
     private let limit: ByteCount
     private let busy = Mutex<Set<Entry>>([])
+    private let shares = Mutex<[UserID: StorageShare]>([:])
 
     /// Keeps `limit` of what no job needs, and leaves `reserve` of the disk free.
     package init(folder: String, limit: ByteCount, reserve: ByteCount = .mebibytes(512)) {
@@ -52,7 +54,18 @@ package final class FileStore: Sendable {
     }
 
     /// `name` is a digest, or a word and a digest.
-    func entry(_ name: String, of owner: UserID) -> Entry { Entry(path: "\(folder)/\(owner)/\(name)") }
+    func entry(_ name: String, of owner: UserID) -> Entry { Entry(path: "\(folder(of: owner))/\(name)", owner: owner) }
+
+    func folder(of owner: UserID) -> String { "\(folder)/\(owner)" }
+
+    /// Of the store's disk; its own folder exists only once it has had a file.
+    var space: FileSystem.Space? { try? FileSystem.space(at: FileSystem.parent(of: folder)) }
+
+    /// What a user's writes are held to, besides the store's reserve.
+    subscript(shareOf user: UserID) -> StorageShare? {
+        get { shares.withLock { $0[user] } }
+        set { shares.withLock { $0[user] = newValue } }
+    }
 
     /// Works on an entry alone; who comes second finds the work done.
     func holding<Value>(_ entry: Entry, _ body: () async throws -> Value) async throws -> Value {
@@ -69,20 +82,22 @@ package final class FileStore: Sendable {
     /// Opens an entry's part for more, or anew.
     func writer(to entry: Entry, anew: Bool = false) throws -> PartWriter {
         let flags = O_WRONLY | O_CREAT | O_APPEND | (anew ? O_TRUNC : 0)
-        return PartWriter(try OwnedDescriptor(opening: entry.part, flags), size: entry.partSize, store: self)
+        return PartWriter(try OwnedDescriptor(opening: entry.part, flags), size: entry.partSize, of: entry.owner, in: self)
     }
 
     /// Opens a new file on the store's disk.
-    func writer(toFile path: String) throws -> PartWriter {
+    func writer(toFile path: String, of owner: UserID) throws -> PartWriter {
         try FileSystem.createFolder(folder, mode: 0o700)
         try FileSystem.removeAll(path)
-        return PartWriter(try FileSystem.create(path, mode: 0o644), size: 0, store: self)
+        return PartWriter(try FileSystem.create(path, mode: 0o644), size: 0, of: owner, in: self)
     }
 
-    /// `other` is a folder to look at instead of the store's, which exists only once it has had a file.
-    func requireRoom(for byteCount: Int64, in other: String? = nil) throws {
-        let folder = other ?? folder
-        let free = try FileSystem.space(at: folder).available
+    func requireRoom(for byteCount: Int64, of owner: UserID) throws {
+        guard let space else { return }
+        if let refusal = self[shareOf: owner]?.refusal(of: byteCount, by: owner, free: space.free) {
+            throw FileProblem(refusal)
+        }
+        let free = space.available
         guard byteCount > (free - reserve).rawValue else { return }
         throw FileProblem(
             "\(free) are free in \(folder), too little for \(ByteCount.bytes(byteCount)) more; make room on that node"
@@ -130,7 +145,7 @@ package final class FileStore: Sendable {
     /// A copy that can be run: links to one file have one mode.
     func executable(_ entry: Entry) async throws -> String {
         try await form("executable", of: entry) { path in
-            try requireRoom(for: FileSystem.status(entry.content)?.size.rawValue ?? 0)
+            try requireRoom(for: FileSystem.status(entry.content)?.size.rawValue ?? 0, of: entry.owner)
             try await tryOnThread {
                 try OwnedDescriptor(opening: entry.content, O_RDONLY).copy(
                     to: FileSystem.create(path, mode: 0o755),
@@ -143,28 +158,14 @@ package final class FileStore: Sendable {
     /// The folder with what an archive holds, readable for all.
     func unpacked(_ entry: Entry) async throws -> String {
         try await form("unpacked", of: entry) { path in
-            try requireRoom(for: FileSystem.status(entry.content)?.size.rawValue ?? 0)
+            try requireRoom(for: FileSystem.status(entry.content)?.size.rawValue ?? 0, of: entry.owner)
             try FileSystem.createFolder(path)
             let isZip = try OwnedDescriptor(opening: entry.content, O_RDONLY).read(upTo: 4) == [0x50, 0x4B, 3, 4]
             let tar = [
                 "--extract", "--file", entry.content, "--directory", path, "--no-same-owner", "--no-same-permissions",
             ]
-            try await withThrowingTaskGroup { group in
-                group.addTask(name: "file.unpack") {
-                    try await Self.run(
-                        isZip
-                            ? .tool("unzip", ["-qqo", entry.content, "-d", path]) : .tool("tar", tar)
-                    )
-                }
-                // A small archive can hold more than any disk.
-                group.addTask(name: "file.unpack.room") {
-                    while true {
-                        try await Task.sleep(for: .milliseconds(100))
-                        try self.requireRoom(for: 0)
-                    }
-                }
-                defer { group.cancelAll() }
-                try await group.next()
+            try await withRoomCheck({ try self.requireRoom(for: 0, of: entry.owner) }) {
+                try await Self.run(isZip ? .tool("unzip", ["-qqo", entry.content, "-d", path]) : .tool("tar", tar))
             }
             try await Self.run(.tool("chmod", ["-R", "u+w,a+rX,go-w,a-s", path]))
         }
@@ -195,9 +196,12 @@ package final class FileStore: Sendable {
     // MARK: Room
 
     /// Deletes what was not used for a week, and the longest unused beyond the limit; it blocks its thread.
-    func collect(keeping needed: Set<Entry>, now: Timestamp) {
+    ///
+    /// With a `user`, it looks only at their files, and the limit is zero.
+    func collect(keeping needed: Set<Entry>, of user: UserID? = nil, now: Timestamp) {
+        let limit = user == nil ? limit : .zero
         var unneeded: [(entry: Entry, used: Timestamp, size: ByteCount)] = []
-        for owner in (try? FileSystem.list(folder)) ?? [] {
+        for owner in user.map({ [$0.rawValue] }) ?? (try? FileSystem.list(folder)) ?? [] {
             for name in (try? FileSystem.list("\(folder)/\(owner)")) ?? [] {
                 let entry = entry(name, of: UserID(rawValue: owner))
                 // So it stays for a while after its last job, which may be restarted.
@@ -226,12 +230,13 @@ package final class FileStore: Sendable {
 /// Adds to the part of an entry while the disk has room.
 final class PartWriter: Sendable {
     private let file: OwnedDescriptor
+    private let owner: UserID
     private let store: FileStore
     private let written: Atomic<Int64>
 
-    fileprivate init(_ file: consuming OwnedDescriptor, size: Int64, store: FileStore) {
+    fileprivate init(_ file: consuming OwnedDescriptor, size: Int64, of owner: UserID, in store: FileStore) {
         self.file = file
-        self.store = store
+        (self.owner, self.store) = (owner, store)
         written = Atomic(size)
     }
 
@@ -241,7 +246,7 @@ final class PartWriter: Sendable {
     func append(_ bytes: [UInt8]) throws {
         let (before, after) = written.add(Int64(bytes.count), ordering: .relaxed)
         // Once for each 4 MiB.
-        if before >> 22 != after >> 22 { try store.requireRoom(for: 0) }
+        if before >> 22 != after >> 22 { try store.requireRoom(for: 0, of: owner) }
         try file.write(bytes)
     }
 }

@@ -16,7 +16,7 @@ package final class AsyncMutex: Sendable {
     private let limit: Int
 
     /// At most `limit` callers wait; more are refused at once.
-    init(limit: Int = 1000) { self.limit = limit }
+    package init(limit: Int = 1000) { self.limit = limit }
 
     /// Runs the body alone.
     ///

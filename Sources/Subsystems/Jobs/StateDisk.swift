@@ -20,7 +20,10 @@ package final class StateDisk: Sendable {
     /// `available` says how much is free there; nil when nobody can tell, which counts as room.
     package init(
         folder: String,
-        available: @escaping @Sendable (String) -> ByteCount? = { try? FileSystem.space(at: $0).available }
+        available: @escaping @Sendable (String) -> ByteCount? = { folder in
+            // Space is of no use without inodes.
+            (try? FileSystem.space(at: folder)).map { $0.freeFiles < 512 ? .zero : $0.available }
+        }
     ) {
         (self.folder, self.available) = (folder, available)
     }

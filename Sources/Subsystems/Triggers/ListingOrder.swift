@@ -9,6 +9,8 @@ struct ListingOrder: Sendable, Codable {
     /// Nil for an owner who may use any path.
     var account: Account?
     var trigger: FunctionTrigger
+    /// See `JobRecord.isolatedAccount`.
+    var isolatedAccount: AccountID?
 }
 
 /// The result of a listing.

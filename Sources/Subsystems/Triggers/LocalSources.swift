@@ -36,15 +36,16 @@ final class LocalSources: Sendable {
         (self.http, self.open) = (http, open)
     }
 
-    func list(_ order: ListingOrder, login: [UInt8], under context: SecurityContext?) async throws -> SourceListing {
-        try await withThrowingTaskGroup { group in
+    func list(_ order: ListingOrder, login: [UInt8], under context: SecurityContext?, refusing refusal: (@Sendable (String, UInt16) -> String?)?) async throws -> SourceListing {
+        let http = http.refusing(refusal)
+        return try await withThrowingTaskGroup { group in
             group.addTask(name: "trigger.list") { [self] in
                 switch source(of: order) {
                 case .folder(let folder):
                     try await folder.list(as: context?.account) { try self.open(order.trigger.folder ?? "", context) }
                 case .storage(let place):
-                    try await list(BucketListing(of: place, secret: login, named: order.trigger.login ?? ""))
-                case .orthanc(let server): try await server.list(login: login)
+                    try await list(BucketListing(of: place, secret: login, named: order.trigger.login ?? ""), through: http)
+                case .orthanc(let server): try await server.list(login: login, through: http)
                 }
             }
             group.addTask(name: "trigger.limit") {
@@ -64,7 +65,7 @@ final class LocalSources: Sendable {
         if case .folder(let folder) = source(of: order) { await folder.watch(hint) }
     }
 
-    private func list(_ bucket: BucketListing) async throws -> SourceListing {
+    private func list(_ bucket: BucketListing, through http: any HTTPClient) async throws -> SourceListing {
         var (bucket, listing, count) = (bucket, SourceListing(), 0)
         while let page = try await bucket.next(through: http) {
             count += max(1, page.count)
@@ -95,7 +96,7 @@ final class LocalSources: Sendable {
                 switch order.trigger.source {
                 case .folder(let path): .folder(FolderSource(path, of: order.trigger))
                 case .storage(let place): .storage(place)
-                case .dicom(let url): .orthanc(OrthancSource(url: url, http: http))
+                case .dicom(let url): .orthanc(OrthancSource(url: url))
                 }
             entries[order.function] = Entry(trigger: order.trigger, source: source)
             return source

@@ -32,22 +32,21 @@ actor OrthancSource {
     private static let reuseLimit = Duration.seconds(300)
 
     private let url: String
-    private let http: any HTTPClient
     /// By the study's ID; counting takes a request of its own.
     private var counts: [String: (lastUpdate: String, images: Int)] = [:]
     private var previous: (change: Int64, until: ContinuousClock.Instant, listing: SourceListing)?
 
-    init(url: String, http: any HTTPClient) { (self.url, self.http) = (url, http) }
+    init(url: String) { self.url = url }
 
-    func list(login: [UInt8]) async throws -> SourceListing {
+    func list(login: [UInt8], through http: any HTTPClient) async throws -> SourceListing {
         let login = login.isEmpty ? nil : String(decoding: login.prefix { $0 != 10 && $0 != 13 }, as: UTF8.self)
-        guard let change = try await get(Changes.self, "changes?last", login)?.last else { throw notOrthanc }
+        guard let change = try await get(Changes.self, "changes?last", login, http)?.last else { throw notOrthanc }
         if let previous, previous.change == change, previous.until > .now { return previous.listing }
         var (listing, seen) = (SourceListing(), Set<String>())
         for first in stride(from: 0, through: SourceListing.entryLimit, by: Self.pageSize) {
             let query = "studies?expand&since=\(first)&limit=\(Self.pageSize)"
-            guard let studies = try await get([Study].self, query, login) else { throw notOrthanc }
-            for study in studies where seen.insert(study.id).inserted { try await add(study, to: &listing, login) }
+            guard let studies = try await get([Study].self, query, login, http) else { throw notOrthanc }
+            for study in studies where seen.insert(study.id).inserted { try await add(study, to: &listing, login, http) }
             guard studies.count < Self.pageSize else { continue }
             counts = counts.filter { seen.contains($0.key) }
             previous = listing.summary.unfinished == 0 ? (change, .now + Self.reuseLimit, listing) : nil
@@ -56,7 +55,7 @@ actor OrthancSource {
         throw ListingError.tooMany
     }
 
-    private func add(_ study: Study, to listing: inout SourceListing, _ login: String?) async throws {
+    private func add(_ study: Study, to listing: inout SourceListing, _ login: String?, _ http: any HTTPClient) async throws {
         // The ID becomes part of URLs and paths.
         let isID = (1...64).contains(study.id.utf8.count) && study.id.utf8.allSatisfy("0123456789abcdef-".utf8.contains)
         guard isID, let arrived = Self.time(study.lastUpdate) else { return listing.summary.skipped += 1 }
@@ -66,8 +65,8 @@ actor OrthancSource {
         }
         if counts[study.id]?.lastUpdate != study.lastUpdate {
             // Asked again afterwards, since a late image may have arrived while the images were counted.
-            guard let statistics = try await get(Statistics.self, "studies/\(study.id)/statistics", login),
-                let again = try await get(Study.self, "studies/\(study.id)", login), again.isStable,
+            guard let statistics = try await get(Statistics.self, "studies/\(study.id)/statistics", login, http),
+                let again = try await get(Study.self, "studies/\(study.id)", login, http), again.isStable,
                 again.lastUpdate == study.lastUpdate
             else { return listing.addUnfinished(settlingIn: nil) }
             counts[study.id] = (study.lastUpdate, statistics.images)
@@ -88,7 +87,7 @@ actor OrthancSource {
     }
 
     /// Nil for what does not exist, such as a study that was just deleted.
-    private func get<Value: Decodable>(_ type: Value.Type, _ path: String, _ login: String?) async throws -> Value? {
+    private func get<Value: Decodable>(_ type: Value.Type, _ path: String, _ login: String?, _ http: any HTTPClient) async throws -> Value? {
         var request = HTTPRequest("GET", "\(url)/\(path)")
         request.login = login
         let answer = try await http.send(request)

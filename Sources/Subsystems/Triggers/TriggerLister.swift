@@ -1,5 +1,6 @@
 package import ClusterState
 import ControlMessages
+import Files
 import FoundationEssentials
 package import Functions
 import HTTPClient
@@ -103,9 +104,10 @@ package final class TriggerLister: TriggerSource {
     }
 
     private func list(_ order: ListingOrder, _ login: [UInt8]) async throws -> SourceListing {
-        let access = await replica.state.access
-        let context = order.account.map { access.securityContext(of: order.owner, boundTo: $0) }
-        do { return try await local.list(order, login: login, under: context) } catch {
+        let state = await replica.state
+        let context = order.account.map { state.access.securityContext(of: order.owner, boundTo: $0) }
+        let refusal = state.connectionRefusal(for: order.isolatedAccount, on: node)
+        do { return try await local.list(order, login: login, under: context, refusing: refusal) } catch {
             try Task.checkCancellation()
             throw RPCFailure(.conflict, "\(error)")
         }
@@ -184,6 +186,7 @@ extension ListingOrder {
     fileprivate init?(_ function: JobRecord) {
         guard let trigger = function.specification.files.trigger else { return nil }
         self.init(function: function.id, owner: function.submitter, account: function.account, trigger: trigger)
+        isolatedAccount = function.isolatedAccount
     }
 }
 

@@ -28,7 +28,7 @@ package final class ContainerRuntime: Sendable {
     let holds = Mutex<[ContainerID: NetworkHold]>([:])
     /// Nil until the first isolated container.
     let knownLayerMap = Mutex<Result<IDMap, SystemError>?>(nil)
-    let disk = Mutex((watch: DiskWatch(), isRunning: false))
+    let disk = Mutex((watch: DiskWatch(), inodes: DiskWatch(), isRunning: false))
 
     /// Makes the folders that are missing and finds the programs; starts and changes no container.
     ///
@@ -249,7 +249,10 @@ package final class ContainerRuntime: Sendable {
             }
         }.get()
         arrivals.withLock { $0[id] = nil }
-        disk.withLock { $0.watch.remove(id) }
+        disk.withLock { disk in
+            disk.watch.remove(id)
+            disk.inodes.remove(id)
+        }
         try? FileSystem.removeAll(leaseMark(of: id))
         forgetRun(of: id)
         watches.withLock { $0[id] = nil }

@@ -24,6 +24,10 @@ package struct ImageAccess: Sendable {
     package var borrow: (@Sendable (PinnedImage?, ContainerError) async throws -> PreparedImage)?
     /// Asks for the digest of a reference more cheaply than skopeo does, with the content of the file of logins.
     package var probe: (@Sendable (String, [UInt8]?) async -> DigestAnswer)?
+    /// Says why the node may not connect to an IP address and port for this job, or nil.
+    package var connectionRefusal: (@Sendable (String, UInt16) -> String?)?
+    /// Throws when the job's owner may store no more on this node.
+    package var requireRoom: (@Sendable () async throws -> Void)?
     /// The image rule that allows the image; nil when none is needed.
     package var rule: ImageRule?
     /// Why the image rules refuse it.

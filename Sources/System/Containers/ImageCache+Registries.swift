@@ -2,6 +2,7 @@ import AccessRules
 internal import JobModel
 internal import FoundationEssentials
 internal import LinuxSystem
+internal import Synchronization
 
 // Images of registries, through skopeo.
 extension ImageCache {
@@ -25,14 +26,14 @@ extension ImageCache {
                     if case .digest(let current) = answer {
                         digest = current
                     } else {
-                        digest = try await manifestDigest(of: source, named: reference, in: temporary, options)
+                        digest = try await manifestDigest(of: source, named: reference, in: temporary, options, access)
                     }
                     if let known, known.digest == digest { return known.image }
                 }
                 let policy = try access.rule?.skopeoOptions(in: temporary) ?? []
                 // An OCI layout cannot hold the signatures that skopeo has checked.
                 let arguments = policy + ["copy", "--quiet", "--remove-signatures", "--override-os", "linux"] + options
-                try await runSkopeo(arguments + [source, "oci:\(temporary):image"], for: reference)
+                try await runSkopeo(arguments + [source, "oci:\(temporary):image"], for: reference, access)
                 let image = try await unpack(OCILayout(folder: temporary, name: reference), reference: nil)
                 let note = note(of: reference, access)
                 try? FileSystem.writeAtomically("\(note.head)\(image.key)\n\(digest ?? "")", to: note.path)
@@ -53,7 +54,7 @@ extension ImageCache {
             try FileSystem.createFolder(temporary, mode: 0o700)
             let (options, logins) = try await login(to: reference, access, in: temporary)
             if case .digest(let digest) = await access.probe?(reference, logins) { return "\(reference)@\(digest)" }
-            return try await reference + "@" + manifestDigest(of: reference, named: reference, in: temporary, options)
+            return try await reference + "@" + manifestDigest(of: reference, named: reference, in: temporary, options, access)
         }
     }
 
@@ -120,11 +121,12 @@ extension ImageCache {
         of reference: String,
         named name: String,
         in folder: String,
-        _ options: [String]
+        _ options: [String],
+        _ access: ImageAccess
     ) async throws -> String {
-        let manifest = try await runSkopeo(["inspect", "--raw"] + options + [reference], for: name)
+        let manifest = try await runSkopeo(["inspect", "--raw"] + options + [reference], for: name, access)
         try FileSystem.writePlain(manifest.output, to: folder + "/manifest")
-        return try await runSkopeo(["manifest-digest", folder + "/manifest"], for: name).outputText
+        return try await runSkopeo(["manifest-digest", folder + "/manifest"], for: name, access).outputText
     }
 
     /// Keeps what the registry calls an image with it; one that cannot be kept is found out again by the next who asks.
@@ -167,16 +169,21 @@ extension ImageCache {
     }
 
     @discardableResult
-    private func runSkopeo(_ arguments: [String], for name: String) async throws -> ProgramResult {
+    private func runSkopeo(_ arguments: [String], for name: String, _ access: ImageAccess) async throws -> ProgramResult {
+        let lastRefusal = LastRefusal()
         let result = try await Tool(skopeo, package: "skopeo").run(
             Self.withPolicy(arguments),
             // Proxies, certificates and credential helpers are set there.
             environment: Self.skopeoEnvironment,
+            mayConnect: access.connectionRefusal.map { check in { @Sendable in lastRefusal.allows(check($0, $1)) } },
             timeout: timeout
         )
         if result.isSuccess { return result }
         let complaint = result.complaint
         if saysDiskIsFull(complaint) { throw diskFull("fetching \(name)") }
+        if complaint.contains("connect: permission denied"), let refusal = lastRefusal.text.withLock({ $0 }) {
+            throw ContainerError(.pathRefused, "The image \(name) was not fetched: \(refusal).", remedy: "")
+        }
         var error = ContainerError(
             .imageMissing,
             "The image \(name) could not be fetched: \(lastSentence(of: complaint))",
@@ -189,5 +196,15 @@ extension ImageCache {
                 + "`registryLogin` for a higher limit."
         }
         throw error
+    }
+}
+
+/// Why a connection of skopeo was refused, which skopeo itself does not learn.
+private final class LastRefusal: Sendable {
+    let text = Mutex<String?>(nil)
+
+    func allows(_ refusal: String?) -> Bool {
+        text.withLock { $0 = refusal ?? $0 }
+        return refusal == nil
     }
 }

@@ -66,7 +66,7 @@ package actor ImageCache {
             }
             do {
                 guard let borrow = access.borrow, !access.needsSignature else { throw error }
-                return try await borrow(pinned, error)
+                return try await withRoomCheck(access.requireRoom) { try await borrow(pinned, error) }
             } catch let error as ContainerError {
                 // Last, since another node may reach the registry.
                 guard case .registry(let reference) = source, pinned == nil, access.pull != .always,
@@ -113,12 +113,15 @@ package actor ImageCache {
     ) async throws -> PreparedImage {
         let means = [
             access.circle, access.pull.rawValue, access.upload.map { "\(access.user?.rawValue ?? "") \($0.digest)" },
+            access.connectionRefusal == nil ? nil : access.user?.rawValue,
         ]
         var identity = Preparation(source: Array("\(source)".utf8), securityContext: securityContext, access: means)
         if case .registry = source { identity.securityContext = nil }
         let pathGuard = PathGuard(configuration: configuration, securityContext: securityContext)
         if let running = preparing[identity] { return try await running.value }
-        let task = Task(name: "prepare image") { try await make(source, by: pathGuard, access) }
+        let task = Task(name: "prepare image") {
+            try await withRoomCheck(access.requireRoom) { try await self.make(source, by: pathGuard, access) }
+        }
         preparing[identity] = task
         defer { preparing[identity] = nil }
         return try await task.value

@@ -32,6 +32,7 @@ struct Tool: Sendable {
         environment: [String] = ProcessRunner.toolEnvironment,
         input: String = "",
         forContainers: Bool = false,
+        mayConnect: (@Sendable (String, UInt16) -> Bool)? = nil,
         timeout: Duration
     ) async throws -> ProgramResult {
         let command = ProgramCommand(path, arguments, environment: environment)
@@ -40,7 +41,8 @@ struct Tool: Sendable {
             result = try await ProcessRunner.run(
                 forContainers ? command.withOpenUmask : command,
                 input: Array(input.utf8),
-                timeout: timeout
+                timeout: timeout,
+                mayConnect: mayConnect
             )
         } catch let error as SystemError {
             throw ContainerError(error, while: "starting \(name)")

@@ -4,6 +4,24 @@ package protocol HTTPClient: Sendable {
     func send(_ request: HTTPRequest) async throws(HTTPError) -> HTTPAnswer
 }
 
+extension HTTPClient {
+    /// A client that gives all its requests this ``HTTPRequest/refusal``.
+    package func refusing(_ refusal: (@Sendable (String, UInt16) -> String?)?) -> any HTTPClient {
+        RefusingClient(client: self, refusal: refusal)
+    }
+}
+
+private struct RefusingClient: HTTPClient {
+    let client: any HTTPClient
+    let refusal: (@Sendable (String, UInt16) -> String?)?
+
+    func send(_ request: HTTPRequest) async throws(HTTPError) -> HTTPAnswer {
+        var request = request
+        request.refusal = refusal
+        return try await client.send(request)
+    }
+}
+
 /// Why a request got no answer.
 package struct HTTPError: Error, Sendable, Equatable, CustomStringConvertible {
     /// Whether a retry may help.

@@ -29,6 +29,10 @@ package enum FileSystem {
         package var total: ByteCount
         /// What an ordinary user may still write; root may be able to write more.
         package var available: ByteCount
+        /// Its inodes; very many on a file system without a limit.
+        package var totalFiles: Int64
+        /// Those that are unused.
+        package var freeFiles: Int64
         /// Whether it lives in memory (tmpfs or ramfs).
         package var isMemory: Bool
     }
@@ -245,9 +249,12 @@ package enum FileSystem {
         func amount(_ blocks: UInt64) -> ByteCount {
             .bytes(Int64(clamping: blocks.multipliedReportingOverflow(by: raw.block_size).partialValue))
         }
+        func files(_ count: UInt64) -> Int64 { Int64(raw.files == 0 ? 1 << 40 : min(count, 1 << 40)) }
         return Space(
             total: amount(raw.blocks),
             available: amount(raw.blocks_available),
+            totalFiles: files(raw.files),
+            freeFiles: files(raw.files_free),
             isMemory: raw.type == tmpfsMagic || raw.type == ramfsMagic
         )
     }

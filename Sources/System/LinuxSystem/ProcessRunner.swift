@@ -144,13 +144,15 @@ package enum ProcessRunner {
     ///   - input: what it reads on standard input.
     ///   - timeout: after this it is killed with its whole process group.
     ///   - outputLimit: bytes kept of standard output and of standard error, each.
+    ///   - mayConnect: whether it may connect to an IP address and port; see ``ConnectionFilter``.
     /// - Returns: the result, whatever the exit status.
     /// - Throws: ``SystemError`` when it cannot be started; `CancellationError` after killing it.
     package static func run(
         _ command: ProgramCommand,
         input: [UInt8] = [],
         timeout: Duration,
-        outputLimit: Int = 1 << 20
+        outputLimit: Int = 1 << 20,
+        mayConnect: (@Sendable (String, UInt16) -> Bool)? = nil
     ) async throws -> ProgramResult {
         let cancellation = try Cancellation()
         let result = try await withTaskCancellationHandler {
@@ -164,7 +166,8 @@ package enum ProcessRunner {
                                     input: input,
                                     timeout: timeout,
                                     outputLimit: outputLimit,
-                                    cancellation: cancellation.readable
+                                    cancellation: cancellation.readable,
+                                    filter: mayConnect.flatMap { ConnectionFilter(allows: $0) }
                                 )
                             }
                         )
@@ -197,7 +200,7 @@ package enum ProcessRunner {
         }
     }
 
-    /// Runs a program to its end on the calling thread; see ``run(_:input:timeout:outputLimit:)``.
+    /// Runs a program to its end on the calling thread; see ``run(_:input:timeout:outputLimit:mayConnect:)``.
     ///
     /// - Parameters:
     ///   - command: the program.
@@ -205,6 +208,7 @@ package enum ProcessRunner {
     ///   - timeout: after this it is killed with its whole process group.
     ///   - outputLimit: bytes kept of standard output and of standard error, each.
     ///   - cancellation: a descriptor that becomes readable when the program is to be killed.
+    ///   - filter: that of the calling thread.
     /// - Returns: the result, whatever the exit status.
     /// - Throws: ``SystemError`` when it cannot be started or waited for.
     package static func runBlocking(
@@ -212,7 +216,8 @@ package enum ProcessRunner {
         input: [UInt8] = [],
         timeout: Duration,
         outputLimit: Int = 1 << 20,
-        cancellation: Int32? = nil
+        cancellation: Int32? = nil,
+        filter: ConnectionFilter? = nil
     ) throws(SystemError) -> ProgramResult {
         let start = MonotonicClock.nanoseconds()
         var (inputRead, inputWrite): (Int32, Int32) = (-1, -1)
@@ -252,6 +257,7 @@ package enum ProcessRunner {
                 pollfd(fd: errorRead, events: Int16(POLLIN), revents: 0),
                 pollfd(fd: inputWrite, events: Int16(POLLOUT), revents: 0),
                 pollfd(fd: isKilled ? -1 : cancellation ?? -1, events: Int16(POLLIN), revents: 0),
+                pollfd(fd: filter?.listener.rawValue ?? -1, events: Int16(POLLIN), revents: 0),
             ]
             let left = max(0, (deadline - MonotonicClock.nanoseconds() + 999_999) / 1_000_000)
             let ready = unsafe poll(&queries, UInt(queries.count), Int32(clamping: left))
@@ -273,6 +279,7 @@ package enum ProcessRunner {
                 isKilled = true
             }
             guard ready > 0 else { continue }
+            if queries[5].revents & Int16(POLLIN) != 0 { filter?.answerNext() }
             if queries[1].revents != 0, !output.drain(outputRead) {
                 closeIfOpen(outputRead)
                 outputRead = -1

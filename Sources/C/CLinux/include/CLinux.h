@@ -124,6 +124,25 @@ int godwit_epoll_wait(int epoll, uint64_t *_Nonnull tokens, int count);
 
 int godwit_eventfd(void);
 
+// ---- connections of children (seccomp_unotify(2))
+
+/// Makes connect(2) in this thread and its future children wait for an answer on the descriptor returned; Linux 5.7.
+int godwit_intercept_connects(void);
+
+/// A call of connect(2) that waits for its answer.
+struct godwit_connect {
+    uint64_t id;
+    /// 4 or 16; 0 for another family than IP, and -1 if the caller's memory cannot be read.
+    int address_length;
+    uint16_t port;
+};
+
+/// Takes the next call; `address` has room for 16 bytes.
+int godwit_next_connect(int listener, struct godwit_connect *_Nonnull call, uint8_t *_Nonnull address);
+
+/// Lets a call go on, or makes it fail with EACCES.
+int godwit_answer_connect(int listener, uint64_t id, int is_allowed);
+
 // ---- file systems
 
 /// What statfs(2) tells, in plain numbers.

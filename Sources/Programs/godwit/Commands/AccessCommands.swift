@@ -60,7 +60,8 @@ struct AccessEnforce: GodwitCommand {
             With 'signed-requests', the leader accepts a forwarded request only if the user signed it. With 'paths', \
             new jobs of non-administrators can use only allowed paths, with the permissions of their Unix users, and \
             only administrators can import checkpoints. With 'privacy', users with the submit role see only their own \
-            work, and their containers are isolated. All nodes must be upgraded first. Requires the admin role. \
+            work, and their containers are isolated, as are the next jobs of schedules, services and functions that \
+            others submitted before. All nodes must be upgraded first. Requires the admin role. \
             JSON: AccessReply.
             """
     )
@@ -293,7 +294,7 @@ struct AccessAddressAdd: GodwitCommand {
         commandName: "add",
         abstract: "Allow 'godwit forward' to connect to an address.",
         discussion: """
-            Applies to all users with the submit role, and also lets isolated jobs download files from it. Requires \
+            Applies to all users with the submit role, and also lets nodes connect to it for isolated jobs. Requires \
             the admin role. JSON: AccessReply.
             """
     )

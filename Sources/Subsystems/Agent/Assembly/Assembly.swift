@@ -140,7 +140,7 @@ struct Assembly: Sendable {
         ]
         var serviceSources = ServiceSources()
         serviceSources.load = { await serviceLoads.current }
-        serviceSources.pin = { try await files.pinned($0, login: $1) }
+        serviceSources.pin = { try await files.pinned($0, for: $1, of: $2) }
         let others = listed.compactMap(\.self) + networking.subsystems
         problems = AgentProblems(node: settings.facts, replica: base.replica, controller: controller) {
             await others.problems()

@@ -1,7 +1,7 @@
 import ClusterState
 import ControlMessages
 import JobFile
-import JobModel
+package import JobModel
 import Methods
 import Peers
 import Replication
@@ -14,10 +14,9 @@ import Transport
 package struct ServiceSources: Sendable {
     /// What the nodes have reported; nil unless this agent leads.
     package var load: @Sendable () async -> ServiceLoad? = { nil }
-    /// Adds the present digest to the reference of an image in a registry, with the owner's login of that name.
-    package var pin: @Sendable (_ reference: String, _ login: (name: String, owner: String)?) async throws -> String = {
-        reference,
-        _ in reference
+    /// Adds the present digest to the reference of an image in a registry, with the means of a service and its owner.
+    package var pin: @Sendable (String, JobSpecification, UserID) async throws -> String = { reference, _, _ in
+        reference
     }
 
     /// Knows no load, and pins nothing.
@@ -136,8 +135,7 @@ struct ServiceHandler: Sendable {
         guard case .registry(let reference) = specification.image else { return specification }
         var result = specification
         do {
-            let login = specification.files.registryLogin.map { (name: $0, owner: owner.rawValue) }
-            result.image = .registry(reference: try await sources.pin(reference, login))
+            result.image = .registry(reference: try await sources.pin(reference, specification, owner))
         } catch {
             throw RPCFailure(
                 .conflict,

@@ -111,8 +111,6 @@ package struct AdmissionChain: Sendable {
                     throw RPCFailure(.forbidden, "\(error)")
                 }
             case .isolation:
-                // It has no container.
-                if job.isWarm { continue }
                 let state = await replica.state
                 if job.isMirrored {
                     // In a cluster it runs only on a node of its owner.

@@ -18,6 +18,8 @@ package protocol JobSupplier: Sendable {
     func storeResult(_ folder: String, of call: JobID) async throws
     /// Posts the inputs of a warm call to its service, and stores the answers as its result.
     func callService(for call: JobID) async throws
+    /// Throws if the job's owner stores too much on this node, with a `folder` that is to be kept for them.
+    func requireRoom(for job: JobID, keeping folder: String?) async throws
 }
 
 /// Of a host that is no part of an agent: it has no secrets and no other nodes.
@@ -40,4 +42,6 @@ struct NoSupplier: JobSupplier {
     func storeResult(_ folder: String, of call: JobID) async throws { throw lack }
 
     func callService(for call: JobID) async throws { throw lack }
+
+    func requireRoom(for job: JobID, keeping folder: String?) async throws {}
 }

@@ -74,7 +74,7 @@ package struct KeptOutputs: Sendable {
     }
 
     /// Moves a folder of the state folder here as the result of a call, in place of an earlier attempt's.
-    package func keep(_ source: String, asResultOf call: JobID, at time: Timestamp) async throws {
+    package func keep(_ source: String, asResultOf call: JobID, of user: UserID, at time: Timestamp) async throws {
         let id = Self.id(ofResultOf: call)
         if FileSystem.status(source)?.kind != .folder {
             // An agent before this one may have moved it.
@@ -84,7 +84,10 @@ package struct KeptOutputs: Sendable {
         }
         try await tryOnThread {
             try FileSystem.removeAll(folder(of: id))
-            try keep(source, as: .with { ($0.id, $0.job, $0.keptUnixSeconds) = (id, call.rawValue, time.seconds) })
+            let description = WireKeptOutput.with {
+                ($0.id, $0.job, $0.user, $0.keptUnixSeconds) = (id, call.rawValue, user.rawValue, time.seconds)
+            }
+            try keep(source, as: description)
         }
     }
 

@@ -19,7 +19,8 @@ final class LogQuota: Sendable {
     /// Counts the logs that a container has just left in the archive, which themselves are kept whatever their size.
     func charge(_ key: ContainerKey, to owner: UserID) throws {
         let folder = "\(archive.folder)/\(key.job)/\(key.incarnation)"
-        guard case let entry = Self.entry(folder), entry.size > .zero else { return }
+        guard FileSystem.exists(folder) else { return }
+        let entry = Self.entry(folder)
         try entries.withLock { entries in
             if entries == nil { entries = try read() }
             try FileSystem.replace(ownerFile(of: key.job), with: owner.rawValue)
@@ -27,16 +28,29 @@ final class LogQuota: Sendable {
             defer { entries?[owner] = own + [entry] }
             own.removeAll { $0.folder == folder }
             func total() -> ByteCount { own.reduce(entry.size) { $0 + $1.size } }
-            guard total() > limit else { return }
+            guard total() > limit || own.count >= countLimit else { return }
             // Jobs are forgotten without a word to this.
             own.removeAll { !FileSystem.exists($0.folder) }
-            // Well below the limit, so that the list is not gone through for every container.
+            // Well below the limits, so that the list is not gone through for every container.
+            let surplus = max(0, own.count - countLimit / 10 * 9)
+            for old in own.prefix(surplus) { try remove(old.folder) }
+            own.removeFirst(surplus)
             var excess = total().rawValue - limit.rawValue / 10 * 9
-            while excess > 0, !own.isEmpty {
-                excess -= own[0].size.rawValue
-                try replaceWithNote(own.removeFirst().folder)
+            for index in own.indices where excess > 0 && own[index].size > .zero {
+                excess -= own[index].size.rawValue
+                try replaceWithNote(own[index].folder)
+                own[index].size = .zero
             }
         }
+    }
+
+    /// Small logs and notes take inodes, so their number has a bound too.
+    private var countLimit: Int { max(1000, Int(limit.rawValue / DiskUse.bytesPerFile)) }
+
+    private func remove(_ folder: String) throws {
+        try FileSystem.removeAll(folder)
+        let job = FileSystem.parent(of: folder)
+        if try FileSystem.list(job) == ["owner"] { try FileSystem.removeAll(job) }
     }
 
     private func ownerFile(of job: JobID) -> String { "\(archive.folder)/\(job)/owner" }

@@ -9,6 +9,8 @@ package struct DiskExcess: Sendable, Equatable, Codable {
     package var used: ByteCount
     /// What they may take; nil when the node's disk was nearly full.
     package var limit: ByteCount?
+    /// How many files it had; nil unless the disk lacked inodes.
+    package var fileCount: Int64?
 }
 
 // Holds isolated containers to their disk limits, as ``DiskWatch`` decides.
@@ -18,12 +20,7 @@ extension ContainerRuntime {
     /// Reads the whole layer, so not for every second.
     package func diskUse(of id: ContainerID) async throws -> ByteCount {
         let folder = try existingFolder(of: id)
-        // du(1) counts hard links once, and knows no limit on the length of paths. It goes on when files vanish.
-        let result = try await Tool("du").run(
-            ["--summarize", "--total", "--block-size=1", folder.upper, folder.logs],
-            timeout: .seconds(60)
-        )
-        let total = result.outputText.split(separator: "\n").last.flatMap { Int64($0.prefix(while: \.isNumber)) }
+        let total = await DiskUse.bytes(of: [folder.upper, folder.logs])
         let processes = (try? cgroup(of: id).processes()) ?? []
         return await .bytes(total ?? 0) + onThread { Self.deletedBytes(heldBy: processes) }
     }
@@ -49,7 +46,8 @@ extension ContainerRuntime {
     func watchDisk(of id: ContainerID, _ isolation: ContainerIsolation?) {
         guard let isolation else { return }
         disk.withLock { disk in
-            disk.watch.add(id, limit: isolation.diskLimit)
+            disk.watch.add(id, of: isolation.owner, limit: isolation.diskLimit)
+            disk.inodes.add(id, of: isolation.owner, limit: nil)
             guard !disk.isRunning else { return }
             disk.isRunning = true
             Task.detached(name: "container.disk") { [weak self] in
@@ -65,27 +63,52 @@ extension ContainerRuntime {
             return disk.watch.containers
         }
         guard !containers.isEmpty else { return false }
-        guard let space = try? FileSystem.space(at: configuration.containersFolder),
-            disk.withLock({ $0.watch.isDue(free: space.available, total: space.total, now: .now) })
-        else { return true }
+        guard let space = try? FileSystem.space(at: configuration.containersFolder) else { return true }
+        if space.freeFiles < space.reserve.files { await checkInodes(space) }
+        guard disk.withLock({ $0.watch.isDue(free: space.available, total: space.total, now: .now) }) else {
+            return true
+        }
         var uses: [ContainerID: ByteCount] = [:]
         for id in disk.withLock({ $0.watch.containers }) { uses[id] = try? await diskUse(of: id) }
         for excess in disk.withLock({ $0.watch.excesses(among: uses, free: space.available, total: space.total) }) {
-            // In a link, which needs no free block.
-            let note = "\(excess.used.rawValue) \(excess.limit.map { "\($0.rawValue)" } ?? "none")"
-            try? FileSystem.link(folder(of: excess.id).diskMark, to: note)
-            try? await kill(excess.id)
+            await kill(excess.id, for: DiskExcess(used: excess.used, limit: excess.limit))
         }
         return true
+    }
+
+    /// The same rules with each inode counted as an amount of space.
+    private func checkInodes(_ space: FileSystem.Space) async {
+        func weight(_ files: Int64) -> ByteCount { .bytes(files * DiskUse.bytesPerFile) }
+        let (free, total) = (weight(space.freeFiles), weight(space.totalFiles))
+        guard disk.withLock({ $0.inodes.isDue(free: free, total: total, now: .now) }) else { return }
+        var uses: [ContainerID: DiskUse] = [:]
+        for id in disk.withLock({ $0.inodes.containers }) {
+            guard let layer = try? folder(of: id).upper else { continue }
+            // Only very many files cannot be counted in time.
+            uses[id] = await DiskUse.of([layer]) ?? DiskUse(bytes: 0, files: space.totalFiles - space.freeFiles)
+        }
+        let weights = uses.mapValues { weight($0.files) }
+        for excess in disk.withLock({ $0.inodes.excesses(among: weights, free: free, total: total) }) {
+            let use = uses[excess.id] ?? .zero
+            await kill(excess.id, for: DiskExcess(used: .bytes(use.bytes), fileCount: use.files))
+        }
+    }
+
+    private func kill(_ id: ContainerID, for excess: DiskExcess) async {
+        let numbers = [excess.used.rawValue, excess.limit?.rawValue, excess.fileCount]
+        let note = numbers.map { $0.map(String.init) ?? "none" }.joined(separator: " ")
+        // In a link, which needs no free block.
+        try? FileSystem.link(folder(of: id).diskMark, to: note)
+        try? await kill(id)
     }
 }
 
 extension ContainerFolder {
     /// Why the container was killed for its use of the disk; nil when it was not.
     func readDiskExcess() -> DiskExcess? {
-        guard let numbers = FileSystem.linkTarget(diskMark)?.split(separator: " ").compactMap({ Int64($0) }),
-            let used = numbers.first
+        guard let numbers = FileSystem.linkTarget(diskMark)?.split(separator: " ").map({ Int64($0) }),
+            numbers.count == 3, let used = numbers[0]
         else { return nil }
-        return DiskExcess(used: .bytes(used), limit: numbers.dropFirst().first.map { .bytes($0) })
+        return DiskExcess(used: .bytes(used), limit: numbers[1].map { .bytes($0) }, fileCount: numbers[2])
     }
 }

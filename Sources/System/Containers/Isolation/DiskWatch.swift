@@ -1,4 +1,5 @@
 internal import JobModel
+internal import LinuxSystem
 
 /// Decides when the disk use of isolated containers is measured, and which of them are killed for it.
 ///
@@ -8,7 +9,7 @@ struct DiskWatch: Sendable {
     static let period = Duration.milliseconds(200)
     /// Between two measurements at most: what one container deletes can hide what another writes.
     static let longestPause = Duration.seconds(30)
-    /// A container that takes less is not what has filled a disk.
+    /// A user whose containers take less is not who has filled a disk.
     static let negligible = ByteCount.mebibytes(16)
 
     /// A container to kill; `limit` is nil when that is for the node's sake.
@@ -19,6 +20,7 @@ struct DiskWatch: Sendable {
     }
 
     private struct Entry {
+        var owner: UserID
         var limit: ByteCount?
         var used = ByteCount.zero
         var isKilled = false
@@ -30,15 +32,12 @@ struct DiskWatch: Sendable {
     private var written = ByteCount.zero
     private var measured: ContinuousClock.Instant?
 
-    /// The space that isolated containers must leave free on a file system.
-    static func reserve(of total: ByteCount) -> ByteCount { min(.bytes(total.rawValue / 20), .gibibytes(2)) }
-
     /// Those that still run.
     var containers: [ContainerID] { entries.filter { !$0.value.isKilled }.keys.sorted { $0.rawValue < $1.rawValue } }
 
     /// One with a limit is measured at once, since it may have brought files along.
-    mutating func add(_ id: ContainerID, limit: ByteCount?) {
-        entries[id] = Entry(limit: limit)
+    mutating func add(_ id: ContainerID, of owner: UserID, limit: ByteCount?) {
+        entries[id] = Entry(owner: owner, limit: limit)
         if limit != nil { measured = nil }
     }
 
@@ -51,7 +50,7 @@ struct DiskWatch: Sendable {
         let isNearLimit = entries.values.contains { entry in
             !entry.isKilled && entry.limit.map { entry.used + written > $0 } == true
         }
-        let isFilling = written > .zero && free < Self.reserve(of: total)
+        let isFilling = written > .zero && free < FileSystem.Space.reserve(of: total)
         guard isNearLimit || isFilling || measured.map({ now - $0 >= Self.longestPause }) ?? true else { return false }
         (written, measured) = (.zero, now)
         return true
@@ -59,7 +58,8 @@ struct DiskWatch: Sendable {
 
     /// Takes a measurement, and gives the containers to kill.
     ///
-    /// On a disk that is nearly full the largest goes, those without a reservation first, and only while one grows.
+    /// On a disk that is nearly full, the user whose containers take most loses the largest of them. Those without a
+    /// reservation go first, and none goes unless one grows.
     mutating func excesses(among uses: [ContainerID: ByteCount], free: ByteCount, total: ByteCount) -> [Excess] {
         var (found, hasGrown) = ([Excess](), false)
         for id in containers {
@@ -73,13 +73,19 @@ struct DiskWatch: Sendable {
             entries[id] = entry
         }
         let soonFree = entries.values.filter(\.isKilled).reduce(free) { $0 + $1.used }
-        guard hasGrown, soonFree < Self.reserve(of: total) else { return found }
-        let candidates = containers.compactMap { id in entries[id].map { (id: id, entry: $0) } }
-            .filter { $0.entry.used >= Self.negligible }
-        let unreserved = candidates.filter { $0.entry.limit == nil }
-        guard let largest = (unreserved.isEmpty ? candidates : unreserved).max(by: { $0.entry.used < $1.entry.used })
+        guard hasGrown, soonFree < FileSystem.Space.reserve(of: total),
+            let victim = victim(where: { $0.limit == nil }) ?? victim(where: { _ in true })
         else { return found }
-        entries[largest.id]?.isKilled = true
-        return found + [Excess(id: largest.id, used: largest.entry.used, limit: nil)]
+        entries[victim]?.isKilled = true
+        return found + [Excess(id: victim, used: entries[victim]?.used ?? .zero, limit: nil)]
+    }
+
+    private func victim(where isCandidate: (Entry) -> Bool) -> ContainerID? {
+        let candidates = containers.compactMap { id in entries[id].map { (id: id, entry: $0) } }
+            .filter { isCandidate($0.entry) }
+        let totals = Dictionary(candidates.map { ($0.entry.owner, $0.entry.used) }, uniquingKeysWith: +)
+        guard let (owner, used) = totals.max(by: { ($0.value, $0.key) < ($1.value, $1.key) }), used >= Self.negligible
+        else { return nil }
+        return candidates.filter { $0.entry.owner == owner }.max { $0.entry.used < $1.entry.used }?.id
     }
 }

@@ -13,6 +13,7 @@ extension SystemContainerHost: CheckpointHost {
         _ key: ContainerKey,
         specification: JobSpecification
     ) async throws -> CheckpointFolders {
+        try await supplier.requireRoom(for: key.job, keeping: nil)
         let folders = try makeFolders(key, "checkpoint")
         do {
             try await runtime.requireCheckpointable(

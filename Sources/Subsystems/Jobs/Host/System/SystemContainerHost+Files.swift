@@ -1,4 +1,4 @@
-import JobModel
+package import JobModel
 package import ClusterState
 package import Containers
 import ControlMessages
@@ -91,6 +91,10 @@ extension SystemContainerHost {
                 $0.destination = output.destination.appending(names.joined(separator: "/")).description
                 ($0.reason, $0.keptUnixSeconds) = (String(reason.prefix(400)), Date.now.timeIntervalSince1970)
             }
+            do { try await supplier.requireRoom(for: key.job, keeping: folder) } catch {
+                report.failure = "\(reason)\(reason.hasSuffix(".") ? "" : ".") \(error)"
+                return report
+            }
             await onThread { [keptOutputs] in try? keptOutputs.keep(folder, as: description) }
             (report.failure, report.isKept) = (reason, keptOutputs.ids.contains(id))
         }
@@ -105,6 +109,18 @@ extension SystemContainerHost {
         under securityContext: SecurityContext?
     ) async throws {
         try await runtime.deliver(keptOutputs.folder(of: id), to: path, below: names, under: securityContext)
+    }
+
+    /// The folders on the state's disk with a user's kept output, and with images, inputs and checkpoints of `jobs`.
+    ///
+    /// Some may not exist. It blocks its thread.
+    package func folders(of user: UserID, jobs: [JobID]) -> [String] {
+        let (state, kept) = (runtime.configuration.stateFolder, keptOutputs)
+        let own = (kept.ids + kept.resultIDs).filter { (try? kept.description(of: $0))?.user == user.rawValue }
+        let images = jobs.compactMap(jobImages.image).map { "\(state)/images/\($0.key)" }
+        let sharesDisk = FileSystem.status(state + "/checkpoints/.")?.device == FileSystem.status(state + "/.")?.device
+        return own.compactMap { try? kept.folder(of: $0) } + images + jobs.map { "\(callsFolder)/\($0)" }
+            + (sharesDisk ? jobs.map { "\(state)/checkpoints/\($0)" } : [])
     }
 
     /// For `godwit status`: that output is kept here.

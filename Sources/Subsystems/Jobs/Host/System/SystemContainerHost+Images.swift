@@ -1,6 +1,7 @@
 package import JobModel
 import ClusterState
 package import Containers
+import LinuxSystem
 import Logging
 
 // Which image a job runs from, and which ones may go.
@@ -66,10 +67,12 @@ extension SystemContainerHost {
 
     /// Removes images that no job can need any more, when all together are too large.
     func collectImages() async {
+        // On a small disk, the cache must not take the space that jobs need.
+        let free = (try? FileSystem.space(at: runtime.configuration.stateFolder))?.available
         do {
             // One that was prepared in this moment is not noted yet.
             let removed = try await images.collectGarbage(
-                limit: cacheLimit,
+                limit: min(cacheLimit, free ?? cacheLimit),
                 keeping: jobImages.all,
                 sparing: .seconds(60)
             )

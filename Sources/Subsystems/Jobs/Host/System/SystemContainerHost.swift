@@ -297,7 +297,9 @@ package final class SystemContainerHost: ContainerHost, LogSource {
         _ exit: Containers.ContainerExit,
         isMachineOutOfMemory: Bool = false
     ) -> ClusterModel.ContainerExit {
-        if let excess = exit.diskExcess { return .outOfDisk(used: excess.used, limit: excess.limit) }
+        if let excess = exit.diskExcess {
+            return .outOfDisk(used: excess.used, limit: excess.limit, fileCount: excess.fileCount)
+        }
         if exit.isFenced { return .fenced }
         if exit.isShutdown { return .shutdown }
         // The node's failure and not the program's: the job goes on from its last checkpoint.

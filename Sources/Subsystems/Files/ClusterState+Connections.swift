@@ -1,0 +1,21 @@
+package import ClusterState
+package import JobModel
+import LinuxSystem
+
+extension ClusterState {
+    /// The check of every connection that a node makes for a job; nil unless the job is isolated.
+    ///
+    /// `account` is the job's `isolatedAccount`.
+    package func connectionRefusal(
+        for account: AccountID?,
+        on node: NodeID
+    ) -> (@Sendable (String, UInt16) -> String?)? {
+        guard let account else { return nil }
+        return { refusal(ofConnectionTo: $0, port: $1, for: account, on: node, localAddresses: Machine.addresses()) }
+    }
+}
+
+extension JobRecord {
+    /// The account whose containers a node may reach for this job; nil if it may reach everything.
+    package var isolatedAccount: AccountID? { specification.isIsolated ? shareAccount : nil }
+}

@@ -1,0 +1,80 @@
+import ClusterState
+import Containers
+package import JobModel
+import Jobs
+import LinuxSystem
+import Replication
+import Synchronization
+
+// Holds the owners of isolated jobs to their ``StorageShare``.
+extension FileService {
+    package func requireRoom(for id: JobID, keeping folder: String?) async throws {
+        guard let job = await replica.state.job(id), job.specification.isIsolated else { return }
+        try await requireRoom(of: job.submitter, keeping: folder)
+    }
+
+    /// Throws if a user stores too much here; `folder` is on the disk already, and is to be theirs too.
+    func requireRoom(of user: UserID, keeping folder: String? = nil) async throws {
+        let added = await DiskUse.of(folder.map { [$0] } ?? [])
+        try require(await share(of: user, including: folder, ofSize: added), of: user)
+    }
+
+    /// The same while an image is unpacked. It measures once, since it could not count what is half unpacked.
+    func roomCheck(of user: UserID) -> @Sendable () async throws -> Void {
+        let known = Shared<StorageShare?>(nil)
+        return { [self] in
+            var share = known.value.withLock { $0 }
+            if share == nil { share = await self.share(of: user) }
+            known.value.withLock { [share] in $0 = share }
+            try require(share, of: user)
+        }
+    }
+
+    private func require(_ share: StorageShare?, of user: UserID) throws {
+        guard let free = store.space?.free, let refusal = share?.refusal(of: 0, by: user, free: free) else { return }
+        throw ContainerError(.diskFull, "On node \(node), \(refusal).", remedy: "")
+    }
+
+    /// Has the store hold a user to their share from now on, or to none.
+    func limitStorage(of user: UserID, isLimited: Bool) async {
+        if isLimited { await share(of: user) } else { store[shareOf: user] = nil }
+    }
+
+    @discardableResult
+    private func share(
+        of user: UserID,
+        including folder: String? = nil,
+        ofSize added: DiskUse? = .zero
+    ) async -> StorageShare? {
+        @Sendable func current() -> StorageShare? {
+            guard let share = store[shareOf: user], let free = store.space?.free, let added else { return nil }
+            return share.isCurrent(free: free - added, at: .now) ? share : nil
+        }
+        if let share = current() { return share }
+        return try? await measuring.run {
+            if let share = current() { return share }
+            var share = await measure(user, including: folder)
+            // The user cannot delete cached files, so they must not keep the user out.
+            if let free = store.space?.free, share.map({ (free / 2).covers($0.floor) }) == false {
+                await collect(in: replica.state, of: user)
+                share = await measure(user, including: folder)
+            }
+            store[shareOf: user] = share
+            return share
+        }
+    }
+
+    private func measure(_ user: UserID, including folder: String?) async -> StorageShare? {
+        let state = await replica.state
+        let jobs = (Array(state.jobs(in: .on(node))) + state.jobs(in: .checkpointOn(node)))
+            .filter { $0.submitter == user }.map(\.id)
+        let paths = await onThread { [store, host] in
+            let all = [store.folder(of: user), folder].compactMap(\.self) + (host?.folders(of: user, jobs: jobs) ?? [])
+            return Array(Set(all).filter(FileSystem.exists))
+        }
+        let stored = await DiskUse.of(paths)
+        guard let space = store.space else { return nil }
+        let everything = DiskUse(bytes: space.total.rawValue, files: space.totalFiles) - space.free
+        return StorageShare(stored: stored ?? everything, free: space.free, reserve: space.reserve, at: .now)
+    }
+}

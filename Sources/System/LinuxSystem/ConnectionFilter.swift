@@ -1,0 +1,38 @@
+internal import CLinux
+internal import Glibc
+
+/// Decides on each IP connection of the programs that a thread starts, after names and redirects are resolved.
+///
+/// It is for trusted programs that follow untrusted input: a hostile one could change the address after the check.
+/// An HTTP proxy would not do, because Go's programs bypass it for loopback addresses.
+package final class ConnectionFilter: Sendable {
+    private static let dnsPort: UInt16 = 53
+
+    let listener: OwnedDescriptor
+    private let allows: @Sendable (String, UInt16) -> Bool
+
+    /// Filters the calling thread for good, so that must end with the program; nil where the kernel cannot.
+    init?(allows: @escaping @Sendable (_ address: String, _ port: UInt16) -> Bool) {
+        let descriptor = godwit_intercept_connects()
+        guard descriptor >= 0 else { return nil }
+        listener = OwnedDescriptor(owning: descriptor)
+        self.allows = allows
+    }
+
+    /// Answers the call that has made the listener readable.
+    func answerNext() {
+        var (call, address) = (godwit_connect(), [UInt8](repeating: 0, count: 16))
+        // It fails when the caller was interrupted meanwhile.
+        guard unsafe godwit_next_connect(listener.rawValue, &call, &address) == 0 else { return }
+        var isAllowed = call.address_length == 0 || call.port == Self.dnsPort
+        if !isAllowed, call.address_length > 0 {
+            var text = [CChar](repeating: 0, count: Int(INET6_ADDRSTRLEN))
+            _ = unsafe inet_ntop(call.address_length == 4 ? AF_INET : AF_INET6, address, &text, socklen_t(text.count))
+            isAllowed = allows(
+                String(decoding: text.prefix { $0 != 0 }.map(UInt8.init(bitPattern:)), as: UTF8.self),
+                call.port
+            )
+        }
+        _ = godwit_answer_connect(listener.rawValue, call.id, isAllowed ? 1 : 0)
+    }
+}

@@ -1,0 +1,94 @@
+package import ClusterModel
+
+/// An amount of the two things that a file system can run out of: space and inodes.
+package struct DiskUse: Sendable, Equatable {
+    /// The space for which ext4 has one inode by default; it converts reserves of space into inodes.
+    package static let bytesPerFile: Int64 = 16 << 10
+    /// Nothing.
+    package static let zero = DiskUse(bytes: 0, files: 0)
+
+    /// Allocated space.
+    package var bytes: Int64
+    /// Inodes.
+    package var files: Int64
+
+    /// Takes the values as they are.
+    package init(bytes: Int64, files: Int64) { (self.bytes, self.files) = (bytes, files) }
+
+    /// What some paths take together, links not followed; nil if counting takes more than a minute.
+    package static func of(_ paths: [String]) async -> DiskUse? {
+        guard let bytes = await count("--block-size=1", in: paths), let files = await count("--inodes", in: paths)
+        else { return nil }
+        return DiskUse(bytes: bytes, files: files)
+    }
+
+    /// Only their space.
+    package static func bytes(of paths: [String]) async -> Int64? { await count("--block-size=1", in: paths) }
+
+    // du(1) counts hard links once, and knows no limit on the length of paths. It goes on when files vanish.
+    private static func count(_ unit: String, in paths: [String]) async -> Int64? {
+        guard !paths.isEmpty else { return 0 }
+        let result = try? await ProcessRunner.run(
+            .tool("du", ["--summarize", "--total", unit, "--files0-from=-"]),
+            input: paths.flatMap { $0.utf8 + [0] },
+            timeout: .seconds(60),
+            outputLimit: 1 << 28
+        )
+        guard let result, !result.hasTimedOut else { return nil }
+        return result.outputText.split(separator: "\n").last.flatMap { Int64($0.prefix(while: \.isNumber)) }
+    }
+
+    /// Whether it is at least another amount, in both space and inodes.
+    package func covers(_ other: DiskUse) -> Bool { bytes >= other.bytes && files >= other.files }
+
+    /// Adds space and inodes.
+    package static func + (left: Self, right: Self) -> Self {
+        Self(bytes: left.bytes + right.bytes, files: left.files + right.files)
+    }
+
+    /// Subtracts them; the result may be negative.
+    package static func - (left: Self, right: Self) -> Self {
+        Self(bytes: left.bytes - right.bytes, files: left.files - right.files)
+    }
+
+    /// Divides both.
+    package static func / (left: Self, divisor: Int64) -> Self {
+        Self(bytes: left.bytes / divisor, files: left.files / divisor)
+    }
+}
+
+extension FileSystem.Space {
+    /// The space that users' work must leave free on a file system of some size.
+    package static func reserve(of total: ByteCount) -> ByteCount { min(.bytes(total.rawValue / 20), .gibibytes(2)) }
+
+    /// The space and inodes that users' work must leave free.
+    package var reserve: DiskUse {
+        let files = Self.reserve(of: .bytes(totalFiles * DiskUse.bytesPerFile)).rawValue / DiskUse.bytesPerFile
+        return DiskUse(bytes: Self.reserve(of: total).rawValue, files: files)
+    }
+
+    /// The space and inodes that are free.
+    package var free: DiskUse { DiskUse(bytes: available.rawValue, files: freeFiles) }
+}
+
+/// Runs `body`, and cancels it when `check` throws, which is called ten times a second.
+///
+/// For programs that unpack: a small archive can hold more than any disk.
+package func withRoomCheck<Value: Sendable>(
+    _ check: (@Sendable () async throws -> Void)?,
+    during body: @escaping @Sendable () async throws -> Value
+) async throws -> Value {
+    guard let check else { return try await body() }
+    return try await withThrowingTaskGroup(of: Value.self) { group in
+        group.addTask(name: "disk.write") { try await body() }
+        group.addTask(name: "disk.check") {
+            while true {
+                try await Task.sleep(for: .milliseconds(100))
+                try await check()
+            }
+        }
+        defer { group.cancelAll() }
+        guard let value = try await group.next() else { throw CancellationError() }
+        return value
+    }
+}
