@@ -8,9 +8,17 @@ struct ConnectionRuleTests {
         var bench = Bench()
         func allows(_ address: String, port: UInt16 = 80) -> Bool {
             let (account, own) = (AccountID(rawValue: "lab"), ["192.0.2.9"])
-            return bench.state.refusal(ofConnectionTo: address, port: port, for: account, on: Bench.node, localAddresses: own) == nil
+            return bench.state.refusal(
+                ofConnectionTo: address,
+                port: port,
+                for: account,
+                on: Bench.node,
+                localAddresses: own
+            ) == nil
         }
-        for address in ["127.0.0.2", "0.0.0.0", "169.254.1.1", "::1", "::ffff:127.0.0.1", "fe80::1", "192.0.2.9", "nonsense"] {
+        for address in [
+            "127.0.0.2", "0.0.0.0", "169.254.1.1", "::1", "::ffff:127.0.0.1", "fe80::1", "192.0.2.9", "nonsense",
+        ] {
             #expect(!allows(address), "\(address)")
         }
         for address in ["192.0.2.1", "10.1.0.7", "2001:db8::1"] { #expect(allows(address), "\(address)") }

@@ -17,9 +17,11 @@ import Testing
 
     @Test(arguments: ["127.0.0.1", "192.0.2.1"])
     func `a program connects only where it may`(allowed: String) async throws {
-        let script = "import socket; own = socket.create_server(('127.0.0.1', 0)); socket.create_connection(own.getsockname())"
+        let script =
+            "import socket; own = socket.create_server(('127.0.0.1', 0)); socket.create_connection(own.getsockname())"
         let result = try await ProcessRunner.run(ProgramCommand("python3", ["-c", script]), timeout: patience) {
-            address, _ in address == allowed
+            address,
+            _ in address == allowed
         }
         #expect(allowed == "127.0.0.1" ? result.isSuccess : result.errorText.contains("Permission denied"))
     }

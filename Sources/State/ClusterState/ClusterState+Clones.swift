@@ -9,7 +9,9 @@ extension ClusterState {
             record.incarnation.rawValue == 1, record.specification.service?.sleep.clones == true
         else { return nil }
         for sibling in jobs(in: .children(of: service))
-        where sibling.instance?.version == instance.version && sibling.state == .running {
+        where sibling.instance?.version == instance.version && sibling.state == .running
+            && sibling.specification.isIsolated == record.specification.isIsolated
+        {
             if let checkpoint = sibling.newestGoodCheckpoint { return (sibling.id, checkpoint) }
         }
         return nil

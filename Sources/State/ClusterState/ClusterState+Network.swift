@@ -43,10 +43,16 @@ extension ClusterState {
             }
             concerned = [record]
         }
+        let wasEnabled = network.settings != nil
         try network.apply(command, in: { [self] in networkContext }, audit: &auditLog)
         if network.settings == nil { perimeter.removeGuests() }
         var acceptance = Acceptance()
         acceptance.changedNodes = concerned.map(\.node).filter { nodeTable.offer(network.offer(of: $0), on: $0) }
+        if !wasEnabled, network.settings != nil, version >= 10, let time = command.time {
+            jobTable.isolateUnstartedJobs(hasNetwork: true, at: time, in: context, into: &acceptance) {
+                $0.specification.isIsolated
+            }
+        }
         return acceptance
     }
 

@@ -93,7 +93,7 @@ package struct ClusterState: Sendable, Equatable {
         case .secret(let command): try secrets.apply(command, keys: keys, audit: &auditLog)
         case .node(let command): try accept(command)
         case .invitation(let command): try accept(command)
-        case .access(let command): try access.apply(command, audit: &auditLog)
+        case .access(let command): try accept(command)
         case .trust(let command): try accept(command)
         case .user(let command): try accept(command)
         }

@@ -82,7 +82,12 @@ package final class FileStore: Sendable {
     /// Opens an entry's part for more, or anew.
     func writer(to entry: Entry, anew: Bool = false) throws -> PartWriter {
         let flags = O_WRONLY | O_CREAT | O_APPEND | (anew ? O_TRUNC : 0)
-        return PartWriter(try OwnedDescriptor(opening: entry.part, flags), size: entry.partSize, of: entry.owner, in: self)
+        return PartWriter(
+            try OwnedDescriptor(opening: entry.part, flags),
+            size: entry.partSize,
+            of: entry.owner,
+            in: self
+        )
     }
 
     /// Opens a new file on the store's disk.

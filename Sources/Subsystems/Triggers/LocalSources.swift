@@ -36,7 +36,12 @@ final class LocalSources: Sendable {
         (self.http, self.open) = (http, open)
     }
 
-    func list(_ order: ListingOrder, login: [UInt8], under context: SecurityContext?, refusing refusal: (@Sendable (String, UInt16) -> String?)?) async throws -> SourceListing {
+    func list(
+        _ order: ListingOrder,
+        login: [UInt8],
+        under context: SecurityContext?,
+        refusing refusal: (@Sendable (String, UInt16) -> String?)?
+    ) async throws -> SourceListing {
         let http = http.refusing(refusal)
         return try await withThrowingTaskGroup { group in
             group.addTask(name: "trigger.list") { [self] in
@@ -44,7 +49,10 @@ final class LocalSources: Sendable {
                 case .folder(let folder):
                     try await folder.list(as: context?.account) { try self.open(order.trigger.folder ?? "", context) }
                 case .storage(let place):
-                    try await list(BucketListing(of: place, secret: login, named: order.trigger.login ?? ""), through: http)
+                    try await list(
+                        BucketListing(of: place, secret: login, named: order.trigger.login ?? ""),
+                        through: http
+                    )
                 case .orthanc(let server): try await server.list(login: login, through: http)
                 }
             }

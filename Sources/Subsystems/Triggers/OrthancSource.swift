@@ -46,7 +46,9 @@ actor OrthancSource {
         for first in stride(from: 0, through: SourceListing.entryLimit, by: Self.pageSize) {
             let query = "studies?expand&since=\(first)&limit=\(Self.pageSize)"
             guard let studies = try await get([Study].self, query, login, http) else { throw notOrthanc }
-            for study in studies where seen.insert(study.id).inserted { try await add(study, to: &listing, login, http) }
+            for study in studies where seen.insert(study.id).inserted {
+                try await add(study, to: &listing, login, http)
+            }
             guard studies.count < Self.pageSize else { continue }
             counts = counts.filter { seen.contains($0.key) }
             previous = listing.summary.unfinished == 0 ? (change, .now + Self.reuseLimit, listing) : nil
@@ -55,7 +57,12 @@ actor OrthancSource {
         throw ListingError.tooMany
     }
 
-    private func add(_ study: Study, to listing: inout SourceListing, _ login: String?, _ http: any HTTPClient) async throws {
+    private func add(
+        _ study: Study,
+        to listing: inout SourceListing,
+        _ login: String?,
+        _ http: any HTTPClient
+    ) async throws {
         // The ID becomes part of URLs and paths.
         let isID = (1...64).contains(study.id.utf8.count) && study.id.utf8.allSatisfy("0123456789abcdef-".utf8.contains)
         guard isID, let arrived = Self.time(study.lastUpdate) else { return listing.summary.skipped += 1 }
@@ -87,7 +94,12 @@ actor OrthancSource {
     }
 
     /// Nil for what does not exist, such as a study that was just deleted.
-    private func get<Value: Decodable>(_ type: Value.Type, _ path: String, _ login: String?, _ http: any HTTPClient) async throws -> Value? {
+    private func get<Value: Decodable>(
+        _ type: Value.Type,
+        _ path: String,
+        _ login: String?,
+        _ http: any HTTPClient
+    ) async throws -> Value? {
         var request = HTTPRequest("GET", "\(url)/\(path)")
         request.login = login
         let answer = try await http.send(request)

@@ -54,7 +54,8 @@ extension ImageCache {
             try FileSystem.createFolder(temporary, mode: 0o700)
             let (options, logins) = try await login(to: reference, access, in: temporary)
             if case .digest(let digest) = await access.probe?(reference, logins) { return "\(reference)@\(digest)" }
-            return try await reference + "@" + manifestDigest(of: reference, named: reference, in: temporary, options, access)
+            return try await reference + "@"
+                + manifestDigest(of: reference, named: reference, in: temporary, options, access)
         }
     }
 
@@ -169,7 +170,8 @@ extension ImageCache {
     }
 
     @discardableResult
-    private func runSkopeo(_ arguments: [String], for name: String, _ access: ImageAccess) async throws -> ProgramResult {
+    private func runSkopeo(_ arguments: [String], for name: String, _ access: ImageAccess) async throws -> ProgramResult
+    {
         let lastRefusal = LastRefusal()
         let result = try await Tool(skopeo, package: "skopeo").run(
             Self.withPolicy(arguments),

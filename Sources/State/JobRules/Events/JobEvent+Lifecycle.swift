@@ -33,6 +33,15 @@ extension JobEvent {
         )
     }
 
+    static func isolated(_ job: JobSpecification) -> Self {
+        Self(
+            .warned,
+            code: "isolated",
+            "Its new containers are isolated, since `privacy` was enforced. An owner with the admin role can submit it "
+                + "again to undo that." + (job.hasOnlyLoopback ? " They get \(onlyLoopbackText)." : "")
+        )
+    }
+
     /// What an isolated job has in place of a network, with the remedy.
     package static let onlyLoopbackText =
         "only a loopback interface, since `privacy` is enforced and the cluster network was disabled at submission; "
