@@ -23,6 +23,30 @@ struct IsolatedNetworks: ServiceScenario {
     static let isLong = true
 }
 
+/// Isolation of work that is not a plain job, and on a node that lacks user namespaces.
+struct IsolatedWork: ServiceScenario {
+    static let name = "IsolatedWork"
+    static let promise =
+        "work from before privacy becomes isolated; a node reaches no local address for a user without a rule; a node "
+        + "without user namespaces says so"
+    static let folder = "isolation"
+    static let module = "work"
+    static let layout = Isolation.layout
+    static let nodes = ["north3"]
+    static let isLong = true
+}
+
+/// One user tries to use up a small disk, while another one works.
+struct SharedDisk: ServiceScenario {
+    static let name = "SharedDisk"
+    static let promise = "no user fills a node's disk with output, uploads, images, checkpoints, files or many jobs"
+    static let folder = "isolation"
+    static let module = "shared_disk"
+    static let layout = Isolation.layout
+    static let nodes = ["north3"]
+    static let isLong = true
+}
+
 /// The cost of isolation for the start of a container.
 struct IsolationBenchmark: ServiceScenario {
     static let name = "IsolationBenchmark"

@@ -1,8 +1,10 @@
 """Users with the role `submit`, and their jobs."""
 
+import contextlib
 import json
 import subprocess
 import tarfile
+from collections.abc import Iterator
 from pathlib import Path
 from typing import Any
 
@@ -87,10 +89,38 @@ class Job:
 
     def node_user(self) -> int:
         """As whom the node's kernel runs its first process."""
-        summary = self.await_state("running")
-        folder = self.cluster.folder / summary["node"] / f"state/containers/{self.id}-{summary['incarnation']}"
-        process = (folder / "init").read_text().split()[1]
-        return int(Path(f"/proc/{process}/status").read_text().partition("Uid:")[2].split()[0])
+        return node_user(self.cluster, self.await_state("running"))
+
+
+def node_user(cluster: Cluster, summary: dict[str, Any]) -> int:
+    """As whom the node's kernel runs the first process of a job."""
+    folder = cluster.folder / summary["node"] / f"state/containers/{summary['id']}-{summary['incarnation']}"
+    process = (folder / "init").read_text().split()[1]
+    return int(Path(f"/proc/{process}/status").read_text().partition("Uid:")[2].split()[0])
+
+
+def await_no_jobs(cluster: Cluster) -> None:
+    """Cancels the jobs of a check, and waits until their containers are removed."""
+    cluster.reset()
+    containers = Path(f"/proc/{cluster.ingress.process}/root{cluster.ingress.folder}/state/containers")
+    eventually("the removal of all containers", lambda: not list(containers.iterdir()))
+
+
+@contextlib.contextmanager
+def agent_within(cluster: Cluster, *command: str) -> Iterator[None]:
+    """Runs the only agent through a command that gives it namespaces of its own."""
+    node = cluster.ingress
+    await_no_jobs(cluster)
+    node.kill()
+    node.start(within=command)
+    try:
+        eventually("an answer of the agent", lambda: cluster.godwit("job", "list"))
+        yield
+    finally:
+        await_no_jobs(cluster)
+        node.kill()
+        node.start()
+        eventually("an answer of the agent", lambda: cluster.godwit("job", "list"))
 
 
 def expect_same_program(job: Job, token: str) -> None:

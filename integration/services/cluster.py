@@ -5,6 +5,7 @@ import json
 import os
 import signal
 import subprocess
+from collections.abc import Sequence
 from pathlib import Path
 from typing import Any
 
@@ -52,12 +53,12 @@ class Node:
         os.kill(self.process, signal.SIGKILL)
         eventually(f"the end of {self.name}", lambda: not is_running(self.process), pause=0.01)
 
-    def start(self, *settings: str) -> None:
-        """`settings` are further words `section.key=value`, which stay."""
+    def start(self, *settings: str, within: Sequence[str] = ()) -> None:
+        """`settings` are further words `section.key=value`, which stay; `within` is a command that runs the agent."""
         self._command += [word for setting in settings for word in ("--set", setting)]
         with (self.folder / "agent.log").open("a") as log:
             self.process = subprocess.Popen(
-                ["nsenter", f"--net=/proc/{os.getpid()}/fd/{self._network}", *self._command],
+                ["nsenter", f"--net=/proc/{os.getpid()}/fd/{self._network}", *within, *self._command],
                 env=self._environment,
                 stdin=subprocess.DEVNULL,
                 stdout=log,

@@ -7,6 +7,8 @@
 //   tenant write FILE TEXT        writes a file
 //   tenant own FILE ID            gives a file to a user, and prints its owner
 //   tenant fill MIB [deleted]     writes so much into /fill, at 50 MiB a second, and keeps it open
+//   tenant leave MIB              writes so much into /fill, and ends
+//   tenant files COUNT            creates so many empty files, 2000 a second, and stays
 //   tenant print KIB              prints so much
 #define _GNU_SOURCE
 #include <arpa/inet.h>
@@ -51,7 +53,17 @@ static int fill(int mebibytes, int is_deleted) {
         if (write(file, block, sizeof block) < 0) return 1;
         usleep(20000);
     }
-    return pause();
+    return 0;
+}
+
+static int create_files(int count) {
+    char name[32];
+    for (int number = 0; number < count; number++) {
+        sprintf(name, "/file-%d", number);
+        if (close(creat(name, 0600)) != 0) return 1;
+        usleep(500);
+    }
+    return 0;
 }
 
 int main(int count, char **words) {
@@ -60,7 +72,9 @@ int main(int count, char **words) {
     if (strcmp(verb, "connect") == 0) return connect_to(first, atoi(second));
     if (strcmp(verb, "lookup") == 0) return lookup(first);
     if (strcmp(verb, "reverse") == 0) return reverse(first);
-    if (strcmp(verb, "fill") == 0) return fill(atoi(first), *second);
+    if (strcmp(verb, "fill") == 0) return fill(atoi(first), *second) || pause();
+    if (strcmp(verb, "leave") == 0) return fill(atoi(first), 0);
+    if (strcmp(verb, "files") == 0) return create_files(atoi(first)) || pause();
     if (strcmp(verb, "print") == 0) {
         for (int line = 0; line < atoi(first); line++) printf("%01023d\n", line);
         return 0;

@@ -19,7 +19,9 @@ extension FileService {
         try require(await share(of: user, including: folder, ofSize: added), of: user)
     }
 
-    /// The same while an image is unpacked. It measures once, since it could not count what is half unpacked.
+    /// The same while an image is unpacked.
+    ///
+    /// It measures once, since it could not count what is half unpacked.
     func roomCheck(of user: UserID) -> @Sendable () async throws -> Void {
         let known = Shared<StorageShare?>(nil)
         return { [self] in
