@@ -42,9 +42,10 @@ struct RightsTableTests {
             switch method.scope {
             case .cluster: "the cluster"
             case .node: "any node"
+            case .ownNode: "own node; any for `admin`"
             case .anyJob: "any job"
             case .ownJob: "own job; any for `admin`"
-            case .own: "own secrets and files"
+            case .own: "own secrets, files and invitations"
             case .output: "any job's output"
             case .caller: "the caller itself"
             case .heldJob: "a job assigned to the caller"
@@ -54,7 +55,7 @@ struct RightsTableTests {
             }
         let who =
             switch method.right {
-            case .node: "nodes"
+            case .node: method.number.isOpenToOwnedNodes ? "nodes, owned nodes" : "nodes"
             case .newcomer: "newcomers"
             case .user(let least):
                 UserRight.allCases.filter { $0 >= least }.map { "`\($0)`" }.joined(separator: ", ")

@@ -21,7 +21,7 @@ struct LifeCheckTests {
             let agent = try TestCluster().node.identity
             connection = RPCClientConnection(
                 configuration: configuration,
-                cluster: agent.cluster,
+                identity: agent,
                 place: "knot",
                 greeting: channel.eventLoop.makePromise()
             )

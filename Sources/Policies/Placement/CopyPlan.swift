@@ -210,7 +210,8 @@ package struct CopyPlan: Sendable {
             while chosen.count < count {
                 let wantsOther = leavesSite && sites.count < 2
                 let best = nodes.values.filter { record in
-                    canFetch(record.node) && record.label(CopyPlan.fullLabel.key) != CopyPlan.fullLabel.value
+                    canFetch(record.node) && record.admitsMemory(of: job)
+                        && record.label(CopyPlan.fullLabel.key) != CopyPlan.fullLabel.value
                         && !entry.holders.contains(record.node) && !present.contains(record.node)
                         && !chosen.contains(record.node) && mayAsk(record.node, for: entry)
                         && fetching[record.node, default: 0] < plan.limitForNode

@@ -50,7 +50,7 @@ package struct NodeView: Sendable {
             deviceLimit: record.deviceCount,
             isOpen: record.acceptsAssignments && !isSuspect && record.vcpus > .zero,
             takesJobs: record.takesJobs,
-            hasAllFeatures: record.missingFeatures.isEmpty,
+            hasAllFeatures: record.missingFeatures.isEmpty && record.owner == nil,
             machineRank: record.machineRank,
             seed: stableHash(record.node.rawValue)
         )
@@ -150,6 +150,7 @@ struct NodeMeans: Sendable {
     /// Whether it takes new jobs at all at the moment.
     let isOpen: Bool
     let takesJobs: Bool
+    /// False for an owned node too.
     let hasAllFeatures: Bool
     let machineRank: Int?
     let seed: UInt64

@@ -7,6 +7,8 @@ package struct PlacementCandidate: Sendable {
     package let id: JobID
     @Boxed package private(set) var specification: JobSpecification
     package let submitted: Timestamp
+    /// Nil keeps it off owned nodes.
+    package private(set) var submitter: UserID?
     /// The memory limit that holds now.
     package let memory: ByteCount
     /// vCPUs that are held for it, before all deadlines.
@@ -70,7 +72,7 @@ package struct PlacementCandidate: Sendable {
             address: record.address,
             now: now
         )
-        (holdsCPU, hasPromise) = (record.holdsCPU, record.hasPromise)
+        (holdsCPU, hasPromise, submitter) = (record.holdsCPU, record.hasPromise, record.submitter)
         guard record.instance != nil, let service = record.parent else { return }
         (isInstance, likeness) = (true, service.rawValue)
         if spread == .nodes { spread = .sites }
@@ -83,9 +85,10 @@ package struct PlacementCandidate: Sendable {
     }
 
     /// A job that is not submitted yet, as `job plan` asks about it.
-    package init(id: JobID, specification: JobSpecification, now: Timestamp) {
+    package init(id: JobID, specification: JobSpecification, submitter: UserID? = nil, now: Timestamp) {
         let view = JobView(id: id, specification: specification, submitted: now)
         self.init(view, specification, memory: specification.resources.memory, checkpoint: nil, address: nil, now: now)
+        self.submitter = submitter
     }
 
     private init(

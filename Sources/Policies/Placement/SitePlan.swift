@@ -23,7 +23,7 @@ package struct SitePlan: Sendable {
         guard !time.isSettled else { return [] }
         // A longer one must be in every log from which the cluster could be recovered.
         return state.nodes.filter {
-            $0.state.isLive && ($0.site == site || time.wanted > time.settled)
+            $0.state.isLive && ($0.site == site || time.wanted > time.settled && $0.owner == nil)
                 && liveness.revision(of: $0.node) < time.revision
         }.map(\.node)
     }
@@ -38,10 +38,11 @@ package struct SitePlan: Sendable {
     ) -> [Command] {
         guard state.version >= 8, !state.isSettling else { return [] }
         var commands = Self.settlements(state, liveness, voters).map(Command.site)
-        let first = state.nodes.first?.site
-        guard !state.sites.records.isEmpty || state.nodes.contains(where: { $0.site != first }) else { return commands }
+        let members = state.members
+        let first = members.first?.site
+        guard !state.sites.records.isEmpty || members.contains(where: { $0.site != first }) else { return commands }
         let limit = Self.silenceLimit(liveness.configuration)
-        let sites = Dictionary(grouping: state.nodes.filter { $0.state != .left }, by: \.site)
+        let sites = Dictionary(grouping: members.filter { $0.state != .left }, by: \.site)
         for (site, nodes) in sites.sorted(by: { $0.key < $1.key }) {
             let silence = nodes.map { moment - liveness.lastContact(with: $0.node) }.min() ?? .zero
             if let since = state.sites[site].cutOffSince {

@@ -10,6 +10,8 @@ package enum UnschedulableReason: Sendable, Equatable {
     case reserved
     /// The job asks for other sites, roles, nodes or labels.
     case site, role, name
+    /// It belongs to a user, and the job is not one that it may have.
+    case owned
     case label(key: String, wanted: String, found: String?)
     /// It lacks the labels of the job's queue.
     case queue(QueueID)
@@ -50,7 +52,8 @@ package enum UnschedulableReason: Sendable, Equatable {
         case .absent, .suspect, .fullDisk, .addresses, .reserved: true
         case .memory(_, let total, let wanted), .disk(_, let total, let wanted): wanted <= total
         case .devices(_, let total, let wanted): wanted <= total
-        case .cordoned, .draining, .site, .role, .name, .label, .takesNoJobs, .checkpoint, .platform, .vcpus, .pinned,
+        case .cordoned, .draining, .owned, .site, .role, .name, .label, .takesNoJobs, .checkpoint, .platform, .vcpus,
+            .pinned,
             .bridge, .subnet, .queue, .gpuKind, .capability, .batchSystem, .lacks, .tooSmall:
             false
         }
@@ -64,6 +67,7 @@ package enum UnschedulableReason: Sendable, Equatable {
         case .cordoned: "cordoned"
         case .draining: "draining"
         case .reserved: "reserved"
+        case .owned: "owned"
         case .site: "site"
         case .role: "role"
         case .name: "name"
@@ -97,6 +101,7 @@ package enum UnschedulableReason: Sendable, Equatable {
         case .cordoned: "is cordoned"
         case .reserved: "is reserved"
         case .draining: "is being drained"
+        case .owned: "takes only its owner's jobs, and no services"
         case .site: "is at a site that the job does not allow"
         case .role: "has a role that the job does not allow"
         case .name: "is not among the nodes that the job names"
@@ -132,6 +137,7 @@ package enum UnschedulableReason: Sendable, Equatable {
         case .cordoned: "cordoned"
         case .reserved: "reserved"
         case .draining: "being drained"
+        case .owned: "taking only their owners' jobs"
         case .site: "at other sites"
         case .role: "of another role"
         case .name: "not named by the job"
@@ -243,6 +249,7 @@ package enum UnschedulableReason: Sendable, Equatable {
     static func first(to job: PlacementCandidate, on node: NodeView) -> UnschedulableReason? {
         let record = node.record
         guard record.state == .active || record.state == .lost else { return .absent(record.state) }
+        if record.owner?.admits(job.specification, of: job.submitter) == false { return .owned }
         if let obstacle = constraint(of: job.specification, on: record) { return obstacle }
         // Also for a job that names the node.
         if isDiskFull(record) { return .fullDisk }

@@ -72,7 +72,7 @@ extension Rollout {
         guard !service.isRemoving else { return [] }
         guard service.bounds == .everyNode else { return Array(repeating: nil, count: max(0, status.desired)) }
         let (job, occupied) = (service.record.specification, Set(candidates.map(place)))
-        return state.nodes.filter { node in
+        return state.members.filter { node in
             guard node.state == .active, !node.isDraining, UnschedulableReason.constraint(of: job, on: node) == nil
             else { return false }
             // A cordon or a full disk only keeps new instances away.

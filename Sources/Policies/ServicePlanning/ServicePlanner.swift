@@ -64,7 +64,7 @@ struct ServiceNodes {
 
     init(_ state: ClusterState, doubted: Set<NodeID>, silent: Set<NodeID>, now: Timestamp) {
         (self.doubted, self.silent) = (doubted, silent)
-        let active = state.nodes.filter { $0.state == .active }
+        let active = state.members.filter { $0.state == .active }
         ingress = active.filter(\.isIngress).map(\.node)
         hasSilentIngress = state.nodes.contains {
             $0.isIngress && ($0.state == .lost || $0.state == .active && doubted.contains($0.node))

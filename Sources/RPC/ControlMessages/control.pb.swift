@@ -727,6 +727,18 @@ package nonisolated struct WireNode: @unchecked Sendable {
   /// Clears the value of `processor`. Subsequent reads from it will return its default value.
   package mutating func clearProcessor() {_uniqueStorage()._processor = nil}
 
+  /// the user who has brought it; empty: it is a member of the cluster
+  package var owner: String {
+    get {_storage._owner}
+    set {_uniqueStorage()._owner = newValue}
+  }
+
+  /// whose jobs it takes as well
+  package var ownerAccount: String {
+    get {_storage._ownerAccount}
+    set {_uniqueStorage()._ownerAccount = newValue}
+  }
+
   package var unknownFields = SwiftProtobuf.UnknownStorage()
 
   package init() {}
@@ -1645,6 +1657,9 @@ package nonisolated struct WireAccessReply: Sendable {
 
   /// none: every image is allowed
   package var imageRules: [WireImageRule] = []
+
+  /// who may bring owned nodes
+  package var owners: [WireOwnerRule] = []
 
   /// of each user without the admin role; 0 while `privacy` is relaxed
   package var requestsPerSecond: UInt32 = 0
@@ -5038,7 +5053,7 @@ nonisolated extension WireJobDeparture: SwiftProtobuf.Message, SwiftProtobuf._Me
 
 nonisolated extension WireNode: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
   package static let protoMessageName: String = _protobuf_package + ".Node"
-  package static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}name\0\u{1}site\0\u{1}role\0\u{1}state\0\u{1}version\0\u{3}capacity_vcpus\0\u{3}allocated_vcpus\0\u{3}used_vcpus\0\u{3}memory_bytes\0\u{3}memory_used_bytes\0\u{1}gpus\0\u{1}capabilities\0\u{3}running_jobs\0\u{3}uptime_seconds\0\u{1}kernel\0\u{1}address\0\u{3}reported_unix_seconds\0\u{3}certificate_not_after_unix_seconds\0\u{1}processor\0\u{2}\u{1f}labels\0")
+  package static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}name\0\u{1}site\0\u{1}role\0\u{1}state\0\u{1}version\0\u{3}capacity_vcpus\0\u{3}allocated_vcpus\0\u{3}used_vcpus\0\u{3}memory_bytes\0\u{3}memory_used_bytes\0\u{1}gpus\0\u{1}capabilities\0\u{3}running_jobs\0\u{3}uptime_seconds\0\u{1}kernel\0\u{1}address\0\u{3}reported_unix_seconds\0\u{3}certificate_not_after_unix_seconds\0\u{1}processor\0\u{2}\u{15}owner\0\u{3}owner_account\0\u{2}\u{9}labels\0")
 
   fileprivate class _StorageClass {
     var _name: String = String()
@@ -5061,6 +5076,8 @@ nonisolated extension WireNode: SwiftProtobuf.Message, SwiftProtobuf._MessageImp
     var _reportedUnixSeconds: Double = 0
     var _certificateNotAfterUnixSeconds: Double = 0
     var _processor: WireProcessor? = nil
+    var _owner: String = String()
+    var _ownerAccount: String = String()
 
       // This property is used as the initial default value for new instances of the type.
       // The type itself is protecting the reference to its storage via CoW semantics.
@@ -5091,6 +5108,8 @@ nonisolated extension WireNode: SwiftProtobuf.Message, SwiftProtobuf._MessageImp
       _reportedUnixSeconds = source._reportedUnixSeconds
       _certificateNotAfterUnixSeconds = source._certificateNotAfterUnixSeconds
       _processor = source._processor
+      _owner = source._owner
+      _ownerAccount = source._ownerAccount
     }
   }
 
@@ -5128,6 +5147,8 @@ nonisolated extension WireNode: SwiftProtobuf.Message, SwiftProtobuf._MessageImp
         case 17: try { try decoder.decodeSingularDoubleField(value: &_storage._reportedUnixSeconds) }()
         case 18: try { try decoder.decodeSingularDoubleField(value: &_storage._certificateNotAfterUnixSeconds) }()
         case 19: try { try decoder.decodeSingularMessageField(value: &_storage._processor) }()
+        case 40: try { try decoder.decodeSingularStringField(value: &_storage._owner) }()
+        case 41: try { try decoder.decodeSingularStringField(value: &_storage._ownerAccount) }()
         case 50: try { try decoder.decodeMapField(fieldType: SwiftProtobuf._ProtobufMap<SwiftProtobuf.ProtobufString,SwiftProtobuf.ProtobufString>.self, value: &_storage._labels) }()
         default: break
         }
@@ -5198,6 +5219,12 @@ nonisolated extension WireNode: SwiftProtobuf.Message, SwiftProtobuf._MessageImp
       try { if let v = _storage._processor {
         try visitor.visitSingularMessageField(value: v, fieldNumber: 19)
       } }()
+      if !_storage._owner.isEmpty {
+        try visitor.visitSingularStringField(value: _storage._owner, fieldNumber: 40)
+      }
+      if !_storage._ownerAccount.isEmpty {
+        try visitor.visitSingularStringField(value: _storage._ownerAccount, fieldNumber: 41)
+      }
       if !_storage._labels.isEmpty {
         try visitor.visitMapField(fieldType: SwiftProtobuf._ProtobufMap<SwiftProtobuf.ProtobufString,SwiftProtobuf.ProtobufString>.self, value: _storage._labels, fieldNumber: 50)
       }
@@ -5230,6 +5257,8 @@ nonisolated extension WireNode: SwiftProtobuf.Message, SwiftProtobuf._MessageImp
         if _storage._reportedUnixSeconds != rhs_storage._reportedUnixSeconds {return false}
         if _storage._certificateNotAfterUnixSeconds != rhs_storage._certificateNotAfterUnixSeconds {return false}
         if _storage._processor != rhs_storage._processor {return false}
+        if _storage._owner != rhs_storage._owner {return false}
+        if _storage._ownerAccount != rhs_storage._ownerAccount {return false}
         return true
       }
       if !storagesAreEqual {return false}
@@ -6934,7 +6963,7 @@ nonisolated extension WireAccessShowRequest: SwiftProtobuf.Message, SwiftProtobu
 
 nonisolated extension WireAccessReply: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
   package static let protoMessageName: String = _protobuf_package + ".AccessReply"
-  package static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{3}closed_gates\0\u{3}open_gates\0\u{1}paths\0\u{1}accounts\0\u{3}allowed_voters\0\u{3}unconfined_jobs\0\u{1}addresses\0\u{3}default_image\0\u{3}runs_on_nodes\0\u{1}claims\0\u{4}\u{a}image_rules\0\u{3}requests_per_second\0")
+  package static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{3}closed_gates\0\u{3}open_gates\0\u{1}paths\0\u{1}accounts\0\u{3}allowed_voters\0\u{3}unconfined_jobs\0\u{1}addresses\0\u{3}default_image\0\u{3}runs_on_nodes\0\u{1}claims\0\u{4}\u{a}image_rules\0\u{3}requests_per_second\0\u{2}\u{13}owners\0")
 
   package mutating func decodeMessage<D: SwiftProtobuf.Decoder>(decoder: inout D) throws {
     while let fieldNumber = try decoder.nextFieldNumber() {
@@ -6954,6 +6983,7 @@ nonisolated extension WireAccessReply: SwiftProtobuf.Message, SwiftProtobuf._Mes
       case 10: try { try decoder.decodeRepeatedMessageField(value: &self.claims) }()
       case 20: try { try decoder.decodeRepeatedMessageField(value: &self.imageRules) }()
       case 21: try { try decoder.decodeSingularUInt32Field(value: &self.requestsPerSecond) }()
+      case 40: try { try decoder.decodeRepeatedMessageField(value: &self.owners) }()
       default: break
       }
     }
@@ -6996,6 +7026,9 @@ nonisolated extension WireAccessReply: SwiftProtobuf.Message, SwiftProtobuf._Mes
     if self.requestsPerSecond != 0 {
       try visitor.visitSingularUInt32Field(value: self.requestsPerSecond, fieldNumber: 21)
     }
+    if !self.owners.isEmpty {
+      try visitor.visitRepeatedMessageField(value: self.owners, fieldNumber: 40)
+    }
     try unknownFields.traverse(visitor: &visitor)
   }
 
@@ -7011,6 +7044,7 @@ nonisolated extension WireAccessReply: SwiftProtobuf.Message, SwiftProtobuf._Mes
     if lhs.runsOnNodes != rhs.runsOnNodes {return false}
     if lhs.claims != rhs.claims {return false}
     if lhs.imageRules != rhs.imageRules {return false}
+    if lhs.owners != rhs.owners {return false}
     if lhs.requestsPerSecond != rhs.requestsPerSecond {return false}
     if lhs.unknownFields != rhs.unknownFields {return false}
     return true

@@ -41,7 +41,7 @@ package nonisolated struct WireInvitation: Sendable {
   /// of nodes
   package var site: String = String()
 
-  /// worker or gateway; read, submit or admin
+  /// worker, gateway or owned; read, submit or admin
   package var role: String = String()
 
   package var useLimit: UInt32 = 0
@@ -182,6 +182,9 @@ package nonisolated struct WireInvitationToken: Sendable {
   package var site: String = String()
 
   package var role: String = String()
+
+  /// of owned nodes
+  package var owner: String = String()
 
   package var unknownFields = SwiftProtobuf.UnknownStorage()
 
@@ -467,7 +470,7 @@ nonisolated extension WireInvitationRevokeRequest: SwiftProtobuf.Message, SwiftP
 
 nonisolated extension WireInvitationToken: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
   package static let protoMessageName: String = _protobuf_package + ".InvitationToken"
-  package static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}secret\0\u{3}ca_fingerprint\0\u{1}cluster\0\u{1}addresses\0\u{1}user\0\u{1}site\0\u{1}role\0")
+  package static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}secret\0\u{3}ca_fingerprint\0\u{1}cluster\0\u{1}addresses\0\u{1}user\0\u{1}site\0\u{1}role\0\u{1}owner\0")
 
   package mutating func decodeMessage<D: SwiftProtobuf.Decoder>(decoder: inout D) throws {
     while let fieldNumber = try decoder.nextFieldNumber() {
@@ -482,6 +485,7 @@ nonisolated extension WireInvitationToken: SwiftProtobuf.Message, SwiftProtobuf.
       case 5: try { try decoder.decodeSingularStringField(value: &self.user) }()
       case 6: try { try decoder.decodeSingularStringField(value: &self.site) }()
       case 7: try { try decoder.decodeSingularStringField(value: &self.role) }()
+      case 8: try { try decoder.decodeSingularStringField(value: &self.owner) }()
       default: break
       }
     }
@@ -509,6 +513,9 @@ nonisolated extension WireInvitationToken: SwiftProtobuf.Message, SwiftProtobuf.
     if !self.role.isEmpty {
       try visitor.visitSingularStringField(value: self.role, fieldNumber: 7)
     }
+    if !self.owner.isEmpty {
+      try visitor.visitSingularStringField(value: self.owner, fieldNumber: 8)
+    }
     try unknownFields.traverse(visitor: &visitor)
   }
 
@@ -520,6 +527,7 @@ nonisolated extension WireInvitationToken: SwiftProtobuf.Message, SwiftProtobuf.
     if lhs.user != rhs.user {return false}
     if lhs.site != rhs.site {return false}
     if lhs.role != rhs.role {return false}
+    if lhs.owner != rhs.owner {return false}
     if lhs.unknownFields != rhs.unknownFields {return false}
     return true
   }

@@ -14,6 +14,7 @@ package struct InvitationToken: Sendable {
     /// The cluster goes by its own record, so a changed token gains nothing.
     package enum Holder: Sendable, Equatable {
         case node(site: SiteID, role: NodeRole)
+        case ownedNode(site: SiteID, owner: UserID)
         case user(UserID, role: UserRight)
     }
 
@@ -34,6 +35,7 @@ package struct InvitationToken: Sendable {
         let wire = WireInvitationToken.with { wire in
             (wire.secret, wire.cluster, wire.addresses) = (Data(key.secret), reply.cluster, reply.addresses)
             (wire.user, wire.site, wire.role) = (reply.invitation.user, reply.invitation.site, reply.invitation.role)
+            if wire.role == PeerIdentity.ownedUnit { wire.owner = reply.invitation.createdBy }
             wire.caFingerprint = Data(
                 stride(from: 1, to: digits.count, by: 2).compactMap { UInt8(String(digits[$0 - 1...$0]), radix: 16) }
             )
@@ -90,6 +92,8 @@ package struct InvitationToken: Sendable {
             holder = .user(UserID(rawValue: wire.user), role: role)
         } else if isLabel(wire.site), let role = NodeRole(rawValue: wire.role) {
             holder = .node(site: SiteID(rawValue: wire.site), role: role)
+        } else if isLabel(wire.site), isLabel(wire.owner) {
+            holder = .ownedNode(site: SiteID(rawValue: wire.site), owner: UserID(rawValue: wire.owner))
         } else {
             throw damaged
         }

@@ -2,8 +2,15 @@ package import ControlMessages
 import TLS
 
 extension Method<WireInviteRequest, WireInviteReply> {
-    /// Creates an invitation for nodes or for a user.
-    package static let invite = Self(.invite, place: .leader, right: .user(.admin), since: 10, repeated: { $0 })
+    /// Creates an invitation for nodes or for a user; without the admin role only for owned nodes.
+    package static let invite = Self(
+        .invite,
+        place: .leader,
+        right: .user(.submit),
+        on: .own,
+        since: 10,
+        repeated: { $0 }
+    )
 }
 
 extension Method<WireInvitationListRequest, WireInvitationListReply> {
@@ -11,7 +18,8 @@ extension Method<WireInvitationListRequest, WireInvitationListReply> {
     package static let invitationList = Self(
         .invitationList,
         place: .leaderElseHere,
-        right: .user(.admin),
+        right: .user(.submit),
+        on: .own,
         repeated: { $0 }
     )
 }
@@ -21,7 +29,8 @@ extension Method<WireInvitationRevokeRequest, WireInvitationListReply> {
     package static let invitationRevoke = Self(
         .invitationRevoke,
         place: .leader,
-        right: .user(.admin),
+        right: .user(.submit),
+        on: .own,
         since: 10,
         repeated: { $0 }
     )

@@ -20,12 +20,24 @@ extension Method<WireNodeShowRequest, WireNodeShowReply> {
 
 extension Method<WireNodeCordonRequest, WireNodeCordonReply> {
     /// Lets a node take no new jobs; those that it has run on.
-    package static let nodeCordon = Self(.nodeCordon, place: .leader, right: .user(.admin), on: .node, repeated: { $0 })
+    package static let nodeCordon = Self(
+        .nodeCordon,
+        place: .leader,
+        right: .user(.submit),
+        on: .ownNode,
+        repeated: { $0 }
+    )
 }
 
 extension Method<WireNodeDrainRequest, WireNodeDrainReply> {
     /// Lets a node hand over its jobs; answered when that is decided, not when the last job has left.
-    package static let nodeDrain = Self(.nodeDrain, place: .leader, right: .user(.admin), on: .node, repeated: { $0 })
+    package static let nodeDrain = Self(
+        .nodeDrain,
+        place: .leader,
+        right: .user(.submit),
+        on: .ownNode,
+        repeated: { $0 }
+    )
 }
 
 extension Method<WireNodeUndrainRequest, WireNodeUndrainReply> {
@@ -33,15 +45,15 @@ extension Method<WireNodeUndrainRequest, WireNodeUndrainReply> {
     package static let nodeUndrain = Self(
         .nodeUndrain,
         place: .leader,
-        right: .user(.admin),
-        on: .node,
+        right: .user(.submit),
+        on: .ownNode,
         repeated: { $0 }
     )
 }
 
 extension Method<WireNodeRemoveRequest, WireNodeRemoveReply> {
     /// Takes a node out for good that does not come back.
-    package static let nodeRemove = Self(.nodeRemove, place: .leader, right: .user(.admin), on: .node)
+    package static let nodeRemove = Self(.nodeRemove, place: .leader, right: .user(.submit), on: .ownNode)
 }
 
 extension Method<WireNodeLeaveRequest, WireNodeLeaveReply> {

@@ -53,6 +53,8 @@ package enum MethodRight: Sendable, Equatable {
 package enum MethodScope: Sendable, Equatable {
     case cluster
     case node
+    /// An owned node of the caller, or any node for `admin`.
+    case ownNode
     case anyJob
     /// A job of the caller, or any for `admin`.
     case ownJob

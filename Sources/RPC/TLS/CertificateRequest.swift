@@ -147,7 +147,9 @@ package struct PendingCertificate: Sendable {
         }
         guard certificate.matches(key) else { throw refuse("its certificate is for another key") }
         let identity = try certificate.identity
-        guard identity == wanted else { throw refuse("its certificate is of \(identity)") }
+        // A new machine learns only here that its class has an owner.
+        let isOwnedInstead = identity.owner != nil && identity.uri == wanted.uri && wanted != old.identity
+        guard identity == wanted || isOwnedInstead else { throw refuse("its certificate is of \(identity)") }
         guard certificate.notAfter > old.certificate.notAfter || wanted != old.identity, certificate.notAfter > now
         else {
             throw refuse("its certificate expires at \(certificate.notAfter), no later than the current one")

@@ -27,29 +27,36 @@ package enum UserRight: String, Sendable, CaseIterable, Comparable {
 /// right are the subject's organizational unit:
 ///
 /// - `spiffe://CLUSTER/site/SITE/node/NODE`, OU `worker` or `gateway`
+/// - `spiffe://CLUSTER/site/SITE/node/USER--NAME`, OU `owned`
 /// - `spiffe://CLUSTER/user/USER`, OU `admin`, `submit` or `read`
 /// - `spiffe://CLUSTER/site/SITE/node/NODE/newcomer/TOKEN`, OU `newcomer`
 /// - `spiffe://CLUSTER/invitation/ID`, OU `invitee`
 package enum PeerIdentity: Sendable, Hashable, CustomStringConvertible {
     case node(cluster: ClusterID, site: SiteID, node: NodeID, role: NodeRole)
+    /// A node that a user has brought, and that may speak only of that user's jobs; its name begins with the owner's.
+    case owned(cluster: ClusterID, site: SiteID, node: NodeID)
     case user(cluster: ClusterID, user: UserID, right: UserRight)
     /// A machine that was just started, and may only ask for the certificate of its node.
     case newcomer(cluster: ClusterID, site: SiteID, node: NodeID, token: String)
     /// The holder of an invitation, who may only ask for the certificate that it grants.
     case invitee(cluster: ClusterID, invitation: InvitationID)
 
+    /// What stands for an owned node where the role of other nodes does: in certificates and invitations.
+    package static let ownedUnit = "owned"
+
     /// The cluster that the certificate belongs to.
     package var cluster: ClusterID {
         switch self {
         case .node(let cluster, _, _, _), .newcomer(let cluster, _, _, _): cluster
-        case .user(let cluster, _, _), .invitee(let cluster, _): cluster
+        case .user(let cluster, _, _), .invitee(let cluster, _), .owned(let cluster, _, _): cluster
         }
     }
 
     /// The certificate's URI name.
     package var uri: String {
         switch self {
-        case .node(let cluster, let site, let node, _): "spiffe://\(cluster)/site/\(site)/node/\(node)"
+        case .node(let cluster, let site, let node, _), .owned(let cluster, let site, let node):
+            "spiffe://\(cluster)/site/\(site)/node/\(node)"
         case .user(let cluster, let user, _): "spiffe://\(cluster)/user/\(user)"
         case .newcomer(let cluster, let site, let node, let token):
             "spiffe://\(cluster)/site/\(site)/node/\(node)/newcomer/\(token)"
@@ -62,6 +69,7 @@ package enum PeerIdentity: Sendable, Hashable, CustomStringConvertible {
         switch self {
         case .node(_, _, _, let role): role.rawValue
         case .user(_, _, let right): right.rawValue
+        case .owned: Self.ownedUnit
         case .newcomer: "newcomer"
         case .invitee: "invitee"
         }
@@ -70,7 +78,7 @@ package enum PeerIdentity: Sendable, Hashable, CustomStringConvertible {
     /// The subject's common name.
     package var commonName: String {
         switch self {
-        case .node(_, _, let node, _), .newcomer(_, _, let node, _): node.rawValue
+        case .node(_, _, let node, _), .newcomer(_, _, let node, _), .owned(_, _, let node): node.rawValue
         case .user(_, let user, _): user.rawValue
         case .invitee(_, let invitation): invitation.rawValue
         }
@@ -80,6 +88,7 @@ package enum PeerIdentity: Sendable, Hashable, CustomStringConvertible {
     package var description: String {
         switch self {
         case .node(_, let site, let node, let role): "node \(node) of site \(site) (\(role.rawValue))"
+        case .owned(_, let site, let node): "node \(node) of site \(site) (owned)"
         case .user(_, let user, let right): "user \(user) (\(right.rawValue))"
         case .newcomer(_, let site, let node, _): "newcomer \(node) of site \(site)"
         case .invitee(_, let invitation): "the holder of invitation \(invitation)"
@@ -88,12 +97,12 @@ package enum PeerIdentity: Sendable, Hashable, CustomStringConvertible {
 
     /// The right that the identity has on the control plane.
     ///
-    /// A node may look, since it holds the replicated state anyway; a newcomer or invitee has none.
+    /// A node may look, since it holds the replicated state anyway; an owned node, newcomer or invitee has none.
     package var right: UserRight? {
         switch self {
         case .node: .read
         case .user(_, _, let right): right
-        case .newcomer, .invitee: nil
+        case .owned, .newcomer, .invitee: nil
         }
     }
 
@@ -101,17 +110,36 @@ package enum PeerIdentity: Sendable, Hashable, CustomStringConvertible {
     package var isVisitor: Bool { if case .invitee(_, .login) = self { true } else { false } }
 
     /// The node that it is or is to become, with its site; nil for a user.
-    var place: (site: SiteID, node: NodeID)? {
+    package var place: (site: SiteID, node: NodeID)? {
         switch self {
-        case .node(_, let site, let node, _), .newcomer(_, let site, let node, _): (site, node)
+        case .node(_, let site, let node, _), .newcomer(_, let site, let node, _), .owned(_, let site, let node):
+            (site, node)
         case .user, .invitee: nil
         }
     }
 
-    /// The node; nil for all others.
+    /// The node, owned or not; nil for all others.
     package var node: NodeID? {
-        guard case .node(_, _, let node, _) = self else { return nil }
-        return node
+        switch self {
+        case .node(_, _, let node, _), .owned(_, _, let node): node
+        case .user, .newcomer, .invitee: nil
+        }
+    }
+
+    /// The user who owns it; nil unless it is an owned node.
+    package var owner: UserID? { if case .owned(_, _, let node) = self { node.owner } else { nil } }
+
+    /// Whether it may send anything to an agent, given that the owner of a node can read what arrives there.
+    ///
+    /// Nodes decide for each connection whom they expect.
+    package func mayCall(_ agent: PeerIdentity) -> Bool {
+        guard let owner = agent.owner else { return true }
+        return switch self {
+        case .node, .owned: true
+        case .user(_, let user, _): user == owner
+        case .newcomer(_, _, let node, _): node.owner == owner
+        case .invitee: false
+        }
     }
 
     /// The node that a URI names; nil when it names none.
@@ -135,7 +163,11 @@ package enum PeerIdentity: Sendable, Hashable, CustomStringConvertible {
         guard labels.allSatisfy(isLabel) else {
             throw TLSError(.identityInvalid, "its name \(quoted(uri)) holds a part that is not a lower-case DNS label")
         }
-        if parts.count == 5, parts[1] == "site", parts[3] == "node" {
+        if parts.count == 5, [parts[1], parts[3], organizationalUnit] == ["site", "node", Self.ownedUnit],
+            case let node = NodeID(rawValue: parts[4]), node.owner != nil
+        {
+            self = .owned(cluster: ClusterID(rawValue: parts[0]), site: SiteID(rawValue: parts[2]), node: node)
+        } else if parts.count == 5, parts[1] == "site", parts[3] == "node" {
             guard let role = NodeRole(rawValue: organizationalUnit) else {
                 throw TLSError(
                     .identityInvalid,

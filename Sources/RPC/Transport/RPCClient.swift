@@ -129,7 +129,7 @@ package final class RPCClient: Sendable {
                 let greeting = eventLoop.makePromise(of: ClientGreeting.self)
                 let handler = RPCClientConnection(
                     configuration: configuration,
-                    cluster: tls.identity.cluster,
+                    identity: tls.identity,
                     place: place,
                     greeting: greeting
                 )

@@ -24,7 +24,8 @@ final class RPCClientConnection: ChannelInboundHandler {
     }
 
     private let configuration: RPCClientConfiguration
-    private let cluster: ClusterID
+    private let identity: PeerIdentity
+    private var cluster: ClusterID { identity.cluster }
     private let place: String
     private let greeting: EventLoopPromise<ClientGreeting>
     private var state = State.handshaking
@@ -46,11 +47,11 @@ final class RPCClientConnection: ChannelInboundHandler {
 
     init(
         configuration: RPCClientConfiguration,
-        cluster: ClusterID,
+        identity: PeerIdentity,
         place: String,
         greeting: EventLoopPromise<ClientGreeting>
     ) {
-        (self.configuration, self.cluster, self.place, self.greeting) = (configuration, cluster, place, greeting)
+        (self.configuration, self.identity, self.place, self.greeting) = (configuration, identity, place, greeting)
     }
 
     // MARK: Life
@@ -114,6 +115,8 @@ final class RPCClientConnection: ChannelInboundHandler {
                     "what answers at \(place) shows the certificate of user \(user), not of an agent: do not trust this address"
                 )
             )
+        case .success(let peer) where !identity.mayCall(peer):
+            abandon(RPCFailure(.forbidden, "\(place) is \(peer), which serves only its owner: use another agent"))
         case .success(let peer):
             let timeout = context.eventLoop.assumeIsolated().scheduleTask(in: configuration.limits.handshakeTimeout) {
                 [weak self] () -> Void in

@@ -73,11 +73,13 @@ extension RPCLimits {
         if peer.isVisitor {
             (limits.maximumFrameBytes, limits.maximumStreamsPerConnection) = (min(maximumFrameBytes, 256 << 10), 2)
         }
-        guard case .node = peer else { return limits }
+        guard peer.node != nil else { return limits }
         limits.maximumStreamsPerConnection = maximumStreamsPerNodeConnection
+        limits.maximumExchangesPerConnection = maximumExchangesPerNodeConnection
+        // An owned node relays many connections, but may make an agent hold no more than its owner may.
+        guard peer.owner == nil else { return limits }
         limits.maximumRequestBytesInProgress = maximumNodeRequestBytesInProgress
         limits.maximumHeldBytes = maximumNodeHeldBytes
-        limits.maximumExchangesPerConnection = maximumExchangesPerNodeConnection
         return limits
     }
 }

@@ -223,6 +223,10 @@ package final class RPCServer: Sendable {
             let message = "user \(user) has \(limit) connections to this agent, which is the limit; close some"
             queue?.push(.disconnect(RPCFailure(.exhausted, message)))
         }
+        if let owner = certificate?.identity.owner, certificates.count(where: { $0.identity.owner == owner }) > limit {
+            let message = "the nodes of user \(owner) have \(limit) connections to this agent, which is the limit"
+            queue?.push(.disconnect(RPCFailure(.exhausted, message)))
+        }
     }
 
     /// Connections of people who come to log in; anybody can open one, so they must not use up those of users.

@@ -24,13 +24,15 @@ package enum AccessCommand: SubsystemCommand {
     /// Allows the images of a scope, in place of an earlier rule for it.
     case setImageRule(ImageRule, by: UserID, time: Timestamp)
     case removeImageRule(scope: String, by: UserID, time: Timestamp)
+    /// Allows a user to bring nodes, or withdraws that.
+    case setOwnerRule(OwnerRule, isAllowed: Bool, by: UserID, time: Timestamp)
     case setRequestRate(perSecond: Int, by: UserID, time: Timestamp)
     /// Sets how long audit entries and usage records are kept.
     case setRecordRetention(Duration, by: UserID, time: Timestamp)
 
     /// The names in the stored form.
     package enum CodingKeys: String, CodingKey, CaseIterable {
-        case setRecordRetention
+        case setRecordRetention, setOwnerRule
         case setGates, allowPath, withdrawPath, setAccount, setAddress, allowVoters, setScripts, setClaim
         case setImageRule, removeImageRule, setRequestRate
     }
@@ -38,7 +40,7 @@ package enum AccessCommand: SubsystemCommand {
     package var requiredVersion: Int {
         switch self {
         case .setGates(let gates, _, _, _, _): gates.map(\.since).max() ?? 8
-        case .setClaim, .setImageRule, .removeImageRule, .setRequestRate, .setRecordRetention: 10
+        case .setClaim, .setImageRule, .removeImageRule, .setRequestRate, .setRecordRetention, .setOwnerRule: 10
         case .setScripts: 9
         default: 8
         }
@@ -46,7 +48,7 @@ package enum AccessCommand: SubsystemCommand {
 
     package var time: Timestamp? {
         switch self {
-        case .setRecordRetention(_, _, let time): time
+        case .setRecordRetention(_, _, let time), .setOwnerRule(_, _, _, let time): time
         case .setGates(_, _, _, let time, _), .allowPath(_, _, let time), .withdrawPath(_, _, _, let time),
             .setAccount(_, _, _, let time), .setAddress(_, _, _, let time), .allowVoters(_, _, let time),
             .setScripts(_, _, let time), .setClaim(_, _, _, let time), .setImageRule(_, _, let time),

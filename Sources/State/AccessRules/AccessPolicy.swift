@@ -58,6 +58,8 @@ package struct AccessPolicy: Sendable, Codable, Equatable {
 
     /// Sorted by scope; left out of the stored form until there is one.
     var images: [ImageRule]?
+    /// Sorted by user; left out of the stored form until there is one.
+    var owners: [OwnerRule]?
     /// Nil until an administrator sets it.
     private var rate: Int?
 
@@ -95,6 +97,17 @@ package struct AccessPolicy: Sendable, Codable, Equatable {
     /// Whether administrators let a node vote.
     package func mayVote(_ node: NodeID) -> Bool { voters.isEmpty || voters.contains(node) }
 
+    /// What an owned node needs of it to run the jobs of these users.
+    package func restricted(to users: Set<UserID>) -> AccessPolicy {
+        var policy = AccessPolicy()
+        (policy.closedGates, policy.isPrivate, policy.rate) = (closedGates, isPrivate, rate)
+        (policy.scripts, policy.images) = (scripts, images)
+        policy.paths = paths.filter { $0.user.map(users.contains) ?? true }
+        policy.accounts = accounts.filter { users.contains(UserID(rawValue: $0.key)) }
+        policy.owners = owners?.filter { $0.user.map(users.contains) ?? true }
+        return policy
+    }
+
     /// Carries a command out, or refuses it and changes nothing.
     package mutating func apply(_ command: AccessCommand, audit: inout AuditLog) throws(Refusal) -> Acceptance {
         switch command {
@@ -109,6 +122,8 @@ package struct AccessPolicy: Sendable, Codable, Equatable {
             let enforced = AccessGate.allCases.filter { gates.contains($0) ? closed : isClosed($0) }
             closedGates = enforced.filter { $0 != .privacy }
             isPrivate = enforced.contains(.privacy) || startsPrivate == true ? true : nil
+        case .setOwnerRule(let rule, let isAllowed, let by, let time):
+            audit.add(try set(rule, isAllowed: isAllowed), by: by.rawValue, at: time)
         case .setImageRule(let rule, let by, let time):
             audit.add(try set(rule), by: by.rawValue, at: time)
         case .removeImageRule(let scope, let by, let time):

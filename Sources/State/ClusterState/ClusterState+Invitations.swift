@@ -9,7 +9,7 @@ extension Invitation {
     /// The URI name in the certificate of a node or user that it grants.
     package func uri(of name: String) -> String {
         switch grant {
-        case .nodes(let site, _): "spiffe://\(cluster)/site/\(site)/node/\(name)"
+        case .nodes(let site, _), .ownedNodes(let site): "spiffe://\(cluster)/site/\(site)/node/\(name)"
         case .user(let user, _): uri(ofUser: user)
         }
     }
@@ -58,7 +58,9 @@ extension ClusterState {
 
     mutating func accept(_ command: InvitationCommand) throws(Refusal) -> Acceptance {
         switch command {
-        case .createInvitation(let invitation): try invitations.add(invitation, audit: &auditLog)
+        case .createInvitation(let invitation):
+            if case .ownedNodes = invitation.grant, let refusal = refusal(ofOwner: invitation.by) { throw refusal }
+            try invitations.add(invitation, audit: &auditLog)
         case .redeemInvitation(let id, let use): try redeem(id, use)
         case .revokeInvitation(let id, let user, let time):
             try invitations.revoke(id, by: user, at: time, audit: &auditLog)
@@ -81,6 +83,11 @@ extension ClusterState {
         guard condition != .expired else { throw refusal("expired at \(invitation.expires)") }
         switch invitation.grant {
         case .nodes: try requireFree(NodeID(rawValue: use.name), for: use.key)
+        case .ownedNodes:
+            let name = NodeID(rawValue: use.name)
+            guard name.owner == invitation.by else { throw refusal("is for nodes called \(invitation.by)--NAME") }
+            if let refusal = self.refusal(ofOwner: invitation.by) { throw refusal }
+            try requireFree(name, for: use.key)
         case .user(let name, _): guard use.name == name.rawValue else { throw refusal("is for user \(name)") }
         }
         invitations.record(use, of: id, audit: &auditLog)
@@ -103,8 +110,9 @@ extension ClusterState {
         // A machine that has its certificate is no node until its agent starts.
         let left = record?.since ?? .epoch
         let holder = invitations.all.first { other in
-            guard case .nodes = other.grant, !other.isRevoked else { return false }
-            return other.uses.contains { $0.name == name.rawValue && $0.key != key && $0.time >= left }
+            if case .user = other.grant { return false }
+            return !other.isRevoked
+                && other.uses.contains { $0.name == name.rawValue && $0.key != key && $0.time >= left }
         }
         guard let holder else { return }
         throw Refusal(

@@ -67,9 +67,9 @@ extension ClusterState {
 
     var networkContext: NetworkContext {
         var cluster = NetworkContext()
-        cluster.sites = knownSites
+        cluster.sites = Set(members.lazy.filter { $0.state != .left }.map(\.site))
         cluster.jobs = jobs(in: .addressed).compactMap { job in job.routedAddress.map { ($0, job.specification.name) } }
-        for record in nodes where record.state != .left {
+        for record in members where record.state != .left {
             let host = record.address[..<(record.address.lastIndex(of: ":") ?? record.address.endIndex)]
             let reported = network.attachment(of: record.node)?.report.underlay
             if let address = reported ?? IPAddress(String(host.filter { !"[]".contains($0) })) {

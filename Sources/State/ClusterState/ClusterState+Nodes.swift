@@ -5,6 +5,9 @@ extension ClusterState {
     /// Every node that is known, also those lost and left, by name.
     package var nodes: [NodeRecord] { nodeTable.all }
 
+    /// The nodes without an owner, which have the whole state and may serve every user, by name.
+    package var members: [NodeRecord] { nodeTable.members }
+
     /// Whether no second node is known, not even one that is lost or has left.
     package var isSingleNode: Bool { nodes.count <= 1 }
 
@@ -46,10 +49,11 @@ extension ClusterState {
         {
             return Acceptance()
         }
-        var registration = registration
+        var registration = try admitted(registration)
         registration.network = registration.network ?? network.offer(of: node)
         let wasLost = nodeTable[node]?.state == .lost
-        let isFurtherSite = !nodes.isEmpty && !nodes.contains { $0.site == registration.site }
+        let isFurtherSite =
+            !nodes.isEmpty && registration.owner == nil && !members.contains { $0.site == registration.site }
         let isOlderNewcomer = !nodes.isEmpty && nodeTable[node] == nil && registration.speaks < AccessGate.privacy.since
         guard try nodeTable.register(registration, version: version, audit: &auditLog) else { return Acceptance() }
         // Only possible before the first private job, which raises the version.

@@ -4,7 +4,12 @@ package import JobModel
 extension ClusterState {
     /// The agents that administrators chose for a class, as far as they are there and have its provider.
     package func agents(for settings: ClassSettings) -> [NodeID] {
-        settings.via.filter { node($0).map { $0.state == .active && $0.has(provider: settings.provider) } ?? false }
+        settings.via.filter { name in
+            guard let record = node(name), record.owner == nil || record.owner?.user == settings.owner else {
+                return false
+            }
+            return record.state == .active && record.has(provider: settings.provider)
+        }
     }
 
     /// The agents that can sign for a new machine, those of its site first; machines themselves are not asked.
@@ -12,7 +17,7 @@ extension ClusterState {
 
     /// The agents that have an issuer, those of a site first.
     package func issuers(near site: SiteID) -> [NodeID] {
-        let all = nodes.filter { $0.state == .active && $0.isIssuer && $0.machineRank == nil }
+        let all = members.filter { $0.state == .active && $0.isIssuer && $0.machineRank == nil }
         return (all.filter { $0.site == site } + all.filter { $0.site != site }).map(\.node)
     }
 
@@ -23,7 +28,7 @@ extension ClusterState {
 
     /// The addresses of up to five agents of a site, gateways first.
     package func seeds(at site: SiteID) -> [String] {
-        let all = nodes.filter { $0.state == .active && $0.site == site && $0.machineRank == nil }
+        let all = members.filter { $0.state == .active && $0.site == site && $0.machineRank == nil }
         return (all.filter { $0.role == .gateway } + all.filter { $0.role != .gateway }).prefix(5).map(\.address)
     }
 
@@ -39,7 +44,7 @@ extension ClusterState {
             return nil
         } else if issuers(for: settings).isEmpty {
             why = "no agent can issue their certificates. Give one `identity.issuer`, from `godwit ca intermediate`"
-        } else if seeds(for: settings).isEmpty {
+        } else if settings.owner == nil, seeds(for: settings).isEmpty {
             why = "site \(settings.site) has no node to join at. Start its gateway, or name one with --join"
         } else {
             return nil

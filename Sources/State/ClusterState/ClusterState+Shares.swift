@@ -32,12 +32,14 @@ extension ClusterState {
         let ofClass = settings.map { $0.labels + [.init(key: MachineTable.classLabel, value: $0.name)] } ?? []
         let given = shares.labels(of: node) + ofClass
         let all = given + (nodeTable[node]?.labels ?? [])
-        return nodeTable.bind(
+        let hasNewOwner = (nodeTable[node]?.owner?.user ?? supposed?.owner).map { nodeTable.bind(node, to: owner($0)) }
+        let isNews = nodeTable.bind(
             node,
             labels: given,
             queues: shares.queues.filter { $0.isServed(by: all) }.map(\.name),
             rank: settings.map { machines.rank(of: node, in: $0) }
         )
+        return isNews || hasNewOwner == true
     }
 
     private func requireUnused(_ noun: String, _ name: some Identifier, by uses: (JobRecord) -> Bool) throws(Refusal) {

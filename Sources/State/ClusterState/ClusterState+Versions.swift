@@ -24,7 +24,7 @@ extension ClusterState {
     package var versionToRegister: Int { isSingleNode ? max(version, StateVersion.previous) : Self.newestVersion }
 
     func upgradeNeeded(to needed: Int) -> Refusal {
-        let older = nodes.filter { $0.state.isLive && $0.speaks < needed }
+        let older = members.filter { $0.state.isLive && $0.speaks < needed }
         let some = older.prefix(5).map { "\($0.node) (\($0.version))" }.joined(separator: ", ")
         let whom =
             switch older.count {
@@ -42,7 +42,7 @@ extension ClusterState {
 
     /// The least that all live nodes know, unless it was more before.
     mutating func raiseVersion() {
-        let spoken = nodeTable.all.lazy.filter(\.state.isLive).map(\.speaks).min() ?? version
+        let spoken = members.lazy.filter(\.state.isLive).map(\.speaks).min() ?? version
         version = max(version, spoken)
     }
 

@@ -1,4 +1,4 @@
-import JobModel
+package import JobModel
 import StateCore
 
 // How ended jobs leave the state: for the agents' archives, or for good.
@@ -8,6 +8,13 @@ extension JobTable {
 
     /// How many more ended jobs the state has than it is to keep.
     package var surplusJobCount: Int { max(0, count(of: .leaving) - limits.endedJobs) + count(of: .leavingTasks) }
+
+    /// Stores and removes records as they are, in a table that follows another one instead of applying commands.
+    package mutating func follow(_ changed: [JobRecord], removing removed: [JobID], limits: StateLimits) {
+        for id in removed { records[id] = nil }
+        for record in changed { records[record.id] = record }
+        self.limits = limits
+    }
 
     /// Puts these records in the place of all others.
     package mutating func replaceJobs(by jobs: [JobRecord]) { records = JobTable(jobs).records }

@@ -34,7 +34,7 @@ package struct JobContext: Sendable {
 
 /// All jobs, and the count of the decisions about them.
 package struct JobTable: Sendable, Equatable {
-    package private(set) var limits: StateLimits
+    package internal(set) var limits: StateLimits
     /// What the jobs of each account hold, and have held.
     package var usage = UsageLedger()
     /// The run numbers that output destinations have had.

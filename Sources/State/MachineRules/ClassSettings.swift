@@ -5,6 +5,8 @@ import StateCore
 package struct ClassSettings: Sendable, Codable, Equatable {
     /// A DNS label; its machines are `NAME-1`, `NAME-2`, and so on, unless it has ``nodes``.
     package let name: String
+    /// The user whose owned nodes its machines are; nil when they are members of the cluster.
+    package var owner: UserID?
     /// As the agents of ``via`` call it.
     package var provider = ""
     /// The agents that may call the provider, sorted.
@@ -90,6 +92,9 @@ package struct ClassSettings: Sendable, Codable, Equatable {
             guard holds else { throw Refusal(.invalid, "Class '\(name.prefix(70))' cannot be set: \(remedy).") }
         }
         try require(isLabel(name) && name.count <= 50, "name it with up to 50 of a-z, 0-9 and -")
+        if let owner {
+            try require(machine(0).owner == owner && nodes.isEmpty, "name it \(owner)--NAME, and give no --nodes")
+        }
         try require(isLabel(provider), "say which provider has its machines, with --provider")
         try require(isLabel(site.rawValue), "write --site as the certificates of that site have it")
         try require((1...16).contains(via.count), "name 1 to 16 agents with --via")

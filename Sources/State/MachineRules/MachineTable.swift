@@ -36,6 +36,16 @@ package struct MachineTable: Sendable, Codable, Equatable {
         return place < all.count && all[place].name == name ? all[place] : nil
     }
 
+    /// The classes and machines of one owner.
+    package func restricted(to user: UserID) -> MachineTable {
+        var table = MachineTable()
+        (table.owner, table.cluster, table.classes) = (owner, cluster, classes.filter { $0.owner == user })
+        let names = Set(table.classes.map(\.name))
+        table.histories = histories.filter { names.contains($0.key) }
+        table.all = names.isEmpty ? [] : all.filter { names.contains($0.className) }
+        return table
+    }
+
     /// The class of a name.
     package func settings(_ name: String) -> ClassSettings? { classes.first { $0.name == name } }
 

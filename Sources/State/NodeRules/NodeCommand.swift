@@ -29,6 +29,7 @@ package enum NodeCommand: SubsystemCommand {
     package var requiredVersion: Int {
         switch self {
         case .renameNode: 10
+        case .registerNode(let registration) where registration.owner != nil: 10
         case .registerNode(let registration) where registration.gpus != nil: 9
         case .registerNode(let registration) where registration.platform != nil: 6
         case .registerNode(let registration) where registration.network != nil: 5
@@ -62,6 +63,8 @@ package struct NodeRegistration: Sendable, Codable, Equatable {
     package var member: UInt64
     package var site: SiteID
     package var role: NodeRole
+    /// Nil for a member of the cluster; version 10.
+    package var owner: NodeOwner?
     /// `host:port`, at most 300 characters.
     package var address: String
     /// vCPUs that jobs may use.

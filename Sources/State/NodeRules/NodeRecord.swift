@@ -22,7 +22,9 @@ package struct NodeRecord: Sendable, Codable, Equatable {
     package internal(set) var member: UInt64
     package internal(set) var site: SiteID
     package internal(set) var role: NodeRole
-    /// Where other agents reach it, as `host:port`.
+    /// Nil for a member of the cluster; version 10.
+    package internal(set) var owner: NodeOwner?
+    /// Where other agents reach it, as `host:port`; of an owned node see ``uplink``.
     package internal(set) var address: String
     /// vCPUs that jobs may use.
     package internal(set) var vcpus: VCPUCount
@@ -66,6 +68,7 @@ package struct NodeRecord: Sendable, Codable, Equatable {
         member = registration.member
         site = registration.site
         role = registration.role
+        owner = registration.owner
         address = registration.address
         vcpus = registration.vcpus
         memory = registration.memory

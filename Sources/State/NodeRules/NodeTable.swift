@@ -32,6 +32,9 @@ package struct NodeTable: Sendable, Equatable {
         }
     }
 
+    /// The nodes without an owner, by name.
+    package var members: [NodeRecord] { all.contains { $0.owner != nil } ? all.filter { $0.owner == nil } : all }
+
     /// Where a node's record is or would be.
     private func place(of node: NodeID) -> Int { all.firstSortedIndex { $0.node >= node } }
 
@@ -59,6 +62,9 @@ extension NodeTable {
         var registration = registration
         registration.labels.sort { $0.key < $1.key }
         let known = self[node]
+        if let known, known.state != .left, known.owner?.user != registration.owner?.user {
+            throw Refusal(.conflict, "The name \(node) belongs to another node. Choose another name.")
+        }
         if let known, known.state.isLive, known.member != registration.member {
             throw Refusal(
                 .conflict,
@@ -140,7 +146,9 @@ extension NodeTable {
             case (nil, _), (.left, _): "Node \(record.node) joined the cluster (\(place))."
             case (.lost, _): "Node \(record.node) came back (\(place))."
             case (.joining, .active): "Node \(record.node) is ready."
-            default: known?.address == record.address ? nil : "Node \(record.node) moved to \(record.address)."
+            default:
+                known?.address == record.address || record.owner != nil
+                    ? nil : "Node \(record.node) moved to \(record.address)."
             }
         if let what {
             audit.add(what, reason: Reason(.nodeRegistered, node: record.node), by: "node:\(record.node)", at: time)
@@ -212,6 +220,11 @@ extension NodeTable {
             ($0.givenLabels, $0.queues) = (labels.isEmpty ? nil : labels, queues.isEmpty ? nil : queues)
         }
         return isNews ?? false
+    }
+
+    /// Says whose jobs an owned node takes; says whether that is news.
+    package mutating func bind(_ node: NodeID, to owner: NodeOwner) -> Bool {
+        (try? change(node) { $0.owner = owner }) ?? false
     }
 
     /// Gives a node another number in the Raft group, for a history that begins anew.

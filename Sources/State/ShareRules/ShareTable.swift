@@ -21,6 +21,16 @@ package struct ShareTable: Sendable, Codable, Equatable {
         return place < accounts.count && accounts[place].name == name ? accounts[place] : nil
     }
 
+    /// The accounts of an owner of nodes, and the queues.
+    package func restricted(to owner: NodeOwner) -> ShareTable {
+        var table = ShareTable()
+        table.accounts = accounts.filter {
+            $0.hasMember(owner.user) || $0.name == owner.account || $0.name == ShareAccount.standard
+        }
+        table.queues = queues
+        return table
+    }
+
     /// What holds for an account, set or not.
     package func rules(of name: AccountID) -> ShareAccount {
         var rules = account(name) ?? account(ShareAccount.standard) ?? ShareAccount(name: name)

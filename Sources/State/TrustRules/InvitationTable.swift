@@ -31,6 +31,8 @@ package struct Invitation: Sendable, Codable, Equatable {
     package enum Grant: Sendable, Codable, Equatable {
         /// Each machine chooses its own name.
         case nodes(site: SiteID, role: NodeRole)
+        /// Nodes that belong to the user who invites them.
+        case ownedNodes(site: SiteID)
         /// `role` is `read`, `submit` or `admin`.
         case user(name: UserID, role: String)
     }
@@ -92,6 +94,8 @@ package struct Invitation: Sendable, Codable, Equatable {
 package struct InvitationTable: Sendable, Codable, Equatable {
     /// Invitations that are stored at once, and uses of one.
     package static let limit = 1024
+    /// The same for one user's invitations of owned nodes.
+    package static let ownedLimit = 32
     /// The longest that an invitation is valid.
     package static let lifetimeLimit = Duration.seconds(30 * 86_400)
     /// How long an expired invitation is kept, so that its holder is told why it fails and can repeat a request.
@@ -116,6 +120,15 @@ package struct InvitationTable: Sendable, Codable, Equatable {
         }
         var kept = self
         kept.prune(at: invitation.created)
+        if case .ownedNodes = invitation.grant,
+            kept.all.count >= Self.limit / 2 || kept.all.count(where: { $0.by == invitation.by }) >= Self.ownedLimit
+        {
+            throw Refusal(
+                .exhausted,
+                "A user has at most \(Self.ownedLimit) invitations and the cluster \(Self.limit / 2), each until a day "
+                    + "after it expires. Use one of those, or wait."
+            )
+        }
         guard kept.all.count < Self.limit else {
             throw Refusal(
                 .exhausted,
@@ -148,6 +161,10 @@ package struct InvitationTable: Sendable, Codable, Equatable {
             try require(isLabel(site.rawValue), "The name of a site has \(form)")
             try require((1...limit).contains(invitation.useLimit), "An invitation has 1 to \(limit) uses.")
             return "\(invitation.useLimit) \(role.rawValue)\(invitation.useLimit == 1 ? "" : "s") at site \(site)"
+        case .ownedNodes(let site):
+            try require(isLabel(site.rawValue), "The name of a site has \(form)")
+            try require((1...ownedLimit).contains(invitation.useLimit), "An invitation has 1 to \(ownedLimit) uses.")
+            return "\(invitation.useLimit) owned node\(invitation.useLimit == 1 ? "" : "s") at site \(site)"
         case .user(let name, let role):
             try require(isLabel(name.rawValue), "The name of a user has \(form)")
             try require(invitation.useLimit == 1, "The invitation of a user has one use.")

@@ -11,6 +11,21 @@ package struct TrustRecords: Sendable, Codable, Equatable {
 
     /// Has no name and no secret.
     package init() {}
+
+    /// Without the keyring, the revocations of other users, and who revoked what for which reason.
+    package func restricted(to user: UserID) -> TrustRecords {
+        var records = TrustRecords()
+        (records.clusterID, records.authorities) = (clusterID, authorities)
+        for revocation in revocations.all {
+            if case .identity(let uri) = revocation.subject, uri.split(separator: "/").dropLast().last == "user",
+                !uri.hasSuffix("/\(user)")
+            {
+                continue
+            }
+            records.revocations.set(Revocation(revocation.subject, by: user, time: revocation.time, reason: ""))
+        }
+        return records
+    }
 }
 
 /// Revocations in the order in which they came, each subject once; its stored form is the plain list.

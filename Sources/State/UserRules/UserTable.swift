@@ -32,6 +32,13 @@ package struct UserTable: Sendable, Codable, Equatable {
         set { records[user.rawValue] = newValue }
     }
 
+    /// The keys of one user, by which that user's own agent knows them.
+    package func restricted(to user: UserID) -> UserTable {
+        var table = UserTable()
+        (table[user], table.keys) = (self[user], keys.filter { $0.value.user == user })
+        return table
+    }
+
     /// The provider with an issuer; nil when there is none.
     package func provider(issuer: String) -> LoginProvider? { providers.first { $0.issuer == issuer } }
 

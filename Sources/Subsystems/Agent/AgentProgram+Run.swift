@@ -26,12 +26,15 @@ extension AgentProgram {
     package static func run(configurationPath: String, settings: [String] = []) async throws {
         let (configuration, first) = try readIdentity(configurationPath: configurationPath, settings: settings)
         let bundle = try await enrol(first, configuration)
-        guard case .node(let cluster, let site, let node, let role) = bundle.identity else {
+        guard let node = bundle.identity.node, let site = bundle.identity.place?.site else {
             throw Failure(
                 "\(configuration.identity.bundle) is the certificate of \(bundle.identity), and an agent needs one of a node; make it "
                     + "with `godwit ca issue --node NAME --site SITE --role worker`",
                 exitCode: 78
             )
+        }
+        guard bundle.identity.owner == nil || !configuration.cluster.join.isEmpty else {
+            throw Failure("an owned node needs an agent to dial: set cluster.join, or give --join", exitCode: 78)
         }
         let mark = DepartureMark(folder: configuration.folders.state)
         if let objection = mark.objection { throw Failure(objection, exitCode: 78) }
@@ -57,15 +60,16 @@ extension AgentProgram {
                 metadata: ["capability": "\(report.name)", "cost": "\(report.cost)", "remedy": "\(report.remedy)"]
             )
         }
-        let facts = OwnNode(
-            cluster: cluster,
+        var facts = OwnNode(
+            cluster: bundle.identity.cluster,
             site: site,
             node: node,
-            role: role,
+            role: NodeRole(rawValue: bundle.identity.organizationalUnit) ?? .worker,
             kernel: Machine.kernelRelease,
             capabilities: reports,
             startedAt: .now
         )
+        facts.owner = bundle.identity.owner
         let inventory = GPUInventory()
         let monitor = await ResourceMonitor(inventory: inventory)
         let devices = await monitor.reading.devices.filter { $0.problem == nil }

@@ -94,17 +94,29 @@ extension AgentProgram {
         do { token = try InvitationToken.read(argument: argument, file: file) } catch {
             throw Failure("\(error)", exitCode: 64)
         }
-        guard case .node(let site, let role) = token.holder else {
-            throw Failure("this token is for a user: run `godwit join` with it", exitCode: 64)
-        }
+        let (site, role, owner): (SiteID, NodeRole, UserID?) =
+            switch token.holder {
+            case .node(let site, let role): (site, role, nil)
+            case .ownedNode(let site, let owner): (site, .worker, owner)
+            case .user: throw Failure("this token is for a user: run `godwit join` with it", exitCode: 64)
+            }
+        var options = options
+        if let owner { options.name = (options.name ?? Machine.nodeName).map { NodeID($0, ownedBy: owner).rawValue } }
         let setup = try NodeSetup(options, cluster: token.cluster, role: role) { _ in
             ["cluster.join=" + token.addresses.joined(separator: ",")]
         }
-        let identity = PeerIdentity.node(cluster: token.cluster, site: site, node: setup.node, role: role)
+        guard owner == nil || setup.node.owner == owner else {
+            throw Failure("give a --name that does not contain --", exitCode: 64)
+        }
+        let identity: PeerIdentity =
+            owner == nil
+            ? .node(cluster: token.cluster, site: site, node: setup.node, role: role)
+            : .owned(cluster: token.cluster, site: site, node: setup.node)
         let enrolment = try Enrolment(token, for: identity, file: setup.configuration.identity.bundle)
         _ = try await setup.withFolders { try await run(enrolment, setup.configuration, store: setup.write) }
+        let kind = owner.map { "\($0)'s own node in" } ?? "a \(role.rawValue) of"
         write(
-            "Node \(setup.node) has its certificate as a \(role.rawValue) of cluster \(token.cluster), at site \(site).\n"
+            "Node \(setup.node) has its certificate as \(kind) cluster \(token.cluster), at site \(site).\n"
         )
         try await setup.finish()
     }

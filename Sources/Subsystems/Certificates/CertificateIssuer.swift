@@ -47,7 +47,7 @@ package struct CertificateIssuer: Sendable {
         from identity: PeerIdentity,
         _ certificate: CertificateSummary?
     ) async throws -> [UInt8] {
-        guard let certificate, case .node(_, _, let asking, _) = identity else {
+        guard let certificate, let asking = identity.node else {
             throw RPCFailure(
                 .forbidden,
                 "a certificate is renewed over a connection that shows the old one, and for nodes only"
@@ -108,7 +108,7 @@ package struct CertificateIssuer: Sendable {
         isRevoked: Bool,
         now: Timestamp
     ) -> String? {
-        guard case .node(_, let site, let node, let role) = identity, certificate.identity == identity else {
+        guard let node = identity.node, let site = identity.place?.site, certificate.identity == identity else {
             return "\(identity) is no node that shows its own certificate"
         }
         if isRevoked { return "the certificate of node \(node) was revoked" }
@@ -120,9 +120,12 @@ package struct CertificateIssuer: Sendable {
         }
         guard let record else { return isSelf ? nil : "node \(node) is not of this cluster yet" }
         guard record.state.isLive else { return "node \(node) is \(record.state.rawValue)" }
-        guard record.site == site, record.role == role else {
+        let (known, role) = (
+            record.owner == nil ? record.role.rawValue : PeerIdentity.ownedUnit, identity.organizationalUnit
+        )
+        guard record.site == site, known == role else {
             return
-                "node \(node) is known as \(record.role.rawValue) of site \(record.site), and its certificate says \(role.rawValue) of site \(site)"
+                "node \(node) is known as \(known) of site \(record.site), and its certificate says \(role) of site \(site)"
         }
         return nil
     }

@@ -93,6 +93,7 @@ extension Certifier {
         guard let record = state.machines[name], let settings = state.machines.settings(of: name) else {
             throw RPCFailure(.conflict, "no class has machine \(name)")
         }
+        if let refusal = settings.owner.flatMap(state.refusal(ofOwner:)) { throw refusal }
         let identity = identity(record, settings, isNewcomer: order.isNewcomer)
         return Grant(
             identity: identity,
@@ -129,13 +130,19 @@ extension ClusterState {
 
 extension Invitation.Grant {
     /// The site of nodes; nil for a user.
-    var site: SiteID? { if case .nodes(let site, _) = self { site } else { nil } }
+    var site: SiteID? {
+        switch self {
+        case .nodes(let site, _), .ownedNodes(let site): site
+        case .user: nil
+        }
+    }
 
     /// Whom a certificate names; `name` counts for nodes only.
     func identity(named name: String, in cluster: ClusterID) throws -> PeerIdentity {
         switch self {
         case .nodes(let site, let role):
             return .node(cluster: cluster, site: site, node: NodeID(rawValue: name), role: role)
+        case .ownedNodes(let site): return .owned(cluster: cluster, site: site, node: NodeID(rawValue: name))
         case .user(let user, let role):
             guard let right = UserRight(rawValue: role) else {
                 throw RPCFailure(.invalid, "the role of a user is read, submit or admin")

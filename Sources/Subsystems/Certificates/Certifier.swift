@@ -91,7 +91,7 @@ package struct Certifier: Sendable {
             }
             (order.invitation, order.machine) = (id.rawValue, use.name)
             return try await ask(order, near: invitation.grant.site)
-        case .node, .user: throw RPCFailure(.forbidden, "\(call.peer) has a certificate already")
+        case .node, .owned, .user: throw RPCFailure(.forbidden, "\(call.peer) has a certificate already")
         }
     }
 
@@ -122,8 +122,11 @@ package struct Certifier: Sendable {
     }
 
     func identity(_ record: MachineRecord, _ settings: ClassSettings, isNewcomer: Bool) -> PeerIdentity {
-        isNewcomer
-            ? .newcomer(cluster: facts.cluster, site: settings.site, node: record.name, token: record.token)
+        if isNewcomer {
+            return .newcomer(cluster: facts.cluster, site: settings.site, node: record.name, token: record.token)
+        }
+        return settings.owner != nil
+            ? .owned(cluster: facts.cluster, site: settings.site, node: record.name)
             : .node(cluster: facts.cluster, site: settings.site, node: record.name, role: .worker)
     }
 }

@@ -8,20 +8,21 @@ import SwiftProtobuf
 import TLS
 import Transport
 
-/// Creates, lists and revokes invitations for administrators.
+/// Creates, lists and revokes invitations: an administrator all, another user those of their own nodes.
 struct InvitationHandler: Sendable {
     let certifier: Certifier
     private var replica: Replica { certifier.replica }
 
     func create(_ request: WireInviteRequest, _ call: RPCCall) async throws -> WireInviteReply {
         let id = InvitationID(keyHash: request.keyHash)
+        if !request.user.isEmpty || request.role != PeerIdentity.ownedUnit { try call.require(.admin) }
         // A repeated request finds its invitation, also on another leader.
         if await replica.state.invitations[id]?.keyHash != request.keyHash {
             let invitation = try await checked(request, by: UserID(rawValue: call.peer.commonName))
             try await certifier.commitIfNew(.invitation(.createInvitation(invitation))) { $0.invitations[id] != nil }
         }
         let state = await replica.state
-        guard let invitation = state.invitations[id] else {
+        guard let invitation = state.invitations[id], invitation.isShown(to: call.peer) else {
             throw RPCFailure(.unavailable, "the invitation was not stored; try again")
         }
         return .with { reply in
@@ -60,16 +61,20 @@ struct InvitationHandler: Sendable {
 
     private func grant(of request: WireInviteRequest) throws -> Invitation.Grant {
         guard request.user.isEmpty else { return .user(name: UserID(rawValue: request.user), role: request.role) }
+        let site = request.site.isEmpty ? certifier.facts.site : SiteID(rawValue: request.site)
+        if request.role == PeerIdentity.ownedUnit { return .ownedNodes(site: site) }
         guard let role = NodeRole(rawValue: request.role) else {
             throw RPCFailure(.invalid, "the role of a node is worker or gateway")
         }
-        return .nodes(site: request.site.isEmpty ? certifier.facts.site : SiteID(rawValue: request.site), role: role)
+        return .nodes(site: site, role: role)
     }
 
     /// Finds an issuer that can sign for an invitation, and returns the fingerprint of its root CA.
     private func authority(for invitation: Invitation) async throws -> String {
         // The ID stands in for the name of a node, which is not known yet.
-        let identity = try invitation.grant.identity(named: invitation.id.rawValue, in: invitation.cluster)
+        let name = invitation.id.rawValue
+        let isOwned = if case .ownedNodes = invitation.grant { true } else { false }
+        let identity = try invitation.grant.identity(named: isOwned ? "owner--\(name)" : name, in: invitation.cluster)
         let probe = WireCertifyRequest.with {
             ($0.probeIdentity, $0.probeUnit) = (identity.uri, identity.organizationalUnit)
         }
@@ -89,11 +94,16 @@ struct InvitationHandler: Sendable {
 
     func list(_ request: WireInvitationListRequest, _ call: RPCCall) async throws -> WireInvitationListReply {
         let state = await replica.state
-        return .with { $0.invitations = state.invitations.all.map { wire($0, state) } }
+        return .with {
+            $0.invitations = state.invitations.all.filter { $0.isShown(to: call.peer) }.map { wire($0, state) }
+        }
     }
 
     func revoke(_ request: WireInvitationRevokeRequest, _ call: RPCCall) async throws -> WireInvitationListReply {
         let (id, user) = (InvitationID(rawValue: request.id), UserID(rawValue: call.peer.commonName))
+        if await replica.state.invitations[id]?.isShown(to: call.peer) == false {
+            throw RPCFailure(.notFound, "you have no invitation with this ID; `godwit invite list` shows yours")
+        }
         try await certifier.commitIfNew(.invitation(.revokeInvitation(id: id, by: user, time: certifier.now()))) {
             $0.invitations[id]?.isRevoked == true
         }
@@ -105,6 +115,7 @@ struct InvitationHandler: Sendable {
         .with { wire in
             switch invitation.grant {
             case .nodes(let site, let role): (wire.site, wire.role) = (site.rawValue, role.rawValue)
+            case .ownedNodes(let site): (wire.site, wire.role) = (site.rawValue, PeerIdentity.ownedUnit)
             case .user(let name, let role): (wire.user, wire.role) = (name.rawValue, role)
             }
             (wire.id, wire.createdBy) = (invitation.id.rawValue, invitation.by.rawValue)
@@ -114,5 +125,12 @@ struct InvitationHandler: Sendable {
                 invitation.created.seconds, invitation.expires.seconds
             )
         }
+    }
+}
+
+extension Invitation {
+    fileprivate func isShown(to caller: PeerIdentity) -> Bool {
+        guard case .ownedNodes = grant, by.rawValue == caller.commonName else { return caller.right == .admin }
+        return true
     }
 }

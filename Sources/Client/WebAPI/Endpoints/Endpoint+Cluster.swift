@@ -230,6 +230,10 @@ extension Endpoint {
             Endpoint(.DELETE, "/access/images", .accessImage, "Remove a rule for images", fields: ["scope"]) {
                 $0.remove = true
             },
+            Endpoint(.POST, "/access/owners", .accessOwner, "Allow a user to bring nodes", fields: ["rule"]),
+            Endpoint(.DELETE, "/access/owners", .accessOwner, "Remove a rule for owners", fields: ["user"]) {
+                $0.remove = true
+            },
             Endpoint(.PUT, "/access/rate", .accessRate, "Limit the requests of each user"),
             Endpoint(.PUT, "/access/voters", .accessVoters, "Set which nodes may vote"),
             Endpoint(.PATCH, "/access/scripts", .accessScripts, "Set where scripts run"),

@@ -25,6 +25,8 @@ struct Roster: Sendable {
         var network: [String?]?
         /// Where a checkpoint can go is a matter of its own for each.
         var checkpoint: [String]?
+        /// The owners whose nodes may have it.
+        var owners: [UserID]
         var avoided: [NodeID]
         var isMirrored: Bool
     }
@@ -45,6 +47,8 @@ struct Roster: Sendable {
     private var partNumbers: [Part: Int] = [:]
     private var pools: [Wish: (number: Int, job: PlacementCandidate)] = [:]
     private var shares = ShareTable()
+    /// Those of the owned nodes, by name.
+    private(set) var owners: [NodeOwner] = []
 
     /// Behind a reference, because a candidate is large.
     private final class Guest: Sendable {
@@ -61,6 +65,7 @@ struct Roster: Sendable {
     ) {
         (records, self.suspects, self.shares) = (nodes, suspects, shares)
         self.shares.prune(at: now)
+        owners = Self.owners(among: nodes)
         (present, line.capacity) = ([], Room())
         mostVCPUs = max(0.01, nodes.map(\.vcpus.rawValue).max() ?? 1)
         // A line that packs fills its nodes in the order of their numbers.
@@ -77,7 +82,8 @@ struct Roster: Sendable {
             present.append(number)
             var all = Room(record.amounts)
             all.jobs = Int64(record.containerLimit)
-            if record.state.isLive { line.capacity += all }
+            // Fair shares are parts of what is there for all.
+            if record.state.isLive, record.owner == nil { line.capacity += all }
             setParts(of: number, all, line: &line, now: now)
         }
         if !machines.isEmpty { present.sort { [views] in views[$0].record.node < views[$1].record.node } }
@@ -110,6 +116,11 @@ struct Roster: Sendable {
         }
     }
 
+    /// Those of some nodes, by name.
+    static func owners(among nodes: [NodeRecord]) -> [NodeOwner] {
+        Set(nodes.compactMap(\.owner)).sorted { $0.user < $1.user }
+    }
+
     // MARK: Pools
 
     mutating func pool(of record: JobRecord, avoiding nodes: [NodeID], line: inout Line, now: Timestamp) -> Int {
@@ -133,6 +144,7 @@ struct Roster: Sendable {
                     [$0.text, record.address?.description, record.specification.isIsolated ? "isolated" : nil]
                 } : nil,
             checkpoint: entry.map { ["\(record.id) \($0.generation)"] + $0.holders.map(\.rawValue) },
+            owners: owners.filter { $0.admits(record.specification, of: record.submitter) }.map(\.user),
             avoided: nodes,
             isMirrored: record.specification.isMirrored
         )
@@ -142,7 +154,7 @@ struct Roster: Sendable {
         let job =
             waits
             ? PlacementCandidate(record, now: now)
-            : PlacementCandidate(id: record.id, specification: specification, now: now)
+            : PlacementCandidate(id: record.id, specification: specification, submitter: record.submitter, now: now)
         let number = pools.count
         pools[wish] = (number, job)
         line.setPool(number, nodes: members(wish, job))

@@ -52,7 +52,9 @@ package struct Scheduler: Sendable {
     ///   - suspects: nodes that gossip suspects or that the leader does not hear from.
     ///   - moment: the present.
     package mutating func look(at new: ClusterState, suspects: Set<NodeID> = [], now moment: Timestamp) {
-        let isAnew = new.shares != state.shares || moment >= validUntil || line.isCluttered
+        // The pools of jobs that wait depend on whose nodes there are.
+        let hasNewOwners = new.nodes != roster.records && Roster.owners(among: new.nodes) != roster.owners
+        let isAnew = hasNewOwners || new.shares != state.shares || moment >= validUntil || line.isCluttered
         if isAnew {
             self = Scheduler()
             let moments = new.shares.reservations.flatMap { [$0.start - ReservationPlan.horizon, $0.end] }
@@ -149,7 +151,7 @@ package struct Scheduler: Sendable {
         guard job.state == .queued else { return job.state.mayHaveContainer ? job.occupiedNodes : [] }
         guard let node = job.assignedNode, !roster.suspects.contains(node), let record = state.node(node),
             record.acceptsAssignments, !UnschedulableReason.isRefused(job.specification, by: record),
-            !UnschedulableReason.isDiskFull(record),
+            !UnschedulableReason.isDiskFull(record), record.admits(job),
             job.resumption == nil || PlacementCandidate(job, now: now).platformObstacle(on: record) == nil
         else { return [] }
         return [node]

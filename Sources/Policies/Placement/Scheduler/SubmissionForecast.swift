@@ -42,7 +42,7 @@ package struct SubmissionForecast: Sendable {
             // Whether a machine comes in time for a deadline is decided next.
             wait(because: reason, mayPass: prospect.later != nil || job.objective == nil && reason.expectsMachine)
         }
-        if admission.verdict == .infeasible { addMachine(for: job, in: state, suspects: suspects, now: now) }
+        if admission.verdict == .infeasible { addMachine(for: job, of: user, in: state, suspects: suspects, now: now) }
         guard admission.verdict.isPromise, !state.promisedArrays(at: now).isEmpty else { return }
         var after = state
         let id = JobID(rawValue: "candidate")
@@ -56,13 +56,19 @@ package struct SubmissionForecast: Sendable {
 
     private mutating func addMachine(
         for job: JobSpecification,
+        of user: UserID,
         in state: ClusterState,
         suspects: Set<NodeID>,
         now: Timestamp
     ) {
         guard prospect.start != nil || prospect.lacksOnlyNodes,
             let better = Placement.admission(
-                withMachineFor: PlacementCandidate(id: JobID(rawValue: "candidate"), specification: job, now: now),
+                withMachineFor: PlacementCandidate(
+                    id: JobID(rawValue: "candidate"),
+                    specification: job,
+                    submitter: user,
+                    now: now
+                ),
                 without: admission.predictedEnd,
                 in: state,
                 suspects: suspects,

@@ -12,7 +12,7 @@ struct AccessGroup: ParsableCommand {
         subcommands: [
             AccessShow.self, AccessEnforce.self, AccessRelax.self, AccessPathsGroup.self, AccessUnixUsersGroup.self,
             AccessAddressesGroup.self, AccessHostsGroup.self, AccessPortsGroup.self, AccessScripts.self,
-            AccessImagesGroup.self, AccessRate.self, AccessVoters.self, AccessLoginGroup.self,
+            AccessImagesGroup.self, AccessRate.self, AccessOwnersGroup.self, AccessVoters.self, AccessLoginGroup.self,
         ]
     )
 }

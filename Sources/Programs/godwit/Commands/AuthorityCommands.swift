@@ -288,6 +288,13 @@ struct CertificateFacts {
                         ("cluster", "cluster", cluster.rawValue), ("site", "site", site.rawValue),
                         ("node", "node", node.rawValue), ("role", "role", role.rawValue),
                     ]
+                case .owned(let cluster, let site, let node):
+                    kind = "node"
+                    who = [
+                        ("cluster", "cluster", cluster.rawValue), ("site", "site", site.rawValue),
+                        ("node", "node", node.rawValue), ("role", "role", NodeRole.worker.rawValue),
+                        ("owner", "owner", node.owner?.rawValue ?? ""),
+                    ]
                 case .newcomer(let cluster, let site, let node, _):
                     kind = "newcomer"
                     who = [

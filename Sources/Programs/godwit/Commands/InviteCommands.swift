@@ -46,16 +46,18 @@ struct InviteOptions: ParsableArguments {
 
     private static func notes(_ reply: WireInviteReply, _ style: Presentation) -> [String] {
         let invitation = reply.invitation
+        let isOwned = invitation.role == PeerIdentity.ownedUnit
+        let (kind, asWhom) = isOwned ? ("owned node", "") : (invitation.role, " as root")
         let whom =
             invitation.user.isEmpty
-            ? "\(invitation.useLimit) \(invitation.role)\(invitation.useLimit == 1 ? "" : "s") at site \(invitation.site)"
+            ? "\(invitation.useLimit) \(kind)\(invitation.useLimit == 1 ? "" : "s") at site \(invitation.site)"
             : "user \(invitation.user) with the role \(invitation.role)"
         return [
             "Invitation \(invitation.id) admits \(whom) until \(style.moment(invitation.expiresUnixSeconds)).",
             reply.isNewSite ? "Site \(invitation.site) is new: it has no node yet." : nil,
             "Its holder must reach one of \(reply.addresses.joined(separator: ", ")); --address names others.",
             "The token is a secret and is shown only now. "
-                + (invitation.user.isEmpty ? "Run this as root on the new machine:" : "The user runs this:"),
+                + (invitation.user.isEmpty ? "Run this\(asWhom) on the new machine:" : "The user runs this:"),
         ].compactMap(\.self)
     }
 }
@@ -71,6 +73,7 @@ struct NodeInvite: GodwitCommand {
 
               godwit node invite
               godwit node invite --uses 20 --for 8h
+              godwit node invite --owned --site hpc
               godwit node invite --site west --role gateway --address gateway.example.org:443
             """
     )
@@ -80,6 +83,9 @@ struct NodeInvite: GodwitCommand {
 
     @Option(help: ArgumentHelp("The role of the new nodes: worker or gateway.", valueName: "role"))
     var role = "worker"
+
+    @Flag(help: "Invite nodes of your own, which run only your jobs. Does not require the admin role.")
+    var owned = false
 
     @Option(help: ArgumentHelp("How many machines may join with the token, up to 1024.", valueName: "count"))
     var uses: UInt32 = 1
@@ -96,12 +102,13 @@ struct NodeInvite: GodwitCommand {
 
     func validate() throws {
         if NodeRole(rawValue: role) == nil { throw ValidationError("The role of a node is worker or gateway") }
+        if owned, role != NodeRole.worker.rawValue { throw ValidationError("An owned node is a worker") }
         if let site, !isLabel(site) { throw ValidationError("The name of a site has 1 to 63 of a-z, 0-9 and -") }
     }
 
     func run(in context: CommandContext) async throws -> ExitStatus {
         let request = WireInviteRequest.with {
-            ($0.site, $0.role, $0.useLimit) = (site ?? "", role, uses)
+            ($0.site, $0.role, $0.useLimit) = (site ?? "", owned ? PeerIdentity.ownedUnit : role, uses)
             $0.lifetimeSeconds = lifetime?.inSeconds ?? 3600
         }
         return try await common.invite(request, program: "godwitd", options: options, in: context)

@@ -35,6 +35,11 @@ extension Presentation {
         if !claims.isEmpty { add("routes", lines: claims) }
         let images = reply.imageRules.map { $0.scope + ($0.key.isEmpty ? "" : " (signed)") }
         if !images.isEmpty { add("images", lines: images) }
+        let owners = reply.owners.map {
+            "up to \($0.nodeLimit) for \($0.user.isEmpty ? "every user" : $0.user)"
+                + ($0.account.isEmpty ? "" : " (also for jobs of account \($0.account))")
+        }
+        if !owners.isEmpty { add("owned nodes", lines: owners) }
         if reply.requestsPerSecond > 0 { fields.add("request rate", "\(reply.requestsPerSecond) per second and user") }
         fields.add("default image", reply.defaultImage)
         fields.add("node software", reply.runsOnNodes ? "available to jobs" : "")

@@ -122,6 +122,7 @@ extension ClusterState {
             guard !isMet, job(id) != nil, !holds(id) else { return }
             throw Refusal(.stale, "Node \(node) does not hold job \(id), and may not report on it.")
         }
+        if let record = self.node(node), record.owner != nil { try self.require(command, ofOwned: record) }
         switch claim {
         case .itself, .list: break
         case .job(let id), .jobOn(let id, _): try require(id)

@@ -14,7 +14,7 @@ extension JobChange {
                 "Copy another one."
             )
         }
-        for node in wanted where nodes[node]?.state.isLive != true {
+        for node in wanted where nodes[node].map({ $0.state.isLive && $0.admitsMemory(of: record) }) != true {
             throw Refusal(.notFound, "There is no node \(node) that could keep a copy.")
         }
         let new = Set(wanted).subtracting(entry.holders).sorted()

@@ -1,4 +1,5 @@
 package import JobModel
+import NodeRules
 package import ShareRules
 
 /// How long a job has run.
@@ -59,7 +60,9 @@ extension JobChange {
         if !record.state.mayHaveContainer || record.frozen != record.incarnation { record.frozen = nil }
         if record.state.isFinal { (record.hold, record.pause) = (nil, nil) }
         setClock()
-        let charge = record.state.mayHaveContainer ? record.demand : nil
+        // What a user's own nodes run takes nothing from the others.
+        let isCharged = record.state.mayHaveContainer && record.node.flatMap { nodes[$0]?.owner } == nil
+        let charge = isCharged ? record.demand : nil
         guard charge != record.charged else { return }
         usage.add((charge ?? .zero) - (record.charged ?? .zero), to: record.shareAccount, at: time)
         record.charged = charge

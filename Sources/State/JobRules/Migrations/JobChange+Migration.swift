@@ -23,6 +23,12 @@ extension JobChange {
             throw Refusal(.notFound, "There is no node \(order.to). `godwit node list` shows all nodes.")
         }
         guard order.to != source else { throw refuse("it runs on node \(source) already", "Choose another node.") }
+        guard target.admitsMemory(of: record), nodes[source]?.admitsMemory(of: record) != false else {
+            throw refuse(
+                "only its owner's jobs with `checkpoint.portable: true` migrate to or from an owned node",
+                "Choose another node, or submit the job with that key."
+            )
+        }
         guard target.acceptsAssignments else {
             let what = target.state == .active ? (target.isDraining ? "draining" : "cordoned") : target.state.rawValue
             throw refuse("node \(order.to) is \(what) and takes no new jobs", "Choose another node.")

@@ -50,6 +50,12 @@ struct AccessService: Sendable {
         reply.imageRules = policy.imageRules.map { rule in
             .with { ($0.scope, $0.key, $0.signatures) = (rule.scope, rule.key ?? "", rule.signatures ?? "") }
         }
+        reply.owners = policy.ownerRules.filter { isShown($0.user) }.map { rule in
+            .with {
+                ($0.user, $0.account) = (rule.user?.rawValue ?? "", rule.account?.rawValue ?? "")
+                $0.nodeLimit = UInt32(clamping: rule.nodeLimit)
+            }
+        }
         if viewer.isPrivate { reply.requestsPerSecond = UInt32(clamping: policy.requestRate) }
         reply.allowedVoters = policy.voters.map(\.rawValue)
         let unconfined = state.jobs(in: .live).filter { $0.account == nil && !$0.specification.pathsOnNode.isEmpty }
@@ -125,6 +131,16 @@ struct AccessService: Sendable {
             request.remove
                 ? .removeImageRule(scope: rule.scope, by: $0, time: $1) : .setImageRule(rule, by: $0, time: $1)
         }
+    }
+
+    func setOwner(_ request: WireAccessOwnerRequest, _ call: RPCCall) async throws -> WireAccessReply {
+        var rule = OwnerRule(user: request.rule.user.isEmpty ? nil : try Self.user(request.rule.user))
+        if !request.rule.account.isEmpty { rule.account = AccountID(rawValue: request.rule.account) }
+        if request.rule.nodeLimit > 0 { rule.nodeLimit = Int(request.rule.nodeLimit) }
+        if let account = rule.account, await replica.state.shares.account(account) == nil {
+            throw RPCFailure(.notFound, "there is no such account; `godwit account list` shows them")
+        }
+        return try await change(call) { .setOwnerRule(rule, isAllowed: !request.remove, by: $0, time: $1) }
     }
 
     func setRate(_ request: WireAccessRateRequest, _ call: RPCCall) async throws -> WireAccessReply {

@@ -21,6 +21,7 @@ extension Subsystem {
                 Route(.accessImage, service.setImageRule),
                 Route(.accessPath, service.setPath),
                 Route(.accessRate, service.setRate),
+                Route(.accessOwner, service.setOwner),
                 Route(.accessScripts, service.setScripts),
                 Route(.accessShow) { _, _ in await service.show() },
                 Route(.accessVoters, service.setVoters),

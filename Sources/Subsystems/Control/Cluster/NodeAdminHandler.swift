@@ -25,14 +25,14 @@ struct NodeAdminHandler: Sendable {
     }
 
     func cordon(_ request: WireNodeCordonRequest, _ call: RPCCall) async throws -> WireNodeCordonReply {
-        let record = try await act(on: request.node) { .node(.cordon(node: $0, by: call.user, time: now())) }
+        let record = try await act(on: request.node, call) { .node(.cordon(node: $0, by: call.user, time: now())) }
         var reply = WireNodeCordonReply()
         reply.node = record.wire(await replica.state, now: now())
         return reply
     }
 
     func drain(_ request: WireNodeDrainRequest, _ call: RPCCall) async throws -> WireNodeDrainReply {
-        let record = try await act(on: request.node) {
+        let record = try await act(on: request.node, call) {
             .node(.drain(node: $0, restartsJobs: request.now, by: call.user, time: now()))
         }
         let state = await replica.state
@@ -44,14 +44,20 @@ struct NodeAdminHandler: Sendable {
     }
 
     func undrain(_ request: WireNodeUndrainRequest, _ call: RPCCall) async throws -> WireNodeUndrainReply {
-        let record = try await act(on: request.node) { .node(.undrain(node: $0, by: call.user, time: now())) }
+        let record = try await act(on: request.node, call) { .node(.undrain(node: $0, by: call.user, time: now())) }
         var reply = WireNodeUndrainReply()
         reply.node = record.wire(await replica.state, now: now())
         return reply
     }
 
-    private func act(on name: String, _ command: (NodeID) -> Command) async throws -> NodeRecord {
+    /// Only an administrator may act on other nodes than their own.
+    private func requireOwner(of id: NodeID, _ call: RPCCall) async throws {
+        if await replica.state.node(id)?.owner?.user != call.user { try call.require(.admin) }
+    }
+
+    private func act(on name: String, _ call: RPCCall, _ command: (NodeID) -> Command) async throws -> NodeRecord {
         let id = NodeID(rawValue: name)
+        try await requireOwner(of: id, call)
         _ = try await replica.commit(command(id))
         guard let record = await replica.state.node(id) else {
             throw RPCFailure.noNode(name, await replica.state)
@@ -62,8 +68,12 @@ struct NodeAdminHandler: Sendable {
     /// Takes a node out that does not come back by itself; the leader answers.
     func remove(_ request: WireNodeRemoveRequest, _ call: RPCCall) async throws -> WireNodeRemoveReply {
         let id = NodeID(rawValue: request.node)
+        try await requireOwner(of: id, call)
+        // The list of revocations is bounded, and a user could fill it with names.
+        if request.revoke { try call.require(.admin) }
         let state = await replica.state
-        if let record = state.node(id), record.state.isLive {
+        // An owned node has no vote to hand over, and ends when it sees that it was removed.
+        if let record = state.node(id), record.state.isLive, record.owner == nil {
             let isAnswering = await leader?.isAsking(id) ?? false
             if id == node.node {
                 throw RPCFailure(

@@ -100,6 +100,7 @@ struct NodeHandler: Sendable {
         let record = await replica.state.node(node.node)
         wire.state = record?.shownState ?? "alive"
         wire.address = record?.address ?? ""
+        (wire.owner, wire.ownerAccount) = (node.owner?.rawValue ?? "", record?.owner?.account?.rawValue ?? "")
         wire.version = productVersion
         wire.capacityVcpus = controller.settings.capacity.rawValue
         wire.allocatedVcpus = jobs.allocatedVCPUs(statuses)

@@ -25,6 +25,7 @@ extension NodeRecord {
         wire.role = role.rawValue
         wire.state = shownState
         wire.address = address
+        (wire.owner, wire.ownerAccount) = (owner?.user.rawValue ?? "", owner?.account?.rawValue ?? "")
         wire.version = version
         wire.labels = cluster.shares.labels(of: node).wire
         wire.capacityVcpus = vcpus.rawValue

@@ -1,0 +1,59 @@
+package import JobModel
+import StateCore
+
+/// Allows a user to bring nodes of their own.
+package struct OwnerRule: Sendable, Codable, Equatable {
+    /// The most owned nodes of all users together, so that the cluster has room for its own.
+    package static let totalNodeLimit = 768
+
+    /// Nil: every user who has no rule of their own.
+    package var user: UserID?
+    /// An account whose jobs those nodes take as well; its members have to trust the user.
+    package var account: AccountID?
+    /// The most nodes of one user.
+    package var nodeLimit: Int
+
+    package init(user: UserID?, account: AccountID? = nil, nodeLimit: Int = 100) {
+        (self.user, self.account, self.nodeLimit) = (user, account, nodeLimit)
+    }
+}
+
+extension AccessPolicy {
+    /// Who may bring nodes, by name.
+    package var ownerRules: [OwnerRule] { owners ?? [] }
+
+    /// The rule for a user; nil when they may bring no nodes.
+    package func ownerRule(for user: UserID) -> OwnerRule? {
+        ownerRules.first { $0.user == user } ?? ownerRules.first { $0.user == nil }
+    }
+
+    /// Whose jobs the nodes of a user take; nil when they may bring none.
+    package func owner(_ user: UserID) -> NodeOwner? {
+        ownerRule(for: user).map { NodeOwner(user: user, account: $0.account) }
+    }
+
+    mutating func set(_ rule: OwnerRule, isAllowed: Bool) throws(Refusal) -> String {
+        func require(_ holds: Bool, _ message: String) throws(Refusal) {
+            guard holds else { throw Refusal(.invalid, message) }
+        }
+        let names = [rule.user?.rawValue, rule.account?.rawValue].compactMap(\.self)
+        try require(names.allSatisfy(isLabel), "The name of a user or account has 1 to 63 of a-z, 0-9 and -.")
+        let (others, who) = (ownerRules.filter { $0.user != rule.user }, rule.user.map { "User \($0)" } ?? "Every user")
+        guard isAllowed else {
+            guard others.count < ownerRules.count else {
+                throw Refusal(.notFound, "There is no such rule; `godwit access show` has the list.")
+            }
+            owners = others.isEmpty ? nil : others
+            return "The rule is removed by which \(rule.user.map { "user \($0)" } ?? "every user") may bring nodes."
+        }
+        let most = OwnerRule.totalNodeLimit
+        try require((1...most).contains(rule.nodeLimit), "Give --limit 1 to \(most).")
+        try require(rule.user != nil || rule.account == nil, "Name the user whose nodes take the account's jobs.")
+        guard others.count < Self.entryLimit else {
+            throw Refusal(.exhausted, "\(Self.entryLimit) users may bring nodes already; use --everyone.")
+        }
+        owners = (others + [rule]).sorted { $0.user?.rawValue ?? "" < $1.user?.rawValue ?? "" }
+        let account = rule.account.map { ", which also take the jobs of account \($0)" } ?? ""
+        return "\(who) may bring up to \(rule.nodeLimit) owned nodes\(account)."
+    }
+}

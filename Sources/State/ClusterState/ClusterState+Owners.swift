@@ -1,0 +1,92 @@
+package import JobModel
+
+// Who may have owned nodes, and what those may do.
+extension ClusterState {
+    /// Whose jobs the nodes of a user take.
+    package func owner(_ user: UserID) -> NodeOwner { access.owner(user) ?? NodeOwner(user: user) }
+
+    /// Why a user may have no owned nodes now; nil when they may.
+    package func refusal(ofOwner user: UserID) -> Refusal? {
+        if access.ownerRule(for: user) == nil {
+            return Refusal(
+                .conflict,
+                "User \(user) may not bring nodes. An administrator allows it with `godwit access owners add \(user)`."
+            )
+        }
+        guard let record = users[user], !users.hasAccess(record) else { return nil }
+        return Refusal(.conflict, "User \(user) is disabled or has to log in again, so their nodes are refused.")
+    }
+
+    /// Why an owned node is refused whose certificate was issued at a time; nil when it is not.
+    package func refusal(ofOwned node: NodeID, in cluster: ClusterID, issued: Timestamp) -> Refusal? {
+        guard let user = node.owner, self.node(node).map({ $0.owner != nil || $0.state == .left }) != false else {
+            return Refusal(.conflict, "The name \(node) belongs to another node. Join with another name.")
+        }
+        guard let revoked = revocation(of: .identity("spiffe://\(cluster)/user/\(user)")), issued <= revoked.time else {
+            return refusal(ofOwner: user)
+        }
+        return Refusal(.conflict, "User \(user) was revoked, and node \(node) with them. It needs a new invitation.")
+    }
+
+    mutating func accept(_ command: AccessCommand) throws(Refusal) -> Acceptance {
+        var acceptance = try access.apply(command, audit: &auditLog)
+        if case .setOwnerRule = command { acceptance.changedNodes = nodes.map(\.node).filter { bind($0) } }
+        return acceptance
+    }
+
+    /// The registration with the account that the owner's rule names; that of a member stays as it is.
+    func admitted(_ registration: NodeRegistration) throws(Refusal) -> NodeRegistration {
+        guard let user = registration.owner?.user else { return registration }
+        guard registration.isProperlyOwned else {
+            throw Refusal(.invalid, "Node \(registration.node) claims more than an owned node may.")
+        }
+        if let refusal = refusal(ofOwner: user) { throw refusal }
+        if node(registration.node)?.state ?? .left == .left {
+            let others = nodes.filter { $0.owner != nil && $0.state != .left }
+            let limit = access.ownerRule(for: user)?.nodeLimit ?? 0
+            guard others.count(where: { $0.owner?.user == user }) < limit, others.count < OwnerRule.totalNodeLimit
+            else {
+                throw Refusal(
+                    .exhausted,
+                    "User \(user) may have \(limit) nodes, and all users together \(OwnerRule.totalNodeLimit). Remove "
+                        + "one with `godwit node remove`, or ask an administrator for a higher --limit."
+                )
+            }
+        }
+        var admitted = registration
+        admitted.owner = owner(user)
+        return admitted
+    }
+
+    /// Refuses what a member without a vote may say of its jobs, and an owned node may not.
+    func require(_ command: Command, ofOwned node: NodeRecord) throws(Refusal) {
+        let id: JobID
+        switch command {
+        case .checkpoint(.checkpointRecorded(let job, _, _)), .migration(.handOver(let job, _, _, _)): id = job
+        default: return
+        }
+        guard let record = job(id), !node.admitsMemory(of: record) else { return }
+        throw Refusal(.invalid, "An owned node checkpoints only its owner's jobs with `checkpoint.portable: true`.")
+    }
+}
+
+extension Command {
+    /// How far ahead of the leader's clock that of an owned node may be.
+    private static let clockTolerance = Duration.seconds(300)
+
+    /// Why an owned node may never say this, whichever jobs it has; nil when it may.
+    package func refusal(fromOwned node: NodeID, at site: SiteID, now: Timestamp) -> Refusal? {
+        // Later times would make the state forget and settle other users' work early.
+        if let time, time > now + Self.clockTolerance {
+            return Refusal(.invalid, "The clock of node \(node) is ahead of the leader's by minutes. Set it.")
+        }
+        let isOwn =
+            switch self {
+            case .node(.registerNode(let told)): told.owner != nil && told.site == site
+            case .network, .perimeter, .trust, .service: false
+            default: true
+            }
+        return isOwn && mayCome(from: node)
+            ? nil : Refusal(.invalid, "Node \(node) is owned, and may report only on itself and on its own jobs.")
+    }
+}

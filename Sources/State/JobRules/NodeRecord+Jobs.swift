@@ -1,0 +1,22 @@
+package import JobModel
+package import NodeRules
+
+extension NodeOwner {
+    /// Whether the owner's nodes may have a job; `submitter` is nil when that is not known.
+    ///
+    /// Services need the cluster's network, of which these nodes are no part.
+    package func admits(_ job: JobSpecification, of submitter: UserID?) -> Bool {
+        guard let submitter, job.service == nil, !job.isWarm else { return false }
+        return submitter == user || account == job.terms.account ?? AccountID(rawValue: submitter.rawValue)
+    }
+}
+
+extension NodeRecord {
+    /// Whether it may have anything of a job, as far as its owner decides that.
+    package func admits(_ job: JobRecord) -> Bool { owner?.admits(job.specification, of: job.submitter) ?? true }
+
+    /// Whether it may write, read or keep the memory of a job.
+    ///
+    /// A member restores other checkpoints than portable ones as root, so an owner who forged one would be root there.
+    package func admitsMemory(of job: JobRecord) -> Bool { owner == nil || admits(job) && job.specification.isPortable }
+}
