@@ -189,7 +189,7 @@ let layers: [[Target]] = [
                 "Jobs",
                 [
                     "ResourceSamples", "QoS", "Checkpointing", "Queueing", "Placement", "Storage", "Tunnels",
-                    "Containers", "ImageStore", "GPU", "Copies",
+                    "Containers", "ImageStore", "BatchSystem", "GPU", "Copies",
                 ]
             ),
             module("Cluster", ["Placement", "Gossip", "Secrets", "Jobs"]),

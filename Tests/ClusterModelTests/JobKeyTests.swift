@@ -146,6 +146,18 @@ struct JobKeyTests {
         #expect(parse(plain.with("files", files).with("stdin", ["text": "a"])) == nil, "it could not be read back")
     }
 
+    @Test func aBatchScriptIsAnInputFileAndExcludesTheKeysOfContainers() throws {
+        let plain: Sketch = ["name": "a", "batchScript": "job.sh", "files": [["text": "1", "to": "in/a"]]]
+        let job = try #require(parse(plain))
+        #expect(job.isMirrored && job.requiredVersion == 10 && job.pathsOnNode.isEmpty)
+        #expect(job.files.inputs?.map(\.target) == ["/in/a", JobSpecification.batchScriptPath])
+        let refused: [Sketch] = [
+            plain.with("image", "/i"), plain.with("resources", ["cpus": 2]), plain.with("command", ["a"]),
+            plain.with("batchScript", "echo a\necho b"), plain.with("files", [["text": "1", "to": "../a"]]),
+        ]
+        for document in refused { #expect(parse(document) == nil) }
+    }
+
     @Test func anOrderDropsNoKey() {
         let names = JobKey.topLevelNames(startingWith: "weight name")
         #expect(names.starts(with: ["weight", "name", "kind"]))

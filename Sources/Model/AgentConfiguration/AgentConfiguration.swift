@@ -296,6 +296,8 @@ package struct BatchConfiguration: Sendable, Equatable {
     package var interval = Duration.seconds(30)
     /// A folder that the compute nodes see too; nil: `godwit-batch` in the user's home.
     package var folder: String?
+    /// Whether this agent takes mirrored jobs.
+    package var mirror = false
     /// Replaces `sbatch`.
     package var submit: String?
     /// Replaces `squeue`.

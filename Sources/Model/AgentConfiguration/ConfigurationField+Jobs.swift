@@ -203,6 +203,12 @@ extension ConfigurationField {
             example: "/scratch/ada/godwit",
             "A folder that the compute nodes see too, for scripts, files and logs; by default ~/godwit-batch."
         ) { $0.hasPrefix("/") ? $0 : nil },
+        .flag(
+            .batch,
+            "mirror",
+            \.batch.mirror,
+            "Whether this agent submits jobs that have a `batchScript`; they run as its Unix user, who must not be root."
+        ),
         .optional(
             .batch,
             "submit",

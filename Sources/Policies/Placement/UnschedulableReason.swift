@@ -112,7 +112,7 @@ package enum UnschedulableReason: Sendable, Equatable {
         case .capability(let name): "does not allow the capability \(name)"
         case .lacks(let feature): "cannot \(feature.ability)"
         case .takesNoJobs: "takes only jobs that name it or its role"
-        case .batchSystem: "submits no mirrored jobs (`slurm.mirror` on a login node)"
+        case .batchSystem: "submits no mirrored jobs (`batch.mirror` on a login node)"
         case .fullDisk: "has a full or missing disk"
         case .checkpoint(let holders):
             "does not have the job's checkpoint, which is on \(holders.map { "node \($0)" }.joined(separator: " and "))"
@@ -147,7 +147,7 @@ package enum UnschedulableReason: Sendable, Equatable {
         case .capability(let name): "not allowing the capability \(name)"
         case .lacks(let feature): "unable to \(feature.ability)"
         case .takesNoJobs: "taking only jobs that name them"
-        case .batchSystem: "submitting no mirrored jobs (`slurm.mirror` on a login node)"
+        case .batchSystem: "submitting no mirrored jobs (`batch.mirror` on a login node)"
         case .fullDisk: "with a full or missing disk"
         case .checkpoint: "without its checkpoint"
         case .platform(let obstacle): obstacle.summary

@@ -9,7 +9,7 @@ package struct MirrorStatus: Sendable, Codable, Equatable {
 
     /// The batch system's own job ID.
     package var id: String
-    /// In Slurm's words, such as `PENDING`, `RUNNING` or `TIMEOUT`.
+    /// One of `BatchJob.State`, such as `pending`, `running` or `timeout`.
     package var state: String
     /// Why it waits; empty if the batch system does not say.
     package var reason = ""
@@ -89,17 +89,17 @@ extension JobChange {
         let (state, logs) = (record.mirror?.state ?? "", "See `godwit job logs \(record.specification.name)`.")
         let sentence: String
         switch exit {
-        case _ where state == "TIMEOUT":
+        case _ where state == "timeout":
             let remedy = "Raise `timeLimit`, or #SBATCH --time if it has none."
             return finish(JobEvent(.failed, code: "timeLimit", "\(name) reached its time limit. \(remedy)"))
-        case _ where state == "CANCELLED":
+        case _ where state == "cancelled":
             // Somebody wanted it to end, so it is not retried.
             return finish(JobEvent(.failed, "\(name) was cancelled in the batch system. \(logs)"))
         case .notStarted: return retry(exit, ran: ran)
-        case .exited(let code) where state == "FAILED": sentence = "\(name) ended with exit code \(code). \(logs)"
-        case .signalled(let number, _) where state == "FAILED":
+        case .exited(let code) where state == "failed": sentence = "\(name) ended with exit code \(code). \(logs)"
+        case .signalled(let number, _) where state == "failed":
             sentence = "\(name) was ended by signal \(number). \(logs)"
-        case .exited, .signalled: sentence = "\(name) ended as \(state). \(logs)"
+        case .exited, .signalled: sentence = "\(name) ended in the state \(state). \(logs)"
         case .fenced, .shutdown, .outOfDisk, .lost:
             let why = cause ?? "The batch system has forgotten it, and it left no exit status."
             return finish(JobEvent(.failed, "\(name) is lost. \(why) It may have run, so it is not submitted again."))

@@ -11,6 +11,9 @@ extension AgentProgram {
     /// The batch system of `batch.*` and its shared folder; touches neither.
     static func batchSystem(_ configuration: AgentConfiguration) throws -> (queue: BatchQueue, folder: String) {
         let (batch, file) = (configuration.batch, BatchQueue.siteIntervalFile)
+        guard !batch.mirror || !Privileges.current.isRoot else {
+            throw Failure("batch.mirror: scripts would run as root; start this agent as an ordinary user", exitCode: 78)
+        }
         var interval = batch.interval
         if let text = try? FileSystem.readLine(file) {
             guard let least = try? Duration(text: text), least <= .seconds(600) else {

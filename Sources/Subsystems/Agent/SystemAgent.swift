@@ -113,6 +113,17 @@ struct SystemAgent: Sendable {
         )
         dependencies.hostFirewall = SystemHostFirewall()
         dependencies.batch = try AgentProgram.batchSystem(configuration)
+        if let (queue, folder) = dependencies.batch {
+            host.connect(
+                Mirroring(
+                    queue: queue,
+                    folder: folder,
+                    cluster: base.settings.facts.cluster,
+                    node: base.node,
+                    configuration
+                )
+            )
+        }
         dependencies.providers = try AgentProgram.providers(configuration)
         if let notice = configuration.machines.noticeAddress.map(SpotNotice.init(address:)) {
             dependencies.reclaimNotice = { try await notice.read() != nil }

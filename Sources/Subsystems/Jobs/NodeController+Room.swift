@@ -116,7 +116,7 @@ extension NodeController {
     @discardableResult
     func claim(_ job: JobID, _ specification: JobSpecification, memoryLimit: ByteCount?) -> JobRunner.Claim {
         let claim = JobRunner.Claim(
-            memory: memoryLimit ?? .zero,
+            memory: specification.isMirrored ? .zero : memoryLimit ?? .zero,
             devices: Array(freeDevices(for: specification).prefix(specification.resources.gpus)),
             disk: specification.container.disk
         )
@@ -129,7 +129,7 @@ extension NodeController {
         _ specification: JobSpecification,
         memoryLimit: ByteCount?
     ) -> (reason: Reason, message: String)? {
-        guard settings.startsContainers else {
+        guard settings.startsContainers || specification.isMirrored else {
             let message = "Waits: this node starts no containers (limits.schedulesJobs), and there is no other."
             return (Reason(.noEligibleNode, node: node), message)
         }
@@ -143,7 +143,7 @@ extension NodeController {
             return (Reason(.nodeJobLimit, node: node), "Waits: \(others) here, and `limits.containers` allows no more.")
         }
         let promised = claims.reduce(ByteCount.zero) { $0 + $1.memory }
-        let wanted = memoryLimit ?? .zero
+        let wanted = specification.isMirrored ? .zero : memoryLimit ?? .zero
         guard promised + wanted <= settings.memory else {
             return (
                 Reason(.insufficientMemory, node: node, numbers: ["neededBytes": Double(wanted.rawValue)]),
@@ -173,6 +173,11 @@ extension NodeController {
     package func impossibility(_ specification: JobSpecification) async -> String? {
         let state = await newestState
         guard state.isStandalone else { return nil }
+        if specification.isMirrored {
+            let remedy = "start an agent on a login node with `batch.mirror: true`"
+            return host.mirroring?.isEnabled == true
+                ? nil : "it has a `batchScript`, and the node submits none; \(remedy)"
+        }
         if let memory = specification.resources.memory, memory > settings.memory {
             return "it asks for \(memory) of memory, and the node has \(settings.memory) for jobs; ask for less"
         }

@@ -140,6 +140,7 @@ package import Telemetry
             }
             group.addTask(name: "node.tick") { await self.tickUntilCancelled() }
             group.addTask(name: "node.fence") { await self.fenceUntilCancelled() }
+            group.addTask(name: "node.mirrors") { await self.endStrayMirrors() }
             group.addTask(name: "node.retired") {
                 for await _ in self.collecting.stream { await self.collectRetired(await self.newestState) }
             }

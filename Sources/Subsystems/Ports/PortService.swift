@@ -78,6 +78,10 @@ final class PortService: Sendable {
     private func holder(of job: JobRecord, _ call: RPCCall) throws -> NodeID {
         try call.request.requireOwner(of: job)
         let name = job.specification.name
+        guard !job.specification.isMirrored else {
+            let remedy = "try `srun --overlap --jobid \(job.mirror?.id ?? "ID") --pty bash` on the login node"
+            throw RPCFailure(.conflict, "job '\(name)' is a mirrored job, and has no container; \(remedy)")
+        }
         guard job.state.mayHaveContainer, let holder = job.node else {
             throw RPCFailure(.conflict, "job '\(name)' does not run; `godwit job explain \(name)` says why")
         }

@@ -24,7 +24,7 @@ package struct BatchRequest: Sendable, Equatable {
     package var options: [String] = []
     /// Where the script runs.
     package var folder: String
-    /// The absolute path of the file that gets standard output; nil leaves that to the script.
+    /// The absolute path of the file that gets standard output and error; nil leaves that to the script.
     package var output: String?
     /// `KEY=VALUE` each, in addition to the agent's environment.
     package var environment: [String] = []

@@ -14,7 +14,9 @@ package struct SlurmCommands: BatchCommands {
     package func submit(_ request: BatchRequest) async throws(BatchError) -> String {
         var words = request.options + ["--parsable", "--comment=\(Self.commentPrefix)\(request.token)"]
         words.append("--chdir=\(request.folder)")
-        if let output = request.output { words.append("--output=\(output.replacing("%", with: "%%"))") }
+        if let output = request.output {
+            words += ["--output", "--error"].map { "\($0)=\(output.replacing("%", with: "%%"))" }
+        }
         let answer = try await BatchProgram.run(
             "sbatch",
             words + [request.script] + request.arguments,

@@ -1,7 +1,7 @@
 internal import JobModel
 internal import FoundationEssentials
 internal import Glibc
-internal import LinuxSystem
+package import LinuxSystem
 
 /// A container's folder: all that is known of it, so that an agent that has just started can take it over.
 ///
@@ -265,12 +265,13 @@ extension FileSystem {
         try setMode(path, 0o755)
     }
 
-    static func setMode(_ path: String, _ mode: UInt32) throws(SystemError) {
+    /// Changes the permission bits.
+    package static func setMode(_ path: String, _ mode: UInt32) throws(SystemError) {
         if unsafe chmod(path, mode) != 0 { throw SystemError.last("change the mode of", path) }
     }
 
     /// Makes a symbolic link.
-    static func link(_ path: String, to target: String) throws(SystemError) {
+    package static func link(_ path: String, to target: String) throws(SystemError) {
         if unsafe symlink(target, path) != 0 { throw SystemError.last("make a link", path) }
     }
 }

@@ -147,9 +147,13 @@ package struct LogReader: Sendable {
         return (lines, start)
     }
 
+    /// The name of the log file with this number.
+    package static func fileName(_ number: Int) -> String {
+        String(repeating: "0", count: max(0, 10 - String(number).count)) + "\(number).log"
+    }
+
     private func read(at position: LogPosition) -> [UInt8]? {
-        let digits = String(position.file)
-        let path = "\(folder)/\(String(repeating: "0", count: max(0, 10 - digits.count)))\(digits).log"
+        let path = "\(folder)/\(Self.fileName(position.file))"
         guard let file = try? OwnedDescriptor(opening: path, O_RDONLY) else { return nil }
         var bytes = [UInt8](repeating: 0, count: Self.chunkBytes)
         let number = file.rawValue

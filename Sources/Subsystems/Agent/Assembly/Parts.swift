@@ -145,6 +145,7 @@ struct Parts: Sendable {
             passingLabels: {
                 keeper.labels + machineLabels + LinuxCapability.labels(allowing: node.allowedCapabilities)
                     + (dependencies.proxy?.isEnabled == true ? [NodeRecord.ingressLabel] : [])
+                    + (dependencies.host.mirroring?.isEnabled == true ? [NodeRecord.mirrorLabel] : [])
                     + [NodeRecord.label(containerLimit: node.containerLimit)]
                     + (node.disk.map { [NodeRecord.label(disk: $0)] } ?? [])
                     + (dependencies.systemHost?.keptOutputProblem == nil ? [] : [NodeRecord.keptOutputLabel])

@@ -114,7 +114,9 @@ package struct AdmissionChain: Sendable {
                 let state = await replica.state
                 if job.isMirrored {
                     // In a cluster it runs only on a node of its owner.
-                    guard call.peer.right != .admin, state.isStandalone else { continue }
+                    guard call.peer.right != .admin, state.isStandalone,
+                        state.nodes.contains(where: \.takesMirroredJobs)
+                    else { continue }
                     throw RPCFailure(
                         .forbidden,
                         "a mirrored job would run as this agent's Unix user, which needs the admin role"

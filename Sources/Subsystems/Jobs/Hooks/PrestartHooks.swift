@@ -15,6 +15,7 @@ struct SecretsHook: JobHook {
 /// Fetches the job's image; the tasks of an array share theirs.
 struct ImageHook: JobHook {
     func prestart(_ plan: inout ContainerPlan, of record: JobRecord, in runner: JobRunner) async throws {
+        guard record.specification.hasContainer else { return }
         plan.array = record.isTask ? record.parent : nil
         plan.image = try await runner.host.image(for: plan)
     }

@@ -36,6 +36,7 @@ extension JobRunner {
 
     /// Reports a container that the record names and the host does not have.
     func reportGone(_ record: JobRecord, stored: [CheckpointRecord]) async {
+        guard !record.specification.isMirrored else { return }
         switch record.state {
         case .running, .checkpointing, .stopping:
             await settleInterruptedCheckpoint(record, stored: stored)

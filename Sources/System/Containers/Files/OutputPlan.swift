@@ -5,14 +5,15 @@ internal import LinuxSystem
 /// Which files of a container's writable layer `output.paths` selects, and under which names they are stored.
 package struct OutputPlan: Sendable, Codable, Equatable {
     /// A file or folder to store.
-    struct Item: Sendable, Codable, Equatable {
+    package struct Item: Sendable, Codable, Equatable {
         /// In the container, with links resolved.
-        var source: String
+        package var source: String
         /// Relative to the destination.
-        var name: String
+        package var name: String
     }
 
-    private(set) var items: [Item] = []
+    /// What is selected.
+    package private(set) var items: [Item] = []
     /// The paths and patterns that select nothing.
     package private(set) var missing: [String] = []
     /// One sentence for each kind of surprise, such as a file that had to be renamed.
@@ -22,7 +23,7 @@ package struct OutputPlan: Sendable, Codable, Equatable {
     private static let visitLimit = 1 << 20
 
     /// `resolve` follows the container's links in a path, and gives nil unless the result is in `layer`.
-    init(paths: [String], layer: String, resolve: (String) throws -> String?) throws {
+    package init(paths: [String], layer: String, resolve: (String) throws -> String?) throws {
         var (plain, matched) = ([Item](), [Item]())
         for path in paths {
             let names = path.split(separator: "/").map(String.init)

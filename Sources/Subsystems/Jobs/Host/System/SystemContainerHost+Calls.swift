@@ -9,14 +9,11 @@ extension SystemContainerHost: CallHost {
 
     package func storeResult(of key: ContainerKey, for call: JobRecord) async throws {
         let (folder, files) = (outputFolder(of: key), call.specification.files)
-        let (paths, secrets) = (files.output?.paths ?? [], (files.secrets ?? []).compactMap(\.target))
+        let paths = files.output?.paths ?? []
         let plan: OutputPlan
         do {
             try FileSystem.createFolder(folder, mode: 0o700)
-            plan = try await tryOnThread { [runtime, container = id(key)] in
-                let wanted = paths.isEmpty ? [FunctionCall.outputFolder] : paths
-                return try runtime.takeOut(wanted, of: container, withholding: secrets, to: folder)
-            }
+            plan = try await takeOut(paths.isEmpty ? [FunctionCall.outputFolder] : paths, of: key, for: call)
         } catch let error as SystemError {
             throw ContainerError(
                 .settingInvalid,

@@ -62,13 +62,14 @@ extension SystemContainerHost {
                 try FileSystem.move(kept, to: folder)
                 try await keptOutputs.discard(id)
             }
-            let secrets = (job.specification.files.secrets ?? []).compactMap(\.target)
-            let plan = try await tryOnThread { [runtime, container = self.id(key)] in
-                try runtime.takeOut(output.paths, of: container, withholding: secrets, to: folder)
-            }
+            let plan = try await takeOut(output.paths, of: key, for: job)
             (report.missing, report.warnings) = (plan.missing, plan.warnings)
-            try await writeStreams(of: key.job, into: folder)
-            report.hasWholeLog = archive.isWhole(upTo: key, in: runtime.logsFolder(of: self.id(key)))
+            if let mirrored = mirrorFolder(of: key, for: job) {
+                try await tryOnThread { try mirrored.copyStreams(to: folder) }
+            } else {
+                try await writeStreams(of: key.job, into: folder)
+                report.hasWholeLog = archive.isWhole(upTo: key, in: runtime.logsFolder(of: self.id(key)))
+            }
             switch output.destination {
             case .folder(let path): try await runtime.deliver(folder, to: path, below: names, under: securityContext)
             case .storage(let place):

@@ -30,6 +30,7 @@ package final class SystemContainerHost: ContainerHost, LogSource {
     private let open = Mutex<[ContainerKey: OpenContainer]>([:])
     let jobImages: JobImages
     let lateSupplier = Mutex<any JobSupplier>(NoSupplier())
+    let lateMirroring = Mutex<Mirroring?>(nil)
 
     private struct OpenContainer {
         let cgroup: Cgroup

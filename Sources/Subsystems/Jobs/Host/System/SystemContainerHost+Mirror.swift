@@ -1,0 +1,40 @@
+import ClusterState
+import Containers
+import JobModel
+import LinuxSystem
+import Logging
+import Synchronization
+
+extension ContainerHost {
+    /// Nil on a host without a batch system.
+    package var mirroring: Mirroring? { (self as? SystemContainerHost)?.lateMirroring.withLock { $0 } }
+}
+
+extension SystemContainerHost {
+    /// Lets it store the output of mirrored jobs; before the controller opens.
+    package func connect(_ mirroring: Mirroring) { lateMirroring.withLock { $0 = mirroring } }
+
+    /// The folder of a job that is a mirrored one.
+    func mirrorFolder(of key: ContainerKey, for job: JobRecord) -> MirrorFolder? {
+        job.specification.isMirrored ? mirroring?.folder(of: key) : nil
+    }
+
+    /// Puts what a job has written at some paths into ``outputFolder(of:)``, without its secrets.
+    func takeOut(_ paths: [String], of key: ContainerKey, for job: JobRecord) async throws -> OutputPlan {
+        let secrets = (job.specification.files.secrets ?? []).compactMap(\.target)
+        let (target, mirrored, container) = (outputFolder(of: key), mirrorFolder(of: key, for: job), id(key))
+        return try await tryOnThread { [runtime] in
+            try mirrored?.copyOut(paths, withholding: secrets, to: target)
+                ?? runtime.takeOut(paths, of: container, withholding: secrets, to: target)
+        }
+    }
+
+    /// Deletes everything of a mirrored job that has ended, but not its logs.
+    func removeMirrored(_ key: ContainerKey) async {
+        let folders = [outputFolder(of: key), mirroring?.folder(of: key).path].compactMap(\.self)
+        do { try await tryOnThread { for folder in folders { try FileSystem.removeAll(folder) } } } catch {
+            // The next start of the agent tries again.
+            logger.warning("mirror.remove.failed", metadata: ["job": "\(key)", "error": "\(error)"])
+        }
+    }
+}

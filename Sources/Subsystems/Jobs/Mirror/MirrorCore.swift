@@ -1,0 +1,180 @@
+import BatchSystem
+import ClusterState
+import JobModel
+
+/// Decides when one incarnation of a mirrored job is submitted, which batch job it is, and how it has ended.
+///
+/// The shell stores ``journal`` before it carries out a submission, so a restarted agent knows that one may exist.
+struct MirrorCore: Sendable {
+    /// What outlasts the agent.
+    struct Journal: Sendable, Codable, Equatable {
+        /// Submissions that may have reached the batch system.
+        var attempts = 0
+        var progress: Progress?
+        var end: End?
+    }
+
+    /// What is known of the batch job.
+    struct Progress: Sendable, Codable, Equatable {
+        var status: MirrorStatus
+        var started: Timestamp?
+    }
+
+    struct End: Sendable, Codable, Equatable {
+        var exit: ContainerExit
+        var time: Timestamp
+    }
+
+    /// What the job has written into its folder; it outlasts the batch system's memory.
+    struct Traces: Sendable {
+        /// Of the one batch job that may run the script.
+        var claim: (id: String, cpus: Int, time: Timestamp)?
+        var exit: (code: Int32, time: Timestamp)?
+    }
+
+    /// What the cluster wants.
+    enum Intent: Sendable {
+        case run
+        /// The node has no lease, so the job may have been cancelled.
+        case unknown
+        case cancel
+    }
+
+    enum Effect: Sendable, Equatable {
+        case submit
+        case cancel(id: String)
+    }
+
+    /// How long a submission without an answer gets to appear in the queue.
+    static let submissionDelay = Duration.seconds(20)
+    /// How long a network file system may hide what a compute node has written.
+    static let fileDelay = Duration.seconds(65)
+    static let attemptLimit = 5
+
+    private(set) var journal: Journal
+    /// A listing from before this moment may lack the last submission.
+    private var lastAttempt: Timestamp
+    /// Since when the batch job has been over without the traces of its end.
+    private var overSince: Timestamp?
+    private var lastProblem = "the agent was restarted"
+
+    init(_ journal: Journal, now: Timestamp) { (self.journal, lastAttempt) = (journal, now) }
+
+    /// Acts on a new intent without waiting for a listing.
+    mutating func receive(_ intent: Intent, now: Timestamp) -> [Effect] {
+        guard journal.end == nil else { return [] }
+        if journal.attempts == 0 { return submit(intent, now: now) }
+        return intent == .cancel ? journal.progress.map { [.cancel(id: $0.status.id)] } ?? [] : []
+    }
+
+    /// Takes the answer to ``Effect/submit``.
+    mutating func receive(_ answer: Result<String, BatchError>, now: Timestamp) {
+        lastAttempt = now
+        switch answer {
+        case .success(let id): journal.progress = Progress(status: MirrorStatus(id: id, state: "pending"))
+        case .failure(let error):
+            lastProblem = error.description
+            if error.kind == .unavailable { journal.attempts -= 1 }
+            if error.kind == .refused { end(.notStarted(reason: "the batch system refused it: \(error)"), at: now) }
+        }
+    }
+
+    /// Takes the batch jobs with this job's token from a listing, and the traces as they were after that.
+    mutating func receive(_ jobs: [BatchJob], listed time: Timestamp, _ traces: Traces, _ intent: Intent) -> [Effect] {
+        guard journal.end == nil else { return [] }
+        // The clock was set back.
+        if lastAttempt - time > .seconds(3600) { lastAttempt = time }
+        let live = jobs.filter { !$0.state.isFinal }
+        let claimed = jobs.first { $0.id == traces.claim?.id }
+        let known = { [journal] (job: BatchJob) in job.id == journal.progress?.status.id }
+        // How a second submission has ended says nothing about the one that ran the script.
+        let ended = traces.claim == nil ? jobs.first(where: known) ?? jobs.first : nil
+        guard let job = claimed ?? live.first(where: known) ?? live.first ?? ended
+        else { return time < lastAttempt ? [] : receiveAbsence(at: time, traces, intent) }
+        // An older listing may lack the last submission.
+        guard time >= lastAttempt || claimed != nil || known(job) else { return [] }
+        follow(job, traces, at: time)
+        guard live.isEmpty else {
+            overSince = nil
+            // Until one has claimed the script, either of two submissions may be the one that runs it.
+            let unwanted = live.filter { intent == .cancel || claimed != nil && $0.id != job.id }
+            return unwanted.map { .cancel(id: $0.id) }
+        }
+        let hasExited = job.state == .completed || job.state == .failed && job.signal == nil
+        if hasExited, traces.exit == nil, !isOver(for: Self.fileDelay, at: time) { return [] }
+        if hasExited, let exit = traces.exit {
+            conclude(exit)
+        } else {
+            let code = job.exitCode.flatMap { $0 == 0 ? nil : Int32(clamping: $0) } ?? (job.state == .completed ? 0 : 1)
+            let signal = job.signal.map { ContainerExit.signalled(number: Int32(clamping: $0), isOutOfMemory: false) }
+            end(signal ?? .exited(code: code), at: min(job.end ?? time, time))
+        }
+        return []
+    }
+
+    /// The batch system lists no such job: it never got one, or has forgotten it.
+    private mutating func receiveAbsence(at time: Timestamp, _ traces: Traces, _ intent: Intent) -> [Effect] {
+        if let claim = traces.claim {
+            var progress = journal.progress ?? Progress(status: MirrorStatus(id: claim.id, state: "running"))
+            if progress.status.cpus == 0 { progress.status.cpus = claim.cpus }
+            progress.started = progress.started ?? claim.time
+            journal.progress = progress
+        }
+        if let exit = traces.exit {
+            conclude(exit)
+        } else if journal.progress != nil {
+            if intent == .cancel || isOver(for: Self.fileDelay, at: time) { end(.lost, at: time) }
+        } else if journal.attempts == 0 || time - lastAttempt >= Self.submissionDelay {
+            return submit(intent, now: time)
+        }
+        return []
+    }
+
+    private mutating func submit(_ intent: Intent, now: Timestamp) -> [Effect] {
+        switch intent {
+        case .unknown: return []
+        case .cancel: end(.notStarted(reason: "it was being stopped"), at: now)
+        case .run where journal.attempts >= Self.attemptLimit:
+            end(.notStarted(reason: "\(journal.attempts) submissions made no batch job: \(lastProblem)"), at: now)
+        case .run:
+            journal.attempts += 1
+            return [.submit]
+        }
+        return []
+    }
+
+    private mutating func follow(_ job: BatchJob, _ traces: Traces, at time: Timestamp) {
+        var progress = Progress(status: MirrorStatus(id: job.id, state: job.state.rawValue))
+        progress.started = journal.progress?.started
+        if job.state == .pending {
+            progress.status.reason = String(String.UnicodeScalarView(job.reason.unicodeScalars.prefix(200)))
+            // Each change is a write to the log, and an estimate of "now" moves with every query.
+            let before = journal.progress?.status.estimatedStart
+            let isClose = before.flatMap { old in job.start.map { abs(($0 - old).inSeconds) < 300 } } ?? false
+            progress.status.estimatedStart = isClose ? before : job.start
+        } else if job.state == .running || traces.claim != nil {
+            progress.started = progress.started ?? job.start ?? traces.claim?.time ?? time
+            // While a job ends, Slurm counts only the cores that it has not yet released.
+            let before = job.state == .running ? 0 : journal.progress?.status.cpus ?? 0
+            progress.status.cpus = min(max(job.cpus, before, job.cpus > 0 ? 0 : traces.claim?.cpus ?? 1), 1 << 24)
+        }
+        journal.progress = progress
+    }
+
+    private mutating func isOver(for duration: Duration, at time: Timestamp) -> Bool {
+        let since = min(overSince ?? time, time)
+        overSince = since
+        return time - since >= duration
+    }
+
+    private mutating func conclude(_ exit: (code: Int32, time: Timestamp)) {
+        journal.progress?.status.state = (exit.code == 0 ? BatchJob.State.completed : .failed).rawValue
+        end(.exited(code: exit.code), at: exit.time)
+    }
+
+    private mutating func end(_ exit: ContainerExit, at time: Timestamp) {
+        journal.progress?.status.reason = ""
+        journal.progress?.status.estimatedStart = nil
+        journal.end = End(exit: exit, time: time)
+    }
+}

@@ -1,0 +1,161 @@
+import Containers
+import FoundationEssentials
+import Glibc
+import JobModel
+import LinuxSystem
+
+/// The files of one incarnation of a mirrored job, on the file system that the compute nodes share.
+///
+/// Every call may block for long, so it belongs on a thread.
+struct MirrorFolder: Sendable {
+    let path: String
+
+    /// Where the script runs.
+    var work: String { "\(path)/work" }
+    /// What is submitted.
+    var wrapper: String { "\(path)/wrapper" }
+    /// Gets the batch system's own messages about the job.
+    var systemLog: String { "\(path)/system" }
+    var standardOutput: String { "\(path)/stdout" }
+    var standardError: String { "\(path)/stderr" }
+    private var journalFile: String { "\(path)/journal.json" }
+
+    /// Nil until the folder is complete.
+    func journal() throws -> MirrorCore.Journal? {
+        try text(of: journalFile).map { try JSONDecoder().decode(MirrorCore.Journal.self, from: Data($0.utf8)) }
+    }
+
+    func store(_ journal: MirrorCore.Journal) throws {
+        try FileSystem.writeAtomically([UInt8](JSONEncoder().encode(journal)), to: journalFile, mode: 0o600)
+    }
+
+    func traces() throws -> MirrorCore.Traces {
+        // A line without its end is still being written.
+        func read(_ name: String) throws -> (words: [Substring], time: Timestamp)? {
+            guard let line = try text(of: "\(path)/\(name)"), line.hasSuffix("\n"),
+                let time = FileSystem.status("\(path)/\(name)")?.modified
+            else { return nil }
+            return (line.prefix(200).split(whereSeparator: \.isWhitespace), time)
+        }
+        var traces = MirrorCore.Traces()
+        if let (words, time) = try read("exit"), let code = words.first.flatMap({ UInt8($0) }) {
+            traces.exit = (Int32(code), time)
+        }
+        if let (words, time) = try read("claim"), words.count == 2 {
+            traces.claim = (escapingControls(String(words[0])), Int(UInt16(words[1]) ?? 1), time)
+        }
+        return traces
+    }
+
+    /// Nil if there is no such file; any other failure says nothing about the job.
+    private func text(of file: String) throws -> String? {
+        do { return try FileSystem.readText(file) } catch  where error.code == ENOENT { return nil }
+    }
+
+    // MARK: Input
+
+    /// Makes the folder anew, with the job's input files and script.
+    func prepare(_ plan: ContainerPlan) throws {
+        try FileSystem.removeAll(path)
+        try FileSystem.createFolder(work, mode: 0o700)
+        for file in plan.files {
+            do { try put(file) } catch let error as SystemError {
+                // The name of a call's input may be a patient's.
+                let name =
+                    file.target.hasPrefix(FunctionCall.inputFolder) ? "an input" : String(file.target.dropFirst())
+                throw MirrorScript.Problem(description: "\(name) cannot be put into \(work): \(error.reason)")
+            }
+        }
+        let (job, script) = (plan.specification, "\(path)/script")
+        try FileSystem.move(work + JobSpecification.batchScriptPath, to: script)
+        guard let status = FileSystem.status(script), status.kind == .file,
+            status.size.rawValue <= MirrorScript.byteLimit
+        else { throw MirrorScript.Problem(description: "its `batchScript` must be a file of at most 4 MiB") }
+        try FileSystem.setMode(script, 0o700)
+        let variables = job.environment.map { variable in
+            let isPath = job.function != nil && ["INPUT_FILE_PATH", "TMP_OUTPUT_DIR"].contains(variable.name)
+            return isPath ? .init(name: variable.name, value: work + variable.value) : variable
+        }
+        let environment = try MirrorScript.environment(variables, arguments: job.arguments)
+        try FileSystem.writeAtomically(environment, to: "\(path)/environment", mode: 0o600)
+        let content = try FileSystem.read(script, limit: MirrorScript.byteLimit + 1)
+        try FileSystem.writeAtomically(
+            MirrorScript.wrapping(content, name: job.name, folder: path),
+            to: wrapper,
+            mode: 0o700
+        )
+        try store(MirrorCore.Journal())
+    }
+
+    private func put(_ file: ContainerFile) throws {
+        let target = work + file.target
+        // An unpacked archive could otherwise send a later file anywhere.
+        var above = FileSystem.parent(of: target)
+        while above.utf8.count > work.utf8.count {
+            if FileSystem.linkTarget(above) != nil { try FileSystem.removeAll(above) }
+            above = FileSystem.parent(of: above)
+        }
+        try FileSystem.createFolder(FileSystem.parent(of: target))
+        switch file.content {
+        case .folder: try FileSystem.createFolder(target)
+        case .copy(let source), .shared(let source): try Self.copy(source, to: target)
+        case .bytes(let bytes, let mode):
+            try FileSystem.removeAll(target)
+            try FileSystem.create(target, mode: mode).write(bytes, path: target)
+        }
+    }
+
+    // MARK: Output
+
+    /// Copies what the job wrote at some paths and patterns into a folder of the agent's; may be repeated.
+    ///
+    /// If that fails, the working folder is set aside, since it has the only copy.
+    func copyOut(_ paths: [String], withholding secrets: [String], to target: String) throws -> OutputPlan {
+        let aside = "\(path).unstored"
+        if FileSystem.exists(aside) { try FileSystem.move(aside, to: work) }
+        do {
+            for secret in secrets { try FileSystem.removeAll(work + secret) }
+            let plan = try OutputPlan(paths: paths, layer: work) { FileSystem.exists(work + $0) ? $0 : nil }
+            for item in plan.items {
+                try FileSystem.createFolder(FileSystem.parent(of: "\(target)/\(item.name)"))
+                // Jobs often link to results on a scratch file system.
+                let real = (try? HeldFile(work + item.source))?.realPath ?? work + item.source
+                try Self.copy(real, to: "\(target)/\(item.name)")
+            }
+            return plan
+        } catch let error as SystemError {
+            try? FileSystem.move(work, to: aside)
+            let reason = "It cannot be copied from the job's folder: \(error.reason)."
+            throw ContainerError(.settingInvalid, reason, remedy: "Its files stay in \(aside).")
+        }
+    }
+
+    /// Copies all that the job has printed.
+    func copyStreams(to target: String) throws {
+        let names = JobOutput.streamNames
+        for (name, sources) in [(names.output, [standardOutput]), (names.errors, [standardError, systemLog])] {
+            try FileSystem.removeAll("\(target)/\(name)")
+            let copy = try FileSystem.create("\(target)/\(name)", mode: 0o644)
+            for source in sources where FileSystem.exists(source) {
+                try OwnedDescriptor(opening: source, O_RDONLY).copy(to: copy, path: "\(target)/\(name)")
+            }
+        }
+    }
+
+    /// Copies a file, or merges a folder into another; links stay links.
+    private static func copy(_ source: String, to target: String) throws {
+        for entry in try FileSystem.tree(at: source) {
+            let (from, to) = (source + entry.path, target + entry.path)
+            if entry.status.kind == .folder, FileSystem.status(to)?.kind == .folder { continue }
+            try FileSystem.removeAll(to)
+            switch entry.status.kind {
+            case .folder: try FileSystem.createFolder(to)
+            case .symbolicLink: try FileSystem.link(to, to: FileSystem.linkTarget(from) ?? "")
+            case .file:
+                let copy = try FileSystem.create(to, mode: entry.status.mode & 0o755 | 0o600)
+                try OwnedDescriptor(opening: from, O_RDONLY).copy(to: copy, path: to)
+            case .other: break
+            }
+        }
+    }
+}

@@ -1,0 +1,100 @@
+import JobModel
+
+/// The script that the batch system gets: the directives of the user's script, and a few lines that run that.
+///
+/// Those lines let only one submission run it, and keep its exit status for an agent that comes after the batch system
+/// has forgotten the job.
+enum MirrorScript {
+    /// Why a script cannot be submitted.
+    struct Problem: Error, CustomStringConvertible {
+        let description: String
+    }
+
+    /// Slurm's default `max_script_size`.
+    static let byteLimit = 4 << 20
+
+    /// `folder` is that of ``MirrorFolder``.
+    static func wrapping(_ script: [UInt8], name: String, folder: String) throws(Problem) -> String {
+        // Bash, because other shells drop exported functions such as `module`.
+        """
+        #!/bin/bash
+        #SBATCH --job-name=\(name) --open-mode=append
+        \(try directives(of: script).joined(separator: "\n"))
+        godwit_folder=\(quoted(folder))
+        cd "$godwit_folder/work" || exit 75
+        godwit_id=${SLURM_JOB_ID:-${PBS_JOBID:-${LSB_JOBID:-${JOB_ID:-unknown}}}}
+        godwit_cpus=$((${SLURM_CPUS_ON_NODE:-${NCPUS:-1}} * ${SLURM_JOB_NUM_NODES:-1}))
+        if ! (set -C && echo "$godwit_id $godwit_cpus" >"$godwit_folder/claim") 2>/dev/null; then
+            # A job that is requeued keeps its ID.
+            read -r godwit_first _ <"$godwit_folder/claim"
+            if [ "$godwit_first" != "$godwit_id" ]; then
+                echo "godwit: batch job $godwit_id could not claim the script, and does nothing" >&2
+                exit 75
+            fi
+        fi
+        rm -f "$godwit_folder/exit"
+        (
+            trap - INT QUIT
+            godwit_script=$godwit_folder/script
+            . "$godwit_folder/environment" && exec "$godwit_script" "$@"
+        ) <&0 >>"$godwit_folder/stdout" 2>>"$godwit_folder/stderr" &
+        godwit_child=$!
+        for godwit_signal in HUP INT QUIT TERM USR1 USR2 ALRM URG XCPU; do
+            trap "godwit_again=1; kill -$godwit_signal $godwit_child 2>/dev/null" $godwit_signal
+        done
+        while godwit_again=; wait $godwit_child; godwit_code=$?; [ -n "$godwit_again" ]; do :; done
+        echo $godwit_code >"$godwit_folder/exit"
+        exit $godwit_code
+
+        """
+    }
+
+    /// Shell commands that set the script's variables and arguments, which so stay out of the batch system's records.
+    static func environment(
+        _ variables: [JobSpecification.EnvironmentVariable],
+        arguments: [String]
+    ) throws(Problem)
+        -> String
+    {
+        var text = ""
+        for variable in variables {
+            let name = variable.name
+            guard name.first?.isNumber == false,
+                name.allSatisfy({ $0.isASCII && ($0.isLetter || $0.isNumber) || $0 == "_" })
+            else {
+                throw Problem(
+                    description: "a shell cannot set '\(name.prefix(80))'; use letters, digits and _ in `env`"
+                )
+            }
+            text += "export \(name)=\(quoted(variable.value))\n"
+        }
+        return text + (["set", "--"] + arguments.map(quoted)).joined(separator: " ") + "\n"
+    }
+
+    /// The comments before the script's first command, which is as far as batch systems read.
+    private static func directives(of script: [UInt8]) throws(Problem) -> [String] {
+        guard script.starts(with: "#!".utf8) else {
+            throw Problem(description: "its `batchScript` must begin with a line such as #!/bin/bash")
+        }
+        let lines = script.split(separator: UInt8(ascii: "\n"))
+        guard lines[0].last != UInt8(ascii: "\r") else {
+            throw Problem(description: "its `batchScript` has Windows line ends; convert it with dos2unix")
+        }
+        let header = lines.dropFirst().prefix { line in
+            line.first { !" \t".utf8.contains($0) }.map { $0 == UInt8(ascii: "#") } ?? true
+        }.map { String(decoding: $0, as: UTF8.self) }
+        for line in header where line.hasPrefix("#SBATCH") {
+            let words = line.dropFirst().prefix { $0 != "#" }.split(whereSeparator: \.isWhitespace)
+            guard words.contains(where: { $0.hasPrefix("--ar") || $0.hasPrefix("-a") }) else { continue }
+            throw Problem(
+                description: "its `batchScript` has #SBATCH --array; write `array` in the job file, and read "
+                    + "$GODWIT_TASK_INDEX in the script"
+            )
+        }
+        return header
+    }
+
+    private static func quoted(_ text: String) -> String {
+        "'" + text.unicodeScalars.map { $0 == "'" ? #"'\''"# : String($0) }.joined() + "'"
+    }
+}

@@ -1,0 +1,108 @@
+import BatchSystem
+import ClusterState
+import JobModel
+import LinuxSystem
+
+/// Carries out the effects of a ``MirrorCore`` until its batch job has ended.
+@NodeActor struct MirrorShell {
+    let key: ContainerKey
+    let mirroring: Mirroring
+    let now: @Sendable () -> Timestamp
+    let intent: @NodeActor () async -> MirrorCore.Intent
+    var timeLimit: Duration?
+    /// Hears what is known of the batch job, after a submission and after each query.
+    var progress: @NodeActor (MirrorCore.Progress) async -> Void = { _ in }
+    /// Hears of a failure that may pass, once until a query has succeeded again.
+    let problem: @NodeActor (String) async -> Void
+
+    /// How often the log is copied, and the intent looked at.
+    private static let period = Duration.seconds(1)
+    private var folder: MirrorFolder { mirroring.folder(of: key) }
+    private var token: String { "job:\(key)" }
+
+    /// Returns a journal that has an end.
+    func run(from journal: MirrorCore.Journal) async -> MirrorCore.Journal {
+        var core = MirrorCore(journal, now: now())
+        var (lastIntent, lastListing, isTroubled) = (MirrorCore.Intent?.none, Timestamp?.none, false)
+        while core.journal.end == nil {
+            let (wanted, before) = (await intent(), core.journal)
+            var troubles: [String] = []
+            if wanted != lastIntent {
+                lastIntent = wanted
+                troubles = await carryOut(core.receive(wanted, now: now()), in: &core)
+            } else {
+                do {
+                    let listing = try await mirroring.queue.listing()
+                    if listing.began != lastListing {
+                        let traces = try await tryOnThread { [folder] in try folder.traces() }
+                        lastListing = listing.began
+                        let effects = core.receive(
+                            listing.jobs[token] ?? [],
+                            listed: listing.began,
+                            traces,
+                            await intent()
+                        )
+                        troubles = await carryOut(effects, in: &core)
+                        isTroubled = isTroubled && !troubles.isEmpty
+                    }
+                } catch { troubles = ["\(error)"] }
+            }
+            if let trouble = troubles.first, !isTroubled {
+                isTroubled = true
+                await problem(trouble)
+            }
+            // Only the count of attempts must be durable; the rest can mostly be learned again.
+            if core.journal != before { try? await store(core.journal) }
+            guard core.journal.end == nil else { break }
+            if core.journal.progress?.started != nil { await copyLog(isLast: false) }
+            if let known = core.journal.progress { await progress(known) }
+            try? await Task.sleep(for: min(Self.period, max(.milliseconds(10), mirroring.queue.timeUntilNextQuery)))
+        }
+        await copyLog(isLast: true)
+        return core.journal
+    }
+
+    /// Returns what went wrong, and will be tried again.
+    private func carryOut(_ effects: [MirrorCore.Effect], in core: inout MirrorCore) async -> [String] {
+        var troubles: [String] = []
+        for effect in effects {
+            switch effect {
+            case .submit:
+                let answer = await submit(after: core.journal)
+                core.receive(answer, now: now())
+                if case .failure(let error) = answer, error.kind != .refused { troubles.append(error.description) }
+            case .cancel(let id):
+                do { try await mirroring.commandTurns.run { try await mirroring.queue.commands.cancel(id) } } catch {
+                    troubles.append("\(error)")
+                }
+            }
+        }
+        return troubles
+    }
+
+    private func submit(after journal: MirrorCore.Journal) async -> Result<String, BatchError> {
+        var request = BatchRequest(token: token, script: folder.wrapper, folder: folder.work)
+        request.output = folder.systemLog
+        request.options = timeLimit.map { ["--time=\(Int(($0.inSeconds / 60).rounded(.up)))"] } ?? []
+        do {
+            return .success(
+                try await mirroring.commandTurns.run {
+                    try await store(journal)
+                    return try await mirroring.queue.commands.submit(request)
+                }
+            )
+        } catch {
+            return .failure(error as? BatchError ?? BatchError(.unavailable, "\(error)"))
+        }
+    }
+
+    private func store(_ journal: MirrorCore.Journal) async throws {
+        try await tryOnThread { [folder] in try folder.store(journal) }
+    }
+
+    private func copyLog(isLast: Bool) async {
+        let (log, time) = (mirroring.log(of: key), now())
+        // What could not be copied is copied next time, and the stored output does not depend on it.
+        await onThread { try? log.update(at: time, isLast: isLast) }
+    }
+}

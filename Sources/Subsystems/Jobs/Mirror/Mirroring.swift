@@ -1,0 +1,49 @@
+package import AgentConfiguration
+package import BatchSystem
+package import JobModel
+import LinuxSystem
+import Synchronization
+
+/// What the mirrored jobs of one node share: the batch system, and their folders.
+package final class Mirroring: Sendable {
+    let queue: BatchQueue
+    /// Whether new mirrored jobs are taken; those that exist are followed in any case.
+    package let isEnabled: Bool
+    /// One submission or cancellation at a time, so that an array does not flood the batch system.
+    let commandTurns = AsyncMutex(limit: .max)
+    /// The incarnations that this agent follows.
+    let followed = Mutex<Set<ContainerKey>>([])
+    private let root: String
+    private let configuration: AgentConfiguration
+
+    /// `folder` is shared with the compute nodes, and may be with other agents of this Unix user.
+    package init(
+        queue: BatchQueue,
+        folder: String,
+        cluster: ClusterID,
+        node: NodeID,
+        _ configuration: AgentConfiguration
+    ) {
+        (self.queue, self.configuration) = (queue, configuration)
+        (root, isEnabled) = ("\(folder)/jobs/\(cluster)/\(node)", configuration.batch.mirror)
+    }
+
+    func folder(of key: ContainerKey) -> MirrorFolder { MirrorFolder(path: "\(root)/\(key)") }
+
+    func log(of key: ContainerKey) -> MirrorLog {
+        MirrorLog(
+            source: folder(of: key),
+            folder: "\(configuration.folders.state)/logs/\(key.job)/\(key.incarnation)",
+            fileSize: configuration.containerLogs.fileSize.rawValue,
+            fileCount: configuration.containerLogs.fileCount
+        )
+    }
+
+    /// The incarnations that have a folder.
+    func keys() -> [ContainerKey] {
+        ((try? FileSystem.list(root)) ?? []).compactMap { name in
+            guard let dash = name.lastIndex(of: "-"), let number = UInt32(name[dash...].dropFirst()) else { return nil }
+            return ContainerKey(job: JobID(rawValue: String(name[..<dash])), incarnation: Incarnation(rawValue: number))
+        }
+    }
+}

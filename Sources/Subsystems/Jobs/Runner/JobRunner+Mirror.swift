@@ -1,0 +1,164 @@
+import ClusterState
+import JobModel
+import LinuxSystem
+import Logging
+import Synchronization
+import Transport
+
+// A mirrored job has one operation, from its submission to its end; a restarted agent continues it from the journal.
+extension JobRunner {
+    func mirror(_ record: JobRecord) {
+        let key = ContainerKey(job: job, incarnation: record.incarnation)
+        operate(.mirror) { [self] in
+            guard let mirroring = host.mirroring else {
+                let exit = ContainerExit.notStarted(reason: "node \(node) has no batch system")
+                return await concludeMirror(key, MirrorCore.Journal(end: .init(exit: exit, time: now())))
+            }
+            mirroring.followed.withLock { _ = $0.insert(key) }
+            defer { mirroring.followed.withLock { _ = $0.remove(key) } }
+            guard let journal = await openJournal(of: record, key, mirroring) else {
+                // The next look at the job tries again.
+                try? await Task.sleep(for: settings.stopRetry)
+                return
+            }
+            var shell = MirrorShell(key: key, mirroring: mirroring, now: now) { [controller] in
+                await controller.intent(for: key)
+            } problem: { [self] in
+                logger.warning("mirror.failed", metadata: ["job": "\(key)", "error": "\($0)"])
+                await note(
+                    JobEvent(.warned, "Node \(node) cannot submit or follow its batch job, and keeps trying: \($0)")
+                )
+            }
+            shell.timeLimit = record.specification.terms.longestRun
+            shell.progress = { [self] in await reportMirror($0, of: key) }
+            await concludeMirror(key, await shell.run(from: journal))
+        }
+    }
+
+    /// Reads the journal, or prepares the folder of a job that has none; nil if that must wait.
+    private func openJournal(
+        of record: JobRecord,
+        _ key: ContainerKey,
+        _ mirroring: Mirroring
+    ) async -> MirrorCore.Journal? {
+        let folder = mirroring.folder(of: key)
+        do {
+            if let journal = try await tryOnThread({ try folder.journal() }) { return journal }
+        } catch {
+            logger.warning("mirror.journal.unreadable", metadata: ["job": "\(key)", "error": "\(error)"])
+            // It may have been submitted.
+            return MirrorCore.Journal(attempts: 1, progress: record.mirror.map { .init(status: $0) })
+        }
+        if let status = record.mirror { return MirrorCore.Journal(attempts: 1, progress: .init(status: status)) }
+        let intent = await controller.intent(for: key)
+        guard intent == .run else { return intent == .cancel ? MirrorCore.Journal() : nil }
+        let state = await newestState
+        let preparing = Task(name: "mirror.prepare") {
+            guard mirroring.isEnabled, state.node(node)?.owner != nil || state.isStandalone else {
+                throw MirrorScript.Problem(description: "node \(node) needs `batch.mirror`, and in a cluster an owner")
+            }
+            var plan = await plan(record, key)
+            for hook in controller.hooks { try await hook.prestart(&plan, of: record, in: self) }
+            try await tryOnThread { [plan] in try folder.prepare(plan) }
+        }
+        await offerGivingUp { _ in preparing.cancel() }
+        do {
+            try await preparing.value
+            return MirrorCore.Journal()
+        } catch let failure as RPCFailure where failure.code == .unavailable {
+            logger.warning("job.start.postponed", metadata: ["job": "\(job)", "reason": "\(failure)"])
+            return nil
+        } catch {
+            let reason = error is CancellationError ? "it was being stopped" : "\(error)"
+            return MirrorCore.Journal(end: .init(exit: .notStarted(reason: reason), time: now()))
+        }
+    }
+
+    private func reportMirror(_ progress: MirrorCore.Progress, of key: ContainerKey) async {
+        guard fence.mayRun, let record = await controller.mirroredJob(key) else { return }
+        let commands = changes(progress, to: record, at: now())
+        if !commands.isEmpty { await report(commands) }
+    }
+
+    /// The commands that bring the record up to date.
+    private func changes(_ progress: MirrorCore.Progress, to record: JobRecord, at time: Timestamp) -> [Command] {
+        var commands: [Command] = []
+        if record.mirror != progress.status {
+            commands.append(
+                .flow(.mirror(job: job, incarnation: record.incarnation, status: progress.status, time: time))
+            )
+        }
+        if record.state == .starting, let started = progress.started {
+            let moment = min(max(started, record.stateSince), time)
+            commands.append(.job(.started(job: job, incarnation: record.incarnation, time: moment)))
+        }
+        return commands
+    }
+
+    /// Stores the output, reports the end, and deletes the folder.
+    private func concludeMirror(_ key: ContainerKey, _ journal: MirrorCore.Journal) async {
+        // Storing needs the job's secrets, and only with a lease is it known that the job is still this node's.
+        while !fence.mayRun { try? await Task.sleep(for: .milliseconds(200)) }
+        if let end = journal.end, let record = await controller.mirroredJob(key) {
+            let time = min(max(end.time, record.stateSince), now())
+            var commands = journal.progress.map { changes($0, to: record, at: time) } ?? []
+            if journal.progress?.started != nil {
+                // To the hooks, a lost container is one whose work goes on elsewhere.
+                let exit = end.exit == .lost ? .exited(code: 1) : end.exit
+                for hook in controller.hooks {
+                    commands += await hook.exited(key, with: exit, lastSample: nil, in: self)
+                }
+            }
+            commands.append(
+                .job(.exited(job: job, incarnation: key.incarnation, exit: end.exit, consumed: nil, time: time))
+            )
+            let outcomes = await report(commands)
+            // Without its folder, a job that the state still has here would be submitted again.
+            guard !outcomes.isEmpty, await controller.mirroredJob(key) == nil else {
+                try? await Task.sleep(for: settings.stopRetry)
+                return
+            }
+        }
+        for hook in controller.hooks.reversed() { await hook.cleanup(key, in: self) }
+        await (host as? SystemContainerHost)?.removeMirrored(key)
+    }
+}
+
+extension NodeController {
+    /// The record of a mirrored job, while this incarnation of it is on this node.
+    fileprivate func mirroredJob(_ key: ContainerKey) async -> JobRecord? {
+        guard let record = await newestState.job(key.job), record.incarnation == key.incarnation, record.node == node,
+            record.state.mayHaveContainer
+        else { return nil }
+        return record
+    }
+
+    fileprivate func intent(for key: ContainerKey) async -> MirrorCore.Intent {
+        // In this order: the state is then at least as new as the lease.
+        let (hasLease, record) = (fence.mayRun, await mirroredJob(key))
+        if record?.state == .stopping { return .cancel }
+        return !hasLease ? .unknown : record == nil ? .cancel : .run
+    }
+
+    /// Cancels the batch jobs of jobs that ended while this agent was away, and deletes their folders.
+    func endStrayMirrors() async {
+        guard let mirroring = host.mirroring else { return }
+        let keys = await onThread { mirroring.keys() }
+        while !keys.isEmpty, !fence.mayRun {
+            do { try await Task.sleep(for: .milliseconds(200)) } catch { return }
+        }
+        for key in keys where await mirroredJob(key) == nil && !mirroring.followed.withLock({ $0.contains(key) }) {
+            logger.warning("mirror.stray", metadata: ["job": "\(key)"])
+            Task(name: "mirror.stray") {
+                let journal = await onThread { try? mirroring.folder(of: key).journal() }
+                let shell = MirrorShell(key: key, mirroring: mirroring, now: now) {
+                    .cancel
+                } problem: { [logger] in
+                    logger.warning("mirror.failed", metadata: ["job": "\(key)", "error": "\($0)"])
+                }
+                _ = await shell.run(from: journal ?? MirrorCore.Journal(attempts: 1))
+                await (host as? SystemContainerHost)?.removeMirrored(key)
+            }
+        }
+    }
+}
