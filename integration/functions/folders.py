@@ -88,7 +88,10 @@ def versions(cluster: Cluster) -> None:
     expect(function.result(f"{PRIVATE}/copy") == "one", "the program has not seen its file")
     function.command("pause")
     function.drop(PRIVATE, "second")
+    function.drop("withdrawn.txt")
     expect("updated" in function.apply(atOnce=5), "the function was not updated")
+    eventually("both files in the backlog", lambda: function.show()["trigger"].get("backlog") == "2")
+    (function.inbox / "withdrawn.txt").unlink()
     function.command("resume")
     eventually("the second version", lambda: function.result(f"{PRIVATE}/copy") == "second")
     (function.inbox / PRIVATE).chmod(0o600)
@@ -177,14 +180,21 @@ def burst(cluster: Cluster, count: int = 40, kills: int = 1) -> None:
     began = time.monotonic()
     for number in range(count):
         function.drop(f"file-{number}")
+
+    def await_results(done: int) -> None:
+        # Seldom for many files, so that the check takes little CPU time from the cluster.
+        pause = max(0.02, count / 10_000)
+        eventually(f"{done} results", lambda: len(os.listdir(function.results)) >= done, 60 + count, pause)
+        note(f"{done} results after {time.monotonic() - began:.0f} s")
+
     for number in range(1, kills + 1):
-        done = count * number // (kills + 2)
-        eventually(f"{done} results", lambda done=done: len(os.listdir(function.results)) >= done, 60 + count, 0.02)
+        await_results(count * number // (kills + 2))
         leader = cluster.leader()
         leader.kill()
         eventually("a new leader", lambda leader=leader: cluster.leader() is not leader)
         leader.start()
-    function.await_count("completed", count, 60 + count)
+    await_results(count)
+    function.await_count("completed", count)
     seconds = time.monotonic() - began
     numbers = sorted(int(Path(folder, "call").read_text()) for folder in function.results.iterdir())
     expect(numbers == list(range(1, count + 1)), "a file has no result, or had two calls")

@@ -220,7 +220,8 @@ extension FileService: JobSupplier {
                 body
             )
         } catch let error where !(error is RPCFailure || error is CancellationError) {
-            throw ContainerError(.imageMissing, "Node \(node) cannot provide \(what): \(error).", remedy: "")
+            let reason = "\(error)".hasSuffix(".") ? "\(error)" : "\(error)."
+            throw ContainerError(.imageMissing, "Node \(node) cannot provide \(what): \(reason)", remedy: "")
         }
     }
 }

@@ -38,6 +38,7 @@ actor FunctionRunner {
     /// Whether an event has arrived since the last listing began.
     private var hasEvent = false
     private var isListing = false
+    private var wasPaused = false
 
     init(of function: JobID, in term: Term, _ dependencies: FunctionDependencies) {
         (id, self.term, self.dependencies) = (function, term, dependencies)
@@ -111,6 +112,9 @@ actor FunctionRunner {
         guard let function = state.job(id), function.function?.version == listed.function?.version,
             let settings = function.specification.function
         else { return nil }
+        // Users pause a function to take files out of its source, so the old backlog must not make calls.
+        if wasPaused, !function.isOnHold { (planner, hasEvent) = (CallPlanner(), true) }
+        wasPaused = function.isOnHold
         let steps = planner.steps(for: function, in: state, now: now)
         report.backlog = planner.pending
         if !isListing, planner.wantsListing(for: settings, hasEvent: hasEvent) { listings.wake() }
