@@ -1,12 +1,12 @@
 """FunctionRestarts: the nodes of FunctionFolders; north2 runs the calls, and is killed."""
 
+import contextlib
 import os
 import shutil
-import signal
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
 
 from calls import model_server, network
-from cluster import Cluster
+from cluster import Cluster, Node
 from expectations import Late, eventually, expect
 from folders import Function
 
@@ -22,19 +22,24 @@ def await_voters(cluster: Cluster) -> None:
     eventually("three voters", all_vote, 90)
 
 
+@contextlib.contextmanager
+def alone(cluster: Cluster, worker: Node) -> Iterator[None]:
+    """Kills the other agents, and starts them again afterwards."""
+    others = [node for node in cluster.nodes.values() if node is not worker]
+    for node in others:
+        node.kill()
+    yield
+    for node in others:
+        node.start()
+
+
 def expect_stored_once(cluster: Cluster, function: Function, finish: Callable[[], None]) -> None:
     """Without a quorum the node stores the result but cannot report the call's end; it is killed in that state."""
     worker = cluster.nodes["north2"]
-    others = [node.process for node in cluster.nodes.values() if node is not worker]
-    for process in others:
-        os.kill(process, signal.SIGSTOP)
-    try:
+    with alone(cluster, worker):
         finish()
         eventually("the stored result", lambda: list(worker.folder.glob("state/calls/*/stored")), pause=0.02)
         worker.kill()
-    finally:
-        for process in others:
-            os.kill(process, signal.SIGCONT)
     # As a user does who has processed it.
     shutil.rmtree(function.results / "a")
     worker.start()
@@ -85,7 +90,12 @@ def superseded(cluster: Cluster) -> None:
     (function.shared / "go").touch()
     function.await_count("completed", 1, 90)
     result = function.result("a/run")
-    worker.start()
+    log = worker.folder / "agent.log"
+    starts = log.read_text().count("agent.ready")
+    # So that it finds the container with its outdated state.
+    with alone(cluster, worker):
+        worker.start()
+        eventually("its start", lambda: log.read_text().count("agent.ready") > starts)
     eventually("the removal of its container", lambda: not os.listdir(worker.folder / "state/containers"))
     expect(function.result("a/run") == result, "the result of the first attempt has replaced that of the second")
 

@@ -3,6 +3,7 @@
 import os
 import subprocess
 
+from calls import Function, model_server, network
 from cluster import Cluster
 from copier import Copier
 from expectations import eventually, expect, note
@@ -50,4 +51,12 @@ def chain(cluster: Cluster) -> None:
     return None
 
 
-CHECKS = [chain]
+def warm(cluster: Cluster) -> None:
+    """A file that arrives at one site is posted to a service at the other."""
+    model_server(cluster, "server")
+    function = Function(cluster, "warm", service="server", constraints={"site": "south"})
+    function.drop("a", 100_000)
+    expect(function.result("a")["bytes"] == 100_000, "the service has not got the file")
+
+
+CHECKS = (chain, network, warm)
