@@ -9,6 +9,9 @@ only_print=no
 say() { printf '%s: %s\n' "$me" "$*"; }
 fail() { printf '%s: %s\n' "$me" "$*" >&2; exit 1; }
 
+# shellcheck source=agents/packaging/licences.bash
+. "$(dirname "${BASH_SOURCE[0]}")/licences.bash"
+
 while (($#)); do
     case $1 in
         --root) (($# > 1)) || { usage >&2; exit 2; }; root=$2; shift 2 ;;
@@ -170,21 +173,6 @@ CONF
     done
 }
 
-# linked_licence SOURCE FILE: writes the copyright file of a source package whose code is linked statically.
-# The archive has that file only inside the source's binary packages, so the smallest ones are tried.
-linked_licence() {
-    local name
-    [[ -s $work/available ]] || apt-cache -c "$work/apt.conf" dumpavail | grep -E '^(Package:|Source:|Size:|$)' >"$work/available"
-    while read -r _ name; do
-        rm -rf "$work/linked"
-        mkdir "$work/linked"
-        (cd "$work/linked" && apt download "$name" && dpkg -x ./*.deb tree) || continue
-        if cp "$work/linked/tree/usr/share/doc/$name/copyright" "$2" 2>/dev/null; then return 0; fi
-    done < <(awk -v want="$1" '$1 == "Package:" { name = source = $2 } $1 == "Source:" { source = $2 } $1 == "Size:" { size = $2 }
-        !NF && source == want { print size, name }' "$work/available" | sort -n)
-    fail "found no copyright file for $1, which is linked into $package"
-}
-
 # write_notices FOLDER FILE...: for the packages that hold these files of $work/tree, writes their copyright files and `sources`,
 # a list of their source packages with versions. Whoever passes the files on must pass these on too.
 write_notices() {
@@ -199,9 +187,9 @@ write_notices() {
         cp "$work/tree/usr/share/doc/$name/copyright" "$folder/$source.copyright" || fail "the package $name has no copyright file"
         echo "$source $version"
         while read -r source version; do
-            [[ -e $folder/$source.copyright ]] || linked_licence "$source" "$folder/$source.copyright"
+            [[ -e $folder/$source.copyright ]] || linked_licence "$source" "$folder/$source.copyright" -c "$work/apt.conf"
             echo "$source $version"
-        done < <(dpkg-deb --field "$file" Built-Using Static-Built-Using | grep -oE '[^ ]+ \(= [^)]+' | sed 's/ (=//')
+        done < <(dpkg-deb --field "$file" Built-Using Static-Built-Using | built_using)
     done >"$folder/sources"
     sort -u -o "$folder/sources" "$folder/sources"
 }

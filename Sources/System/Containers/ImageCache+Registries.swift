@@ -163,10 +163,11 @@ extension ImageCache {
     }
 
     private static var skopeoEnvironment: [String] {
-        guard let file = BundledPrograms.certificates, ProcessRunner.environmentVariable("SSL_CERT_FILE") == nil else {
-            return ProcessRunner.environment
-        }
-        return ProcessRunner.environment + ["SSL_CERT_FILE=\(file)"]
+        guard let certificates = BundledPrograms.certificates else { return ProcessRunner.environment }
+        let file = ProcessRunner.environmentVariable("SSL_CERT_FILE") ?? certificates
+        // It calls gpg.
+        return ProcessRunner.environment.filter { !$0.hasPrefix("PATH=") && !$0.hasPrefix("SSL_CERT_FILE=") }
+            + ["PATH=\(Tool.searchPath)", "SSL_CERT_FILE=\(file)"]
     }
 
     @discardableResult
