@@ -134,7 +134,7 @@ let layers: [[Target]] = [
             module("HTTPClient", ["CCurl", "CExpat", "LinuxSystem"]),
             module("OpenID", ["COpenSSL", "Digests", "HTTPClient"]),
             module("BatchSystem", ["LinuxSystem"]),
-            module("Providers", ["LinuxSystem", "HTTPClient"]),
+            module("Providers", ["LinuxSystem", "HTTPClient", "BatchSystem"]),
             module("GPU", ["ResourceSamples", "CNVML", "LinuxSystem"]),
         ]
     ),

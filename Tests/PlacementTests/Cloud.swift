@@ -12,6 +12,8 @@ struct Cloud {
     var fault: Fault?
     /// Of jobs that name no longest run.
     var length = 100.0
+    /// Seconds from the order until a machine joins.
+    var boot = 30.0
     /// What machines say otherwise than their class.
     var build: (inout NodeRegistration) -> Void = { _ in }
     private(set) var now = 0.0
@@ -119,11 +121,20 @@ struct Cloud {
 
     mutating func join(_ name: NodeID, site: SiteID = SiteID(rawValue: "north")) {
         let member = state.node(name).flatMap { $0.state == .left ? nil : $0.member } ?? state.nextMember
+        let end = state.machines.settings(of: name)?.timeLimit.map { time + $0 }
         bench.node(Int(member)) { [time, build] in
             ($0.node, $0.site, $0.time) = (name, site, time)
+            if let end { $0.labels = [NodeRecord.label(allocationEnd: end)] }
             build(&$0)
         }
         running[name] = .some(nil)
+    }
+
+    /// The batch system announces that it takes a pilot's allocation away.
+    mutating func preempt(_ name: NodeID) {
+        if let record = state.machines[name], record.power == .on {
+            observation.reports[MachineStep(record)] = .reclaimed
+        }
     }
 
     /// Lets time pass, and then compares ``powers``.
@@ -137,6 +148,7 @@ struct Cloud {
             now += step
             for record in state.machines.all { provide(record) }
             work()
+            endAllocations()
             for turn in state.dueTurns(at: time) { bench.apply(turn, location: location) }
             scheduler.look(at: state, now: time)
             for command in scheduler.plan() { bench.apply(command, location: location) }
@@ -171,7 +183,7 @@ struct Cloud {
             tokens[record.token] = first
             if fault == .refuses { return observation.reports[step] = .refused("quota") }
             if fault == .fails { observation.reports[step] = .failed("no host") }
-            running[name] = fault == nil ? max(now, record.since.seconds - Bench.start.seconds + 30) : .infinity
+            running[name] = fault == nil ? max(now, record.since.seconds - Bench.start.seconds + boot) : .infinity
         case .booting:
             guard case let ready?? = running[name], ready <= now else { return }
             if settings.nodes.isEmpty, !record.suspends {
@@ -185,6 +197,21 @@ struct Cloud {
             kill(name)
             observation.reports[step] = record.suspends ? .suspended : .gone
         default: break
+        }
+    }
+
+    /// Jobs leave pilots with a checkpoint when they are asked to, and a pilot's node ends with its allocation.
+    private mutating func endAllocations() {
+        for node in state.nodes where node.state == .active {
+            guard let end = node.allocationEnd else { continue }
+            for job in state.jobsLeft(on: node.node) where job.request?.isMovingAway == true {
+                bench.sealed(job.id, at: now)
+            }
+            bench.copyPlan(at: now)
+            bench.fetchAll(at: now)
+            guard end <= time else { continue }
+            if !state.jobsLeft(on: node.node).isEmpty { Issue.record("\(node.node) ends with a job: \(decisions)") }
+            kill(node.node)
         }
     }
 

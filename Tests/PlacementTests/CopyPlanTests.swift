@@ -11,8 +11,10 @@ extension Bench {
         run(number)
     }
 
-    mutating func sealed(_ number: Int, at seconds: Double) {
-        guard let record = state.job(Self.id(number)), let node = record.node else { return }
+    mutating func sealed(_ number: Int, at seconds: Double) { sealed(Self.id(number), at: seconds) }
+
+    mutating func sealed(_ id: JobID, at seconds: Double) {
+        guard let record = state.job(id), let node = record.node else { return }
         apply(.checkpoint(.beginCheckpoint(job: record.id, incarnation: record.incarnation, time: Self.at(seconds))))
         let entry = CatalogEntry(
             generation: record.lastGeneration.next,

@@ -262,6 +262,8 @@ package struct LimitConfiguration: Sendable, Equatable {
     package static let defaultJobs = 200_000
     /// Jobs that have a container on this node at once.
     package var containers = 1000
+    /// What of the memory jobs may be promised; zero is all that the machine has.
+    package var memory = ByteCount.zero
     /// What of the disk jobs may be promised; zero is what is free when the agent starts.
     package var disk = ByteCount.zero
     /// Fetched and uploaded files that are kept although no job needs them.
@@ -288,6 +290,10 @@ package struct MachineConfiguration: Sendable, Equatable {
     package var providers = "/etc/godwit/providers"
     /// Where it reads that its own machine is taken back; nil: it does not look.
     package var noticeAddress: String?
+    /// When the allocation ends in which this agent runs as a pilot; nil for other agents.
+    package var allocationEnd: Timestamp?
+    /// A pilot ends when it has had no lease for so long.
+    package var cutOffTimeout = Duration.seconds(120)
 }
 
 /// The batch system of the site on whose login node this agent runs.

@@ -187,6 +187,21 @@ extension ConfigurationField {
             "On an EC2 spot instance: the metadata URL that is polled for interruption notices, so that the "
                 + "node is drained in time."
         ) { $0.hasPrefix("http://") || $0.hasPrefix("https://") ? $0 : nil },
+        .optional(
+            .machines,
+            "allocationEnd",
+            \.machines.allocationEnd,
+            unit: "a time",
+            example: "2030-01-31T12:00:00Z",
+            "Makes this agent a pilot whose allocation ends then. The provider slurm sets it."
+        ) { Timestamp(text: $0) },
+        .duration(
+            .machines,
+            "cutOffTimeout",
+            \.machines.cutOffTimeout,
+            .seconds(5) ... .seconds(86400),
+            "A pilot ends when it cannot join, or has had no lease, for this long."
+        ),
         .duration(
             .batch,
             "interval",
@@ -263,6 +278,13 @@ extension ConfigurationField {
             1...100_000,
             "jobs",
             "The maximum number of containers on this node; further jobs wait."
+        ),
+        .bytes(
+            .limits,
+            "memory",
+            \.limits.memory,
+            .zero ... .bytes(1 << 50),
+            "The memory that jobs on this node may request together; 0 is all that the machine has."
         ),
         .bytes(
             .limits,

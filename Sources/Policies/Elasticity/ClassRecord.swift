@@ -27,6 +27,9 @@ struct ClassRecord: Sendable {
     private(set) var paidCount = 0
     /// Of those, how many are on, and how many boot or stop.
     private(set) var (onCount, changingCount) = (0, 0)
+    /// Of those, how many are pilots that wait in their queue.
+    private var queuedCount = 0
+    private let hasPilots: Bool
     var barredCount = 0
     var spendings: [Spending]
     var pausedUntil = -Double.infinity
@@ -41,7 +44,11 @@ struct ClassRecord: Sendable {
     init(_ settings: MachineClass, machines: Range<Int>, now: Double) {
         (self.machines, boot, wake, chargedUntil) = (machines, settings.boot, settings.wake ?? settings.boot, now)
         spendings = settings.budgets.map { Spending(budget: $0) }
+        hasPilots = settings.hasPilots
     }
+
+    /// The machines that cost money now.
+    var billedCount: Int { paidCount - queuedCount }
 
     /// Goes on from what was stored.
     mutating func take(_ history: ClassHistory) {
@@ -73,6 +80,7 @@ struct ClassRecord: Sendable {
         case .draining: break
         }
         paidCount += times
+        if hasPilots, power == .booting { queuedCount += times }
     }
 
     /// Adds what the machines have cost since the last time; due before their number changes.
@@ -84,7 +92,7 @@ struct ClassRecord: Sendable {
                 spendings[index] = Spending(budget: spendings[index].budget, end: period.upperBound)
                 seconds = min(seconds, now - period.lowerBound)
             }
-            spendings[index].amount += Double(paidCount) * price * seconds / 3600
+            spendings[index].amount += Double(billedCount) * price * seconds / 3600
         }
         chargedUntil = max(chargedUntil, now)
     }

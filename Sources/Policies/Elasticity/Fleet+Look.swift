@@ -28,6 +28,9 @@ extension Fleet {
             plan.orders.append(start(arrival.machine, because: reason, now: now))
         }
         for kind in classes.indices where !classes[kind].isFrozen {
+            for number in machines(of: kind) where classes[kind].hasPilots && machines[number].power == .booting {
+                if demand.concerns(demand.seat(of: number, kind: kind).group) { want(number, now: now) }
+            }
             let allowance = allowances[kind] - chosen.count { $0.kind == kind }
             if !isFixed(kind) { level(kind, allowance: allowance, forecast, &plan, now: now) }
             if isPaused(kind, now: now) { plan.deadline = min(plan.deadline, records[kind].pausedUntil) }
@@ -141,8 +144,12 @@ extension Fleet {
         guard machines[number].jobCount == 0, !machines[number].isKept, case .on = machines[number].power else {
             return .infinity
         }
-        let kind = machines[number].kind
-        return machines[number].lastUsed + (classes[kind].idle ?? max(60, comeback(of: kind)))
+        return machines[number].lastUsed + idleTime(of: machines[number].kind)
+    }
+
+    /// Seconds without a job after which a machine goes; the rule does not hold for pilots, whose wait is free.
+    package func idleTime(of kind: Int) -> Double {
+        classes[kind].idle ?? (classes[kind].hasPilots ? 60 : max(60, comeback(of: kind)))
     }
 
     // MARK: Minimum, spare and idle machines
@@ -168,6 +175,16 @@ extension Fleet {
                 plan.orders.append(start(number, because: count < minimum ? .minimum : .spare, now: now))
                 count += 1
             }
+        }
+        // A pilot may start days after its jobs have ended elsewhere.
+        for number in numbers.reversed() where count > wanted && classes[kind].hasPilots {
+            let machine = machines[number]
+            guard machine.power == .booting, !machine.isKept, machine.jobCount == 0 else { continue }
+            let end = machine.lastUsed + max(pace, idleTime(of: kind))
+            plan.deadline = min(plan.deadline, max(end, now + pace))
+            guard end <= now else { continue }
+            plan.orders.append(destroy(number, because: .unneeded, now: now))
+            count -= 1
         }
         // The last ones first: jobs go to the first.
         for number in numbers.reversed() where count > wanted {
@@ -211,7 +228,9 @@ extension Fleet {
     }
 
     /// Each machine must be able to boot, and to work for as long again.
-    private func startCost(of kind: Int) -> Double { classes[kind].price * 2 * max(60, records[kind].boot) / 3600 }
+    private func startCost(of kind: Int) -> Double {
+        classes[kind].price * 2 * (classes[kind].hasPilots ? 60 : max(60, records[kind].boot)) / 3600
+    }
 
     /// What is left of a class's budget and what must be left to start another machine; nil if it is enough.
     package func shortfall(of kind: Int) -> (left: Double, needed: Double)? {
@@ -259,7 +278,7 @@ extension Fleet {
 
     /// Warns of budgets that near their end, and asks for a look when one does, ends or is renewed.
     private mutating func planBudget(of kind: Int, _ plan: inout Plan, now: Double) {
-        let rate = Double(records[kind].paidCount) * classes[kind].price / 3600
+        let rate = Double(records[kind].billedCount) * classes[kind].price / 3600
         for (index, spending) in records[kind].spendings.enumerated() where spending.amount > 0 || rate > 0 {
             let toWarning = Self.warningShare * spending.budget.amount - spending.amount
             if toWarning <= 0, !spending.hasWarned {

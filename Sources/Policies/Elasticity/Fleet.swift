@@ -77,6 +77,9 @@ package struct Fleet: Sendable {
         machines[machine].lastUsed = now
     }
 
+    /// Takes note that a job counts on a machine, which keeps that from going.
+    package mutating func want(_ machine: Int, now: Double) { machines[machine].lastUsed = now }
+
     /// Takes news, and says what follows at once; news that comes late or twice changes nothing.
     package mutating func receive(_ news: Machine.News, of number: Int, now: Double) -> Order? {
         let machine = machines[number]

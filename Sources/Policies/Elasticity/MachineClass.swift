@@ -13,6 +13,8 @@ package struct MachineClass: Sendable, Equatable {
     package var isAvailable = true
     /// Whether nothing is started or stopped for jobs, minimum, spare or budgets.
     package var isFrozen = false
+    /// Whether its machines are pilots, whose boot is a wait in a queue and costs nothing.
+    package var hasPilots = false
     /// What one machine has; it has some vCPUs.
     package var room: Room
     /// So many are on, whatever that costs.

@@ -17,6 +17,10 @@ package struct Order: Sendable, Equatable {
         case jobs(first: String, count: Int, ready: Double)
         /// No node that is there keeps the deadline of this job.
         case deadline(job: String, ready: Double)
+        /// This job outlasts the allocation of another pilot.
+        case succession(job: String, of: String)
+        /// It is a pilot in the queue, and no job waits for it.
+        case unneeded
         case minimum, spare
         /// Its class may not have so many.
         case maximum
@@ -66,9 +70,11 @@ extension Fleet {
                 "job \(first)\(count > 1 ? " and \(count - 1) more" : "") would still wait when it is ready, in \(text(ready))"
             case .deadline(let job, let ready):
                 "job \(job) needs it to meet its deadline, and it is ready in \(text(ready))"
+            case .succession(let job, let other): "job \(job) outlasts the allocation of \(other)"
+            case .unneeded: "it is still in the queue, and no job needs it any more"
             case .maximum: "\(settings.name) has a maximum of \(settings.maximum)"
             case .renewal: "its certificate is to be renewed"
-            case .reclaimed: "its provider reclaims it"
+            case .reclaimed: settings.hasPilots ? "its allocation ends" : "its provider reclaims it"
             case .failed: "its provider says that it has failed"
             case .minimum: "\(settings.name) has a minimum of \(settings.minimum)"
             case .spare: "\(settings.name) keeps spare capacity"

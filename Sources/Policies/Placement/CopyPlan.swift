@@ -200,7 +200,9 @@ package struct CopyPlan: Sendable {
                 let isFit = PlatformObstacle.first(from: platform, to: record.platform, isStrict: false) == nil
                 let hasDeclined = entry.copies?.declined.contains(record.node) == true
                 return (
-                    ((record.site == home) == wantsOther ? 2 : 0) + (hasDeclined ? 1 : 0), isFit ? 0 : 1,
+                    ((record.site == home) == wantsOther ? 2 : 0) + (hasDeclined ? 1 : 0),
+                    // Pilots are often preempted together.
+                    (record.allocationEnd == nil ? 0 : 2) + (isFit ? 0 : 1),
                     earlier.contains(record.node) ? 0 : 1,
                     stored[record.node] ?? 0, TieBreak.mix(hash, stableHash(record.node.rawValue)),
                     record.node.rawValue

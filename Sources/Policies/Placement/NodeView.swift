@@ -54,6 +54,7 @@ package struct NodeView: Sendable {
             machineRank: record.machineRank,
             seed: stableHash(record.node.rawValue)
         )
+        means.isPilot = Allocation.ends(record)
     }
 
     /// Every node of a state that has not left, by name, with its jobs.
@@ -154,6 +155,8 @@ struct NodeMeans: Sendable {
     let hasAllFeatures: Bool
     let machineRank: Int?
     let seed: UInt64
+    /// Whether it ends with an allocation.
+    var isPilot = false
     /// Promised bytes.
     private(set) var memory: Int64 = 0
     private(set) var devices = 0

@@ -130,7 +130,7 @@ extension Placement {
     private static func canTake(_ job: PlacementCandidate, _ index: Int, of nodes: [NodeView]) -> Bool {
         let means = nodes[index].means
         guard means.hasRoom(for: job) else { return false }
-        return job.isUnconstrained && nodes[index].reservations.isEmpty && means.hasAllFeatures
+        return job.isUnconstrained && !means.isPilot && nodes[index].reservations.isEmpty && means.hasAllFeatures
             ? means.takesJobs : UnschedulableReason.first(to: job, on: nodes[index]) == nil
     }
 

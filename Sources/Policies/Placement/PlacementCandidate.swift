@@ -9,6 +9,10 @@ package struct PlacementCandidate: Sendable {
     package let submitted: Timestamp
     /// Nil keeps it off owned nodes.
     package private(set) var submitter: UserID?
+    /// The moment from which its times count.
+    var now: Timestamp
+    /// What is left of its time limit.
+    private(set) var runTimeLeft: Duration?
     /// The memory limit that holds now.
     package let memory: ByteCount
     /// vCPUs that are held for it, before all deadlines.
@@ -73,6 +77,7 @@ package struct PlacementCandidate: Sendable {
             now: now
         )
         (holdsCPU, hasPromise, submitter) = (record.holdsCPU, record.hasPromise, record.submitter)
+        runTimeLeft = record.runTimeLeft(at: now)
         guard record.instance != nil, let service = record.parent else { return }
         (isInstance, likeness) = (true, service.rawValue)
         if spread == .nodes { spread = .sites }
@@ -102,6 +107,7 @@ package struct PlacementCandidate: Sendable {
         id = view.id
         self.specification = specification
         submitted = view.submitted
+        (self.now, runTimeLeft) = (now, specification.terms.longestRun)
         self.memory = memory ?? .zero
         pinned = view.pinnedAllocation
         deadline = view.deadline
@@ -131,7 +137,7 @@ package struct PlacementCandidate: Sendable {
         demand.deadline -= pause.inSeconds
         guard demand.deadline > 0 else { return nil }
         var copy = self
-        copy.demand = demand
+        (copy.demand, copy.now) = (demand, now + pause)
         copy.rate = min(demand.limit, demand.work / demand.deadline)
         return copy
     }

@@ -31,6 +31,8 @@ package enum UnschedulableReason: Sendable, Equatable {
     case checkpoint([NodeID])
     /// The job's memory cannot go on there.
     case platform(PlatformObstacle)
+    /// It is a pilot that may end before the job, which could not leave it.
+    case allocationEnds
     case vcpus
     /// The vCPUs that are held for the job are more than the node has.
     case pinned(total: VCPUCount, wanted: VCPUCount)
@@ -53,7 +55,7 @@ package enum UnschedulableReason: Sendable, Equatable {
         case .memory(_, let total, let wanted), .disk(_, let total, let wanted): wanted <= total
         case .devices(_, let total, let wanted): wanted <= total
         case .cordoned, .draining, .owned, .site, .role, .name, .label, .takesNoJobs, .checkpoint, .platform, .vcpus,
-            .pinned,
+            .pinned, .allocationEnds,
             .bridge, .subnet, .queue, .gpuKind, .capability, .batchSystem, .lacks, .tooSmall:
             false
         }
@@ -85,6 +87,7 @@ package enum UnschedulableReason: Sendable, Equatable {
         case .memory: "memory"
         case .disk: "disk"
         case .devices: "gpus"
+        case .allocationEnds: "allocation"
         case .bridge: "bridge"
         case .subnet: "subnet"
         case .addresses: "addresses"
@@ -117,6 +120,8 @@ package enum UnschedulableReason: Sendable, Equatable {
         case .checkpoint(let holders):
             "does not have the job's checkpoint, which is on \(holders.map { "node \($0)" }.joined(separator: " and "))"
         case .platform(let obstacle): obstacle.text
+        case .allocationEnds:
+            "is a pilot that may end before the job; set `checkpoint.portable: true`, or a `timeLimit` that fits"
         case .vcpus: "has no vCPUs for jobs"
         case .pinned(let total, let wanted): "has \(total) vCPUs, the job is pinned to \(wanted)"
         case .tooSmall(let total, let wanted): "has \(total) vCPUs, the job requires \(wanted)"
@@ -151,6 +156,7 @@ package enum UnschedulableReason: Sendable, Equatable {
         case .fullDisk: "with a full or missing disk"
         case .checkpoint: "without its checkpoint"
         case .platform(let obstacle): obstacle.summary
+        case .allocationEnds: "pilots that may end before the job (see `timeLimit` and `checkpoint.portable`)"
         case .vcpus: "without vCPUs for jobs"
         case .pinned(_, let wanted), .tooSmall(_, let wanted): "without \(wanted) vCPUs"
         case .memory(_, _, let wanted): "without \(wanted) of free memory"
@@ -263,6 +269,7 @@ package enum UnschedulableReason: Sendable, Equatable {
         if let obstacle = job.platformObstacle(on: record) { return .platform(obstacle) }
         if let obstacle = network(to: job, on: node) { return obstacle }
         if record.isDraining { return .draining }
+        if node.means.isPilot, let obstacle = Allocation.obstacle(to: job, on: record) { return obstacle }
         if record.isCordoned { return .cordoned }
         if record.vcpus <= .zero { return .vcpus }
         if let pinned = job.pinned, pinned > record.vcpus { return .pinned(total: record.vcpus, wanted: pinned) }

@@ -268,6 +268,26 @@ package nonisolated struct WireMachineClass: @unchecked Sendable {
   /// Clears the value of `certificateLifeSeconds`. Subsequent reads from it will return its default value.
   package mutating func clearCertificateLifeSeconds() {_uniqueStorage()._certificateLifeSeconds = nil}
 
+  /// makes its machines pilots, which end after so long
+  package var timeLimitSeconds: Double {
+    get {_storage._timeLimitSeconds ?? 0}
+    set {_uniqueStorage()._timeLimitSeconds = newValue}
+  }
+  /// Returns true if `timeLimitSeconds` has been explicitly set.
+  package var hasTimeLimitSeconds: Bool {_storage._timeLimitSeconds != nil}
+  /// Clears the value of `timeLimitSeconds`. Subsequent reads from it will return its default value.
+  package mutating func clearTimeLimitSeconds() {_uniqueStorage()._timeLimitSeconds = nil}
+
+  /// jobs leave a pilot so long before its end
+  package var drainTimeSeconds: Double {
+    get {_storage._drainTimeSeconds ?? 0}
+    set {_uniqueStorage()._drainTimeSeconds = newValue}
+  }
+  /// Returns true if `drainTimeSeconds` has been explicitly set.
+  package var hasDrainTimeSeconds: Bool {_storage._drainTimeSeconds != nil}
+  /// Clears the value of `drainTimeSeconds`. Subsequent reads from it will return its default value.
+  package mutating func clearDrainTimeSeconds() {_uniqueStorage()._drainTimeSeconds = nil}
+
   /// Only in replies.
   package var isPaused: Bool {
     get {_storage._isPaused}
@@ -323,6 +343,9 @@ package nonisolated struct WireMachine: Sendable {
   package var byHand: String = String()
 
   package var reason: String = String()
+
+  /// of a pilot that runs; else 0
+  package var allocationEndUnixSeconds: Double = 0
 
   package var unknownFields = SwiftProtobuf.UnknownStorage()
 
@@ -604,7 +627,7 @@ fileprivate nonisolated let _protobuf_package = "godwit.v1"
 
 nonisolated extension WireMachineClass: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
   package static let protoMessageName: String = _protobuf_package + ".MachineClass"
-  package static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}name\0\u{1}provider\0\u{1}via\0\u{1}options\0\u{1}site\0\u{1}labels\0\u{1}vcpus\0\u{3}memory_bytes\0\u{1}gpus\0\u{3}gpu_model\0\u{3}gpu_memory_bytes\0\u{1}minimum\0\u{1}maximum\0\u{1}spare\0\u{3}spare_vcpus\0\u{3}idle_seconds\0\u{3}boot_seconds\0\u{1}suspends\0\u{3}boot_limit_seconds\0\u{3}shutdown_limit_seconds\0\u{3}pause_seconds\0\u{1}price\0\u{1}currency\0\u{3}day_budget\0\u{3}month_budget\0\u{1}nodes\0\u{1}join\0\u{3}certificate_life_seconds\0\u{4}\u{c}is_paused\0\u{3}timed_boot_seconds\0\u{3}timed_wake_seconds\0\u{3}spent_today\0\u{3}spent_this_month\0")
+  package static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}name\0\u{1}provider\0\u{1}via\0\u{1}options\0\u{1}site\0\u{1}labels\0\u{1}vcpus\0\u{3}memory_bytes\0\u{1}gpus\0\u{3}gpu_model\0\u{3}gpu_memory_bytes\0\u{1}minimum\0\u{1}maximum\0\u{1}spare\0\u{3}spare_vcpus\0\u{3}idle_seconds\0\u{3}boot_seconds\0\u{1}suspends\0\u{3}boot_limit_seconds\0\u{3}shutdown_limit_seconds\0\u{3}pause_seconds\0\u{1}price\0\u{1}currency\0\u{3}day_budget\0\u{3}month_budget\0\u{1}nodes\0\u{1}join\0\u{3}certificate_life_seconds\0\u{3}time_limit_seconds\0\u{3}drain_time_seconds\0\u{4}\u{a}is_paused\0\u{3}timed_boot_seconds\0\u{3}timed_wake_seconds\0\u{3}spent_today\0\u{3}spent_this_month\0")
 
   fileprivate class _StorageClass {
     var _name: String = String()
@@ -635,6 +658,8 @@ nonisolated extension WireMachineClass: SwiftProtobuf.Message, SwiftProtobuf._Me
     var _nodes: [String] = []
     var _join: [String] = []
     var _certificateLifeSeconds: Double? = nil
+    var _timeLimitSeconds: Double? = nil
+    var _drainTimeSeconds: Double? = nil
     var _isPaused: Bool = false
     var _timedBootSeconds: Double = 0
     var _timedWakeSeconds: Double = 0
@@ -678,6 +703,8 @@ nonisolated extension WireMachineClass: SwiftProtobuf.Message, SwiftProtobuf._Me
       _nodes = source._nodes
       _join = source._join
       _certificateLifeSeconds = source._certificateLifeSeconds
+      _timeLimitSeconds = source._timeLimitSeconds
+      _drainTimeSeconds = source._drainTimeSeconds
       _isPaused = source._isPaused
       _timedBootSeconds = source._timedBootSeconds
       _timedWakeSeconds = source._timedWakeSeconds
@@ -729,6 +756,8 @@ nonisolated extension WireMachineClass: SwiftProtobuf.Message, SwiftProtobuf._Me
         case 26: try { try decoder.decodeRepeatedStringField(value: &_storage._nodes) }()
         case 27: try { try decoder.decodeRepeatedStringField(value: &_storage._join) }()
         case 28: try { try decoder.decodeSingularDoubleField(value: &_storage._certificateLifeSeconds) }()
+        case 29: try { try decoder.decodeSingularDoubleField(value: &_storage._timeLimitSeconds) }()
+        case 30: try { try decoder.decodeSingularDoubleField(value: &_storage._drainTimeSeconds) }()
         case 40: try { try decoder.decodeSingularBoolField(value: &_storage._isPaused) }()
         case 41: try { try decoder.decodeSingularDoubleField(value: &_storage._timedBootSeconds) }()
         case 42: try { try decoder.decodeSingularDoubleField(value: &_storage._timedWakeSeconds) }()
@@ -830,6 +859,12 @@ nonisolated extension WireMachineClass: SwiftProtobuf.Message, SwiftProtobuf._Me
       try { if let v = _storage._certificateLifeSeconds {
         try visitor.visitSingularDoubleField(value: v, fieldNumber: 28)
       } }()
+      try { if let v = _storage._timeLimitSeconds {
+        try visitor.visitSingularDoubleField(value: v, fieldNumber: 29)
+      } }()
+      try { if let v = _storage._drainTimeSeconds {
+        try visitor.visitSingularDoubleField(value: v, fieldNumber: 30)
+      } }()
       if _storage._isPaused != false {
         try visitor.visitSingularBoolField(value: _storage._isPaused, fieldNumber: 40)
       }
@@ -882,6 +917,8 @@ nonisolated extension WireMachineClass: SwiftProtobuf.Message, SwiftProtobuf._Me
         if _storage._nodes != rhs_storage._nodes {return false}
         if _storage._join != rhs_storage._join {return false}
         if _storage._certificateLifeSeconds != rhs_storage._certificateLifeSeconds {return false}
+        if _storage._timeLimitSeconds != rhs_storage._timeLimitSeconds {return false}
+        if _storage._drainTimeSeconds != rhs_storage._drainTimeSeconds {return false}
         if _storage._isPaused != rhs_storage._isPaused {return false}
         if _storage._timedBootSeconds != rhs_storage._timedBootSeconds {return false}
         if _storage._timedWakeSeconds != rhs_storage._timedWakeSeconds {return false}
@@ -898,7 +935,7 @@ nonisolated extension WireMachineClass: SwiftProtobuf.Message, SwiftProtobuf._Me
 
 nonisolated extension WireMachine: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
   package static let protoMessageName: String = _protobuf_package + ".Machine"
-  package static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}name\0\u{3}class_name\0\u{1}power\0\u{3}since_unix_seconds\0\u{3}job_count\0\u{3}by_hand\0\u{1}reason\0")
+  package static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}name\0\u{3}class_name\0\u{1}power\0\u{3}since_unix_seconds\0\u{3}job_count\0\u{3}by_hand\0\u{1}reason\0\u{3}allocation_end_unix_seconds\0")
 
   package mutating func decodeMessage<D: SwiftProtobuf.Decoder>(decoder: inout D) throws {
     while let fieldNumber = try decoder.nextFieldNumber() {
@@ -913,6 +950,7 @@ nonisolated extension WireMachine: SwiftProtobuf.Message, SwiftProtobuf._Message
       case 5: try { try decoder.decodeSingularUInt32Field(value: &self.jobCount) }()
       case 6: try { try decoder.decodeSingularStringField(value: &self.byHand) }()
       case 7: try { try decoder.decodeSingularStringField(value: &self.reason) }()
+      case 8: try { try decoder.decodeSingularDoubleField(value: &self.allocationEndUnixSeconds) }()
       default: break
       }
     }
@@ -940,6 +978,9 @@ nonisolated extension WireMachine: SwiftProtobuf.Message, SwiftProtobuf._Message
     if !self.reason.isEmpty {
       try visitor.visitSingularStringField(value: self.reason, fieldNumber: 7)
     }
+    if self.allocationEndUnixSeconds.bitPattern != 0 {
+      try visitor.visitSingularDoubleField(value: self.allocationEndUnixSeconds, fieldNumber: 8)
+    }
     try unknownFields.traverse(visitor: &visitor)
   }
 
@@ -951,6 +992,7 @@ nonisolated extension WireMachine: SwiftProtobuf.Message, SwiftProtobuf._Message
     if lhs.jobCount != rhs.jobCount {return false}
     if lhs.byHand != rhs.byHand {return false}
     if lhs.reason != rhs.reason {return false}
+    if lhs.allocationEndUnixSeconds != rhs.allocationEndUnixSeconds {return false}
     if lhs.unknownFields != rhs.unknownFields {return false}
     return true
   }

@@ -7,13 +7,13 @@ extension Method<WireScaleShowRequest, WireScaleReply> {
 }
 
 extension Method<WireScaleSetRequest, WireScaleReply> {
-    /// Makes, changes or removes a class.
-    package static let scaleSet = Self(.scaleSet, place: .leader, right: .user(.admin), since: 9)
+    /// Makes, changes or removes a class; users other than administrators only those of their own nodes.
+    package static let scaleSet = Self(.scaleSet, place: .leader, right: .user(.submit), since: 9)
 }
 
 extension Method<WireScaleActRequest, WireScaleReply> {
     /// Starts or stops machines by hand, or pauses or resumes a class.
-    package static let scaleAct = Self(.scaleAct, place: .leader, right: .user(.admin), since: 9)
+    package static let scaleAct = Self(.scaleAct, place: .leader, right: .user(.submit), since: 9)
 }
 
 extension Method<WireEnrolRequest, WireCertifyReply> {

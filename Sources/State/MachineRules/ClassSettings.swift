@@ -59,14 +59,23 @@ package struct ClassSettings: Sendable, Codable, Equatable {
     package var join: [String] = []
     /// Of the certificates that its machines get.
     package var certificateLife = Duration.seconds(30 * 86400)
+    /// Makes its machines pilots: allocations of a batch system, which end after so long; version 10.
+    package var timeLimit: Duration?
+    /// Jobs leave a pilot so long before its end; nil: a quarter of the time limit, five minutes at most.
+    package var drainTime: Duration?
     /// Whether the leader starts and stops nothing of its own accord.
     package internal(set) var isPaused = false
 
     /// Has no machine yet.
     package init(name: String, site: SiteID) { (self.name, self.site) = (name, site) }
 
-    /// How long a machine may take to join.
-    package var effectiveBootLimit: Duration { bootLimit ?? max(.seconds(600), boot * 3) }
+    /// How long a machine may take to join; a pilot that is given up loses its place in the queue.
+    package var effectiveBootLimit: Duration {
+        bootLimit ?? max(.seconds(timeLimit == nil ? 600 : 7 * 86400), boot * 3)
+    }
+
+    /// How long before its end the jobs leave a pilot; nil unless its machines are pilots.
+    package var effectiveDrainTime: Duration? { timeLimit.map { drainTime ?? min($0 / 4, .seconds(300)) } }
 
     /// An amount of money as people read it.
     package func money(_ amount: Double) -> String {
@@ -114,6 +123,15 @@ package struct ClassSettings: Sendable, Codable, Equatable {
             try require((.seconds(1)...week).contains(time), "give --\(option) 1s to 7d")
         }
         try require((.seconds(30)...week * 520).contains(certificateLife), "give --certificate-life 30s to 3640d")
+        if let timeLimit {
+            try require((.seconds(20)...week * 52).contains(timeLimit), "give --time-limit 20s to 364d")
+            try require(
+                (.seconds(1)...timeLimit / 2).contains(drainTime ?? .seconds(1)),
+                "give --drain-time 1s to half the time limit"
+            )
+            try require(!suspends, "pilots are never suspended, so give neither --suspend nor --nodes")
+        }
+        try require(timeLimit != nil || drainTime == nil, "--drain-time needs a --time-limit")
         for amount in [price, dayBudget ?? 0, monthBudget ?? 0] {
             try require((0...1e9).contains(amount), "give prices and budgets of 0 to 1000000000")
         }

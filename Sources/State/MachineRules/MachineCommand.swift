@@ -23,7 +23,10 @@ package enum MachineCommand: SubsystemCommand {
         case setClass, removeClass, scale, decideMachines, enrol, reclaim, withdrawPromise, admitDeadline
     }
 
-    package var requiredVersion: Int { 9 }
+    package var requiredVersion: Int {
+        guard case .setClass(let settings, _, _, _, _) = self else { return 9 }
+        return settings.timeLimit != nil || settings.owner != nil ? 10 : 9
+    }
 
     package var time: Timestamp? {
         switch self {

@@ -312,7 +312,8 @@ package struct MachineTable: Sendable, Codable, Equatable {
             return false
         }
         (record.power, record.drained, record.reclaimed) = (.draining, record.drained ?? time, time)
-        record.reason = "Drain \(name): its provider reclaims it."
+        let isPilot = settings(record.className)?.timeLimit != nil
+        record.reason = "Drain \(name): \(isPilot ? "its allocation ends" : "its provider reclaims it")."
         put(record)
         revision += 1
         return true

@@ -42,6 +42,18 @@ extension NodeRecord {
         .init(key: containersKey, value: "\(containerLimit)")
     }
 
+    /// Of a pilot, whose allocation ends at this moment.
+    package static func label(allocationEnd: Timestamp) -> Label {
+        .init(key: allocationKey, value: String(allocationEnd.rawValue))
+    }
+
+    /// When the allocation of a pilot ends; nil for other nodes.
+    package var allocationEnd: Timestamp? {
+        // Bounded, since an owned node may say anything.
+        label(Self.allocationKey).flatMap { Int64($0) }.map { Timestamp(rawValue: min(max($0, 0), 1 << 62)) }
+    }
+
+    private static let allocationKey = "godwit-allocation-end"
     private static let (renewalKey, diskKey) = ("godwit-renewal", "godwit-disk-size")
     private static let containersKey = "godwit-containers"
 

@@ -27,7 +27,10 @@ extension AgentProgram {
     }
 
     /// Reads the files of `machines.providers`.
-    static func providers(_ configuration: AgentConfiguration) throws -> [String: any Provider] {
+    static func providers(
+        _ configuration: AgentConfiguration,
+        batch: (queue: BatchQueue, folder: String)?
+    ) throws -> [String: any Provider] {
         let folder = configuration.machines.providers
         guard FileSystem.exists(folder) else { return [:] }
         var providers: [String: any Provider] = [:]
@@ -45,7 +48,8 @@ extension AgentProgram {
                 providers[name] = try ProviderKind.provider(
                     from: document,
                     folder: "\(configuration.folders.state)/providers/\(name)",
-                    environment: environment
+                    environment: environment,
+                    batch: batch
                 )
             } catch let error as DocumentProblems {
                 throw Failure(error.problems.map { "\(path): \($0)" }.joined(separator: "\ngodwitd: "), exitCode: 78)

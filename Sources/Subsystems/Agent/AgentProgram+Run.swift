@@ -25,6 +25,7 @@ extension AgentProgram {
     /// `settings` are words of the form `section.key=value`, which override the file and the environment.
     package static func run(configurationPath: String, settings: [String] = []) async throws {
         let (configuration, first) = try readIdentity(configurationPath: configurationPath, settings: settings)
+        let watchdog = PilotWatchdog(configuration.machines)
         let bundle = try await enrol(first, configuration)
         guard let node = bundle.identity.node, let site = bundle.identity.place?.site else {
             throw Failure(
@@ -94,6 +95,7 @@ extension AgentProgram {
         )
         let group = MultiThreadedEventLoopGroup(numberOfThreads: min(4, Machine.processorCount))
         let agent = try await SystemAgent(configuration, base, host: host, monitor: monitor, group: group)
+        watchdog?.observe { agent.hasLease }
         let departure = try await agent.run()
         host.releaseHelpers()
         try await store.close()

@@ -62,7 +62,7 @@ extension AgentProgram {
         }
         var settings = NodeControllerSettings(
             capacity: wanted,
-            memory: try Machine.memory().total,
+            memory: configuration.limits.memory > .zero ? configuration.limits.memory : try Machine.memory().total,
             devices: devices.map(\.index)
         )
         for device in devices {

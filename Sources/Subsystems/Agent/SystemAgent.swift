@@ -112,7 +112,13 @@ struct SystemAgent: Sendable {
             relay: relay
         )
         dependencies.hostFirewall = SystemHostFirewall()
-        dependencies.batch = try AgentProgram.batchSystem(configuration)
+        dependencies.allocationEnd = configuration.machines.allocationEnd
+        if dependencies.allocationEnd == nil { dependencies.batch = try AgentProgram.batchSystem(configuration) }
+        dependencies.addresses = { [advertised = dependencies.address] in
+            AgentProgram.linkAddresses(configuration, advertised: advertised, ports: [configuration.listen.port])
+                .map { $0.text() }
+        }
+        dependencies.providers = try AgentProgram.providers(configuration, batch: dependencies.batch)
         if let (queue, folder) = dependencies.batch {
             host.connect(
                 Mirroring(
@@ -124,7 +130,6 @@ struct SystemAgent: Sendable {
                 )
             )
         }
-        dependencies.providers = try AgentProgram.providers(configuration)
         if let notice = configuration.machines.noticeAddress.map(SpotNotice.init(address:)) {
             dependencies.reclaimNotice = { try await notice.read() != nil }
         }
@@ -168,11 +173,6 @@ struct SystemAgent: Sendable {
                 ?? place
         }
         if try await enter(telling: notifier) {
-            let shutdown = ShutdownService(
-                notifier: ServiceNotifier(),
-                controller: assembly.controller,
-                limit: configuration.shutdown.checkpointTime
-            )
             // One without a name is called by all that reflection finds in it, which is slow and not for a log.
             let named = (services + [shutdown, notifier]).map {
                 ServiceGroupConfiguration.ServiceConfiguration(service: $0, serviceName: "\(type(of: $0))")
@@ -249,6 +249,18 @@ struct SystemAgent: Sendable {
         await assembly.trust?.reconcile()
         if isMember { assembly.gate.open() }
         return isMember
+    }
+
+    /// Whether the cluster has renewed this node's lease lately.
+    var hasLease: Bool { assembly.fence.mayRun }
+
+    /// Saves the jobs when the machine or the allocation ends.
+    private var shutdown: any Service {
+        guard configuration.machines.allocationEnd == nil else {
+            return PilotShutdownService(node: base.node, replica: base.replica, controller: assembly.controller)
+        }
+        let limit = configuration.shutdown.checkpointTime
+        return ShutdownService(notifier: ServiceNotifier(), controller: assembly.controller, limit: limit)
     }
 
     /// The last of these is the first to stop.

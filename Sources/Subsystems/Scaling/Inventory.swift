@@ -22,6 +22,7 @@ struct Inventory {
         // What carries no mark is never gone, only switched off.
         case (.stopping, .suspended) where isOrdered && (record.suspends || own?.mark.token == ""): return .suspended
         case (.stopping, .failed(let why)) where record.suspends: return .failed(why)
+        case (.on, .reclaimed), (.draining, .reclaimed): return .reclaimed
         case (.on, .suspended), (.draining, .suspended): return .suspended
         case (.on, nil), (.draining, nil), (.suspended, nil): return absence > Self.settlingTime ? .gone : nil
         default: return nil

@@ -82,6 +82,8 @@ struct ProviderCalls: Sendable {
             case .start, .wake:
                 var launch = Launch(settings, seeds: request.seeds)
                 (launch.identity, launch.isWaking) = (request.identity, action == .wake)
+                // An owner's machines reach the cluster through this agent.
+                if launch.isOwned, settings.join.isEmpty { launch.seeds = means.addresses() }
                 try await provider.start(mark, launch)
             case .suspend: try await provider.suspend(mark)
             case .destroy: try await provider.destroy(mark)
@@ -120,6 +122,7 @@ extension Launch {
             memory: settings.memory.rawValue,
             seeds: seeds
         )
+        (gpus, timeLimit, isOwned) = (settings.gpus, settings.timeLimit, settings.owner != nil)
     }
 }
 
@@ -128,6 +131,7 @@ extension FoundMachine {
         var found = WireProviderReply.Found.with { ($0.name, $0.token) = (mark.name, mark.token) }
         switch condition {
         case .running: found.condition = "running"
+        case .reclaimed: found.condition = "reclaimed"
         case .stopping: found.condition = "stopping"
         case .suspended: found.condition = "suspended"
         case .failed(let why): (found.condition, found.why) = ("failed", why)
@@ -138,6 +142,7 @@ extension FoundMachine {
     init(_ found: WireProviderReply.Found, of owner: String) {
         let condition: Condition =
             switch found.condition {
+            case "reclaimed": .reclaimed
             case "stopping": .stopping
             case "suspended": .suspended
             case "failed": .failed(ProviderCalls.plain(found.why))

@@ -89,7 +89,10 @@ actor ProviderOperationService: Service {
             guard let settings = state.machines.settings(record.className) else { continue }
             let isChanging = record.power == .booting || record.power == .stopping
             if isChanging { lastChange = .now }
-            if isChanging || record.power.isPaid && doubted?.contains(record.name) == true {
+            // A list announces the preemption of a pilot; the provider limits how often it asks the batch system.
+            if isChanging
+                || record.power.isPaid && (settings.timeLimit != nil || doubted?.contains(record.name) == true)
+            {
                 urgent.insert(Source(settings))
             }
             if isChanging || record.power == .draining && state.jobsLeft(on: record.name).isEmpty {
@@ -250,7 +253,7 @@ actor ProviderOperationService: Service {
             "Machine \($0.name) runs although it was stopped, and has not joined. Stop it at provider "
                 + "\(settings.provider) unless somebody is using it."
         }
-        for mark in inventory.orphans(in: await means.replica.state.machines) {
+        for mark in inventory.orphans(in: await means.replica.state.machines).prefix(32) {
             let name = ProviderCalls.plain(mark.name)
             do { try await destroy(orphan: mark, called: name, settings, attempt: attempt, in: term) } catch {
                 complaint = "An orphan \(name) of provider \(settings.provider) cannot be destroyed: \(error)."

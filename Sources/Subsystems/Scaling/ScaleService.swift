@@ -37,20 +37,28 @@ struct ScaleService: Sendable {
 
     func set(_ request: WireScaleSetRequest, _ call: RPCCall) async throws -> WireScaleReply {
         let (name, user) = (request.settings.name, UserID(rawValue: call.peer.commonName))
-        if request.remove { return try await change(.removeClass(name, by: user, time: means.now()), call) }
         let state = await means.replica.state
+        try authorize(call, for: name, in: state)
+        if request.remove { return try await change(.removeClass(name, by: user, time: means.now()), call) }
         let old = state.machines.settings(name)
         var new = try (old ?? ClassSettings(name: name, site: means.facts.site)).changed(by: request)
+        if old == nil, let owner = NodeID(rawValue: name).owner, state.access.ownerRule(for: owner) != nil {
+            new.owner = owner
+        }
+        try requireRoom(for: new, in: state)
         if request.settings.via.isEmpty, new.provider != old?.provider, isLabel(new.provider) {
             new.via = try agents(with: new, state)
         }
         for agent in new.via where old?.via.contains(agent) != true || new.provider != old?.provider {
-            guard state.node(agent)?.has(provider: new.provider) != true else { continue }
+            let node = state.node(agent)
+            guard node?.has(provider: new.provider) != true || node?.owner?.user != new.owner else { continue }
             throw Refusal(
                 .invalid,
                 "Node \(agent.rawValue.prefix(70)) has no provider \(new.provider.prefix(70)). " + remedy(new)
             )
         }
+        // An owner's machines stand where their agent does, and no user can claim another site.
+        if new.owner != nil, let site = new.via.first.flatMap(state.node)?.site { new.site = site }
         let draw = hexDigits(try SecureRandom.bytes(8))
         return try await change(
             .setClass(new, cluster: means.facts.cluster, draw: draw, by: user, time: means.now()),
@@ -62,6 +70,7 @@ struct ScaleService: Sendable {
     private func agents(with settings: ClassSettings, _ state: ClusterState) throws -> [NodeID] {
         let agents = state.nodes.filter {
             $0.state.isLive && $0.has(provider: settings.provider) && $0.machineRank == nil
+                && $0.owner?.user == settings.owner
                 && settings.number(of: $0.node) == nil
         }
         guard !agents.isEmpty else {
@@ -79,13 +88,18 @@ struct ScaleService: Sendable {
     }
 
     private func remedy(_ settings: ClassSettings) -> String {
-        "Write /etc/godwit/providers/\(settings.provider.prefix(70)).yaml on a permanent node, and restart its agent."
+        let file = "\(settings.provider.prefix(70)).yaml"
+        return settings.owner.map {
+            "Write \(file) into `machines.providers` of a node of \($0), and restart its agent."
+        }
+            ?? "Write /etc/godwit/providers/\(file) on a permanent node, and restart its agent."
     }
 
     func act(_ request: WireScaleActRequest, _ call: RPCCall) async throws -> WireScaleReply {
         guard let verb = ScaleVerb(rawValue: request.verb) else {
             throw RPCFailure(.invalid, "say start, stop, pause or resume")
         }
+        try authorize(call, for: request.name, in: await means.replica.state)
         let (user, count) = (UserID(rawValue: call.peer.commonName), max(1, Int(request.count)))
         return try await change(
             .scale(verb, name: String(request.name.prefix(70)), count: count, by: user, time: means.now()),
@@ -104,7 +118,11 @@ struct ScaleService: Sendable {
     // MARK: Views
 
     private func status(for call: RPCCall) async -> WireScaleReply {
-        var reply = WireScaleReply(await means.replica.state, showsOptions: call.peer.right == .admin, at: means.now())
+        var reply = WireScaleReply(
+            await means.replica.state,
+            showsOptions: { call.peer.right == .admin || $0.owner?.rawValue == call.peer.commonName },
+            at: means.now()
+        )
         reply.problems = await problems()
         return reply
     }

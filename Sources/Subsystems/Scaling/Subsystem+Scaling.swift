@@ -20,6 +20,8 @@ package struct ScalingMeans: Sendable {
     let now: @Sendable () -> Timestamp
     /// What this agent can call, by name.
     package var providers: [String: any Provider] = [:]
+    /// Where machines may reach this agent, as `HOST:PORT`.
+    package var addresses: @Sendable () -> [String] = { [] }
     /// Nil where jobs write to no disk.
     package var output: OutputFolders?
 

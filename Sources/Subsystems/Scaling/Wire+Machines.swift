@@ -9,6 +9,9 @@ import Transport
 // MARK: Requests
 
 extension ClassSettings {
+    /// The currency of pilots that have no price of their own.
+    private static let coreHours = "core-h"
+
     /// With what a request names; the rules of the state check the ranges.
     func changed(by request: WireScaleSetRequest) throws -> ClassSettings {
         var new = self
@@ -41,7 +44,16 @@ extension ClassSettings {
         if wire.hasBootLimitSeconds { new.bootLimit = wire.bootLimitSeconds < 0 ? nil : time(wire.bootLimitSeconds) }
         if wire.hasShutdownLimitSeconds { new.shutdownLimit = time(wire.shutdownLimitSeconds) }
         if wire.hasPauseSeconds { new.pause = time(wire.pauseSeconds) }
-        if wire.hasPrice { new.price = wire.price }
+        if wire.hasTimeLimitSeconds {
+            new.timeLimit = wire.timeLimitSeconds < 0 ? nil : time(wire.timeLimitSeconds)
+        }
+        if wire.hasDrainTimeSeconds {
+            new.drainTime = wire.drainTimeSeconds < 0 ? nil : time(wire.drainTimeSeconds)
+        }
+        if new.timeLimit != nil, !wire.hasPrice, currency == Self.coreHours || timeLimit == nil && price == 0 {
+            (new.price, new.currency) = (new.vcpus.rawValue.rounded(.up), Self.coreHours)
+        }
+        if wire.hasPrice { (new.price, new.currency) = (wire.price, currency == Self.coreHours ? "" : currency) }
         if wire.hasCurrency { new.currency = wire.currency }
         if wire.hasDayBudget { new.dayBudget = wire.dayBudget < 0 ? nil : wire.dayBudget }
         if wire.hasMonthBudget { new.monthBudget = wire.monthBudget < 0 ? nil : wire.monthBudget }
@@ -58,12 +70,12 @@ extension ClassSettings {
 // MARK: Replies
 
 extension WireScaleReply {
-    init(_ state: ClusterState, showsOptions: Bool, at time: Timestamp) {
+    init(_ state: ClusterState, showsOptions: (ClassSettings) -> Bool, at time: Timestamp) {
         self.init()
         let (table, spent) = (state.machines, state.spendings(at: time))
         for settings in table.classes {
             var wire = settings.wire
-            if showsOptions { wire.options = settings.options.byKey }
+            if showsOptions(settings) { wire.options = settings.options.byKey }
             wire.timedBootSeconds = table.histories[settings.name]?.boot ?? 0
             wire.timedWakeSeconds = table.histories[settings.name]?.wake ?? 0
             (wire.spentToday, wire.spentThisMonth) = spent[settings.name] ?? (0, 0)
@@ -77,6 +89,9 @@ extension WireScaleReply {
                 (machine.jobCount, machine.byHand) = (
                     UInt32(state.jobsLeft(on: name).count), record.hand?.rawValue ?? ""
                 )
+                if record.power == .on || record.power == .draining, let end = state.node(name)?.allocationEnd {
+                    machine.allocationEndUnixSeconds = end.seconds
+                }
                 machines.append(machine)
             }
         }
@@ -97,6 +112,8 @@ extension ClassSettings {
         if let model = gpuKind.model { wire.gpuModel = model }
         if let bytes = gpuKind.memory { wire.gpuMemoryBytes = Double(bytes.rawValue) }
         if let idle { wire.idleSeconds = idle.inSeconds }
+        if let timeLimit { wire.timeLimitSeconds = timeLimit.inSeconds }
+        if let effectiveDrainTime { wire.drainTimeSeconds = effectiveDrainTime.inSeconds }
         if let dayBudget { wire.dayBudget = dayBudget }
         if let monthBudget { wire.monthBudget = monthBudget }
         return wire

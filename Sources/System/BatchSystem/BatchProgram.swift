@@ -25,7 +25,7 @@ enum BatchProgram {
         let command = ProgramCommand(program, arguments, environment: environment, workingDirectory: folder)
         let result: ProgramResult
         do {
-            result = try await ProcessRunner.run(command, timeout: timeout, outputLimit: outputLimit)
+            result = try await ProcessRunner.run(command.asInvokingUser, timeout: timeout, outputLimit: outputLimit)
         } catch let error as SystemError {
             // Only the failure of the start itself proves that nothing ran.
             let hasNotRun = error.operation == "start" || error.operation == "find program"

@@ -1,4 +1,4 @@
-package import ClusterModel
+import ClusterModel
 
 /// Slurm's `sbatch`, `squeue` and `scancel`, as `PATH` has them; a job's token is in its comment.
 package struct SlurmCommands: BatchCommands {
@@ -49,15 +49,6 @@ package struct SlurmCommands: BatchCommands {
             }
             guard isOver else { throw error }
         }
-    }
-
-    /// When the job that this process runs in reaches its time limit; nil without a limit.
-    package func end(ofJob id: String) async throws(BatchError) -> Timestamp? {
-        let words = ["--noheader", "--jobs=\(id)", "--format=%e"]
-        let answer = try await BatchProgram.run("squeue", words, variables: ["SLURM_TIME_FORMAT=%s"]) { _, _ in
-            .unavailable
-        }
-        return BatchProgram.time(answer[...])
     }
 
     /// Slurm's exit status is 1 for every failure, so only its words tell whether a job may have been made.

@@ -104,4 +104,36 @@ extension DocumentReader {
         report(node.place, settings.path(key), objection)
         return nil
     }
+
+    /// Reads the words `section.key=value` of the key `settings`; `reserved` are those that the provider sets.
+    mutating func agentSettings(of settings: DocumentMapping, except reserved: Set<String>) -> [String] {
+        let path = settings.path("settings")
+        let nodes = settings["settings"].flatMap {
+            list($0, path: path, expected: "a list of section.key=value")
+        }
+        return (nodes ?? []).enumerated().compactMap { index, node in
+            let path = "\(path)[\(index)]"
+            return value(node, path: path, expected: "section.key=value, such as log.level=debug") { word in
+                word.contains("=") && word.prefix { $0 != "=" }.split(separator: ".").count == 2 ? word : nil
+            }
+            .flatMap { word in
+                let key = String(word.prefix { $0 != "=" })
+                guard reserved.contains(key) else { return word }
+                report(node.place, path, "the provider sets \(key) for each machine; remove it")
+                return nil
+            }
+        }
+    }
+
+    mutating func value<Value>(
+        _ node: DocumentNode,
+        path: String,
+        expected: String,
+        _ parse: (String) -> Value?
+    ) -> Value? {
+        guard let text = text(node, path: path, expected: expected) else { return nil }
+        if let value = parse(text) { return value }
+        report(node.place, path, "expected \(expected), found '\(text)'")
+        return nil
+    }
 }

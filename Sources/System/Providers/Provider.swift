@@ -85,6 +85,12 @@ package struct Launch: Sendable, Equatable {
     package var identity: String
     /// Whether it is known to exist and only to be woken; then none is made.
     package var isWaking: Bool
+    /// Devices that its class promises.
+    package var gpus = 0
+    /// How long the allocation of a pilot lasts; nil for other machines.
+    package var timeLimit: Duration?
+    /// Whether it is a user's own node, which only dials out.
+    package var isOwned = false
 
     package init(
         className: String,
@@ -106,6 +112,8 @@ package struct FoundMachine: Sendable, Equatable {
     package enum Condition: Sendable, Equatable {
         /// It boots or runs.
         case running
+        /// It runs, and its provider has announced its end.
+        case reclaimed
         /// It is on its way to being suspended or gone, and may still cost money.
         case stopping
         case suspended

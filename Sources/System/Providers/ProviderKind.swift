@@ -1,14 +1,18 @@
+package import BatchSystem
 package import ClusterModel
 
 /// The kinds of providers that a file can name.
 package enum ProviderKind: String, CaseIterable, Sendable {
-    case exec, ec2, openstack, local
+    case exec, ec2, openstack, local, slurm
 
     /// Makes the provider that a file describes; `folder` is for its own use, unless the file names another.
+    ///
+    /// `batch` is the agent's batch system, with a folder that its compute nodes see.
     package static func provider(
         from document: DocumentNode,
         folder: String,
-        environment: [String: String]
+        environment: [String: String],
+        batch: (queue: BatchQueue, folder: String)? = nil
     ) throws(DocumentProblems) -> any Provider {
         var reader = DocumentReader()
         guard case .mapping(let pairs) = document.content, let word = pairs.first(where: { $0.key.text == "kind" })
@@ -26,10 +30,21 @@ package enum ProviderKind: String, CaseIterable, Sendable {
             case .ec2: EC2Provider(settings, reader: &reader, environment: environment)
             case .openstack: OpenStackProvider(settings, reader: &reader, environment: environment)
             case .local: LocalProvider(settings, reader: &reader, defaultFolder: folder)
+            case .slurm: slurm(settings, reader: &reader, batch: batch)
             }
         }
         guard let provider, reader.problems.isEmpty else { throw DocumentProblems(reader.problems) }
         return provider
+    }
+
+    private static func slurm(
+        _ settings: DocumentMapping,
+        reader: inout DocumentReader,
+        batch: (queue: BatchQueue, folder: String)?
+    ) -> SlurmProvider? {
+        let script = PilotScript(settings, reader: &reader)
+        if batch == nil { reader.report("kind", in: settings, "a pilot starts no pilots; use the login node's agent") }
+        return batch.map { SlurmProvider(queue: $0.queue, folder: $0.folder + "/pilots", script: script) }
     }
 
     private var keys: [String] {
@@ -38,6 +53,7 @@ package enum ProviderKind: String, CaseIterable, Sendable {
         case .ec2: ["kind"] + EC2Provider.keys
         case .openstack: ["kind"] + OpenStackProvider.keys
         case .local: LocalProvider.keys
+        case .slurm: PilotScript.keys
         }
     }
 }

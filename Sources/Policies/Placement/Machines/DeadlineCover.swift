@@ -55,7 +55,7 @@ struct DeadlineCover {
         for number in candidates() {
             let wait = wait(for: number)
             guard var view = view(of: number), let later = job.paused(for: .seconds(stretch(wait))),
-                UnschedulableReason.first(to: job, on: view) == nil, view.keepsDeadline(of: later)
+                UnschedulableReason.first(to: later, on: view) == nil, view.keepsDeadline(of: later)
             else { continue }
             let isNew = isNew(number)
             view.add(later)

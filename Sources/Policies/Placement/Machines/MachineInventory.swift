@@ -118,6 +118,8 @@ struct MachineInventory {
                 } ?? [],
                 time: .epoch
             )
+            if known == nil, let limit = settings.timeLimit { node.labels.append(Allocation.label(planned: limit)) }
+            if let owner = settings.owner { node = node.owned(by: state.owner(owner), through: settings.via[0]) }
             node.gpus = like?.gpus ?? (room.gpus > 0 ? Array(repeating: settings.gpuKind, count: Int(room.gpus)) : nil)
             return (node, settings)
         }
@@ -150,6 +152,7 @@ extension MachineClass {
         (minimum, spare, spareMillis) = (settings.minimum, settings.spare, Int64(settings.spareVCPUs.rawValue * 1000))
         (idle, wake) = (settings.idle?.inSeconds, settings.suspends ? boot : nil)
         (bootLimit, shutdownLimit) = (settings.effectiveBootLimit.inSeconds, settings.shutdownLimit.inSeconds)
+        hasPilots = settings.timeLimit != nil
         (pause, price) = (settings.pause.inSeconds, settings.price)
         currency = settings.currency.isEmpty ? "" : " \(settings.currency)"
         budgets = [

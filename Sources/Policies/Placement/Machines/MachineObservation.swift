@@ -40,6 +40,8 @@ package enum MachineReport: Sendable, Equatable {
     case refused(String)
     /// It is there and will never run; in the provider's words.
     case failed(String)
+    /// Its provider has announced its end.
+    case reclaimed
     /// It is suspended.
     case suspended
     /// The provider does not have it.

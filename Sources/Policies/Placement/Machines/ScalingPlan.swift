@@ -24,6 +24,8 @@ package struct ScalingPlan: Sendable {
     ///
     /// EC2 gives two minutes.
     private static let moveTime = Duration.seconds(20)
+    /// The same for a pilot, which may have only 30 s.
+    private static let pilotMoveTime = Duration.seconds(3)
 
     private var scheduler = Scheduler()
     private var arrays = ArrayDeadlines()
@@ -63,6 +65,8 @@ package struct ScalingPlan: Sendable {
 
         var outcome = Outcome()
         keepDeadlines(&look, supposed: supposed, &outcome)
+        let ending = PilotSuccession.plan(&look, supposed: supposed)
+        outcome.commands += ending.map { .machine(.reclaim($0, time: now)) }
         let demand = scheduler.demand(on: stored, supposed: supposed, suspects: observation.doubted)
         let plan = look.inventory.fleet.look(at: demand, now: now.seconds)
         for order in plan.orders { look.carryOut(order) }
@@ -70,7 +74,7 @@ package struct ScalingPlan: Sendable {
         outcome.nextLook = min(limits.deadline, plan.deadline)
 
         lastUsed = [:]
-        for number in numbers where [.on, .draining].contains(look.inventory.records[number].power) {
+        for number in numbers where [.booting, .on, .draining].contains(look.inventory.records[number].power) {
             lastUsed[names[number]] = Timestamp(seconds: look.inventory.fleet.machines[number].lastUsed)
             outcome.commands += evictions(from: look.inventory.records[number], state, now: now)
         }
@@ -155,6 +159,7 @@ package struct ScalingPlan: Sendable {
         guard let number else { return }
         let machine = look.inventory.fleet.machines[number]
         if machine.power == .on { look.inventory.fleet.hold(Room(), on: number, now: now) }
+        if machine.power == .booting { look.inventory.fleet.want(number, now: now) }
         guard case .machine(_, let wait, _) = way, !machine.power.isPaid,
             !look.inventory.fleet.isPaused(machine.kind, now: now)
         else { return }
@@ -167,10 +172,14 @@ package struct ScalingPlan: Sendable {
 
     /// A job that has nowhere to move saves its work, and waits like any other for the next machine.
     private func evictions(from record: MachineRecord, _ state: ClusterState, now: Timestamp) -> [Command] {
-        guard let since = record.reclaimed, now - since >= Self.moveTime, !state.checkpointKeys.isEmpty else {
+        guard let since = record.reclaimed, let node = state.node(record.name), !state.checkpointKeys.isEmpty else {
             return []
         }
-        return state.jobsLeft(on: record.name).filter { $0.mayMoveAway(at: now) }.map {
+        let end = node.allocationEnd
+        guard now - since >= (end == nil ? Self.moveTime : Self.pilotMoveTime) else { return [] }
+        return state.jobsLeft(on: record.name).filter {
+            $0.mayMoveAway(at: now) && (end == nil || Allocation.canLeave($0.specification, node))
+        }.map {
             .migration(.moveAway(job: $0.id, time: now))
         }
     }

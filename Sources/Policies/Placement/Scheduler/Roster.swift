@@ -29,7 +29,20 @@ struct Roster: Sendable {
         var owners: [UserID]
         var avoided: [NodeID]
         var isMirrored: Bool
+        var stay: Stay?
     }
+
+    /// All that decides whether a job may run on a pilot, beside its features.
+    private struct Stay: Hashable {
+        var isRestored: Bool
+        var runTimeLeft: Duration?
+        var deadline: Timestamp?
+    }
+
+    /// Whether the cluster may have pilots; without them, jobs of different lengths share their pools.
+    var mindsPilots = false
+    /// When the pools have to be renewed, since less is left of the pilots' allocations.
+    private(set) var poolsValidUntil = Timestamp(rawValue: .max)
 
     private(set) var records: [NodeRecord] = []
     private(set) var suspects: Set<NodeID> = []
@@ -88,7 +101,12 @@ struct Roster: Sendable {
         }
         if !machines.isEmpty { present.sort { [views] in views[$0].record.node < views[$1].record.node } }
         freshUntil = views.map { _ in .epoch }
-        for (wish, pool) in pools { line.setPool(pool.number, nodes: members(wish, pool.job)) }
+        for (wish, var pool) in pools {
+            pool.job.now = now
+            line.setPool(pool.number, nodes: members(wish, pool.job))
+        }
+        let hasPilots = present.contains { views[$0].means.isPilot && views[$0].means.isOpen }
+        poolsValidUntil = hasPilots ? now + .seconds(2) : Timestamp(rawValue: .max)
     }
 
     private mutating func setParts(of view: Int, _ all: Room, line: inout Line, now: Timestamp) {
@@ -146,7 +164,13 @@ struct Roster: Sendable {
             checkpoint: entry.map { ["\(record.id) \($0.generation)"] + $0.holders.map(\.rawValue) },
             owners: owners.filter { $0.admits(record.specification, of: record.submitter) }.map(\.user),
             avoided: nodes,
-            isMirrored: record.specification.isMirrored
+            isMirrored: record.specification.isMirrored,
+            stay: mindsPilots && waits
+                ? Stay(
+                    isRestored: record.specification.checkpoint.recovery == .restore,
+                    runTimeLeft: record.runTimeLeft(at: now),
+                    deadline: record.deadline
+                ) : nil
         )
         if let index = pools.index(forKey: wish) { return pools.values[index].number }
         var specification = record.specification

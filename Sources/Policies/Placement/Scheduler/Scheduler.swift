@@ -54,9 +54,13 @@ package struct Scheduler: Sendable {
     package mutating func look(at new: ClusterState, suspects: Set<NodeID> = [], now moment: Timestamp) {
         // The pools of jobs that wait depend on whose nodes there are.
         let hasNewOwners = new.nodes != roster.records && Roster.owners(among: new.nodes) != roster.owners
-        let isAnew = hasNewOwners || new.shares != state.shares || moment >= validUntil || line.isCluttered
+        let mindsPilots = new.machines.classes.contains { $0.timeLimit != nil }
+        let isAnew =
+            hasNewOwners || mindsPilots != roster.mindsPilots || new.shares != state.shares || moment >= validUntil
+            || line.isCluttered
         if isAnew {
             self = Scheduler()
+            roster.mindsPilots = mindsPilots
             let moments = new.shares.reservations.flatMap { [$0.start - ReservationPlan.horizon, $0.end] }
             validUntil = moments.filter { $0 > moment }.min() ?? Timestamp(rawValue: .max)
         }
@@ -66,7 +70,7 @@ package struct Scheduler: Sendable {
         unsettled = []
         // Instances take their guarantee from their service.
         if new.count(of: .services) > 0 { changed += changed.flatMap { new.service($0)?.instances.map(\.id) ?? [] } }
-        if suspects != roster.suspects || new.nodes != roster.records {
+        if suspects != roster.suspects || new.nodes != roster.records || now >= roster.poolsValidUntil {
             roster.update(new.nodes, suspects: suspects, shares: new.shares, line: &line, now: now)
             if !isAnew {
                 changed += new.jobs(in: .active).lazy.filter { $0.state == .queued }.map(\.id) + explained.sorted()

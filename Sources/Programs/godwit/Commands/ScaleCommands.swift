@@ -11,6 +11,8 @@ struct ScaleGroup: ParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "scale",
         abstract: "Manage autoscaling: start and stop machines as demand changes.",
+        discussion:
+            "Where a command requires the admin role, users may still give it for the classes of their own pilots.",
         subcommands: [
             ScaleStatus.self, ScalePlan.self, ScaleExplain.self, ScaleSet.self, ScaleRemove.self, ScaleStart.self,
             ScaleStop.self, ScalePause.self, ScaleResume.self, ScaleImage.self,

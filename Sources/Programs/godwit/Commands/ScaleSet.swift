@@ -13,7 +13,8 @@ struct ScaleSet: GodwitCommand {
         discussion: """
             A new class needs --provider, --cpus, --memory, and --maximum or --nodes. A provider is a file in \
             /etc/godwit/providers on an agent; see operating/providers.md in the manual. 'none' removes a setting. \
-            Requires the admin role. JSON: ScaleReply.
+            Requires the admin role, except for a class of your own pilots, named USER--NAME; see using/hpc.md. \
+            JSON: ScaleReply.
             """
     )
 
@@ -22,6 +23,7 @@ struct ScaleSet: GodwitCommand {
 
     @OptionGroup(title: "Machines") var machines: Machines
     @OptionGroup(title: "Number of machines") var numbers: Numbers
+    @OptionGroup(title: "Pilots") var pilots: Pilots
     @OptionGroup(title: "Failures and certificates") var limits: Limits
     @OptionGroup(title: "Global options") var options: ClusterOptions
 
@@ -107,7 +109,7 @@ struct ScaleSet: GodwitCommand {
 
         @Option(
             help: ArgumentHelp(
-                "Stop a machine after this idle time. Initially its boot time, at least 1m.",
+                "Stop a machine after this idle time. Initially its boot time, at least 1m; 1m for pilots.",
                 valueName: "duration"
             ),
             transform: Limit.seconds
@@ -139,10 +141,31 @@ struct ScaleSet: GodwitCommand {
         var monthBudget: Double?
     }
 
+    struct Pilots: ParsableArguments {
+        @Option(
+            help: ArgumentHelp(
+                "Makes the machines pilots: batch jobs that run this long. Budgets then count core hours.",
+                valueName: "duration"
+            ),
+            transform: Limit.seconds
+        )
+        var timeLimit: Double?
+
+        @Option(
+            help: ArgumentHelp(
+                "Jobs leave a pilot this long before its end. Initially a quarter of --time-limit, at most 5m.",
+                valueName: "duration"
+            ),
+            transform: Limit.seconds
+        )
+        var drainTime: Double?
+    }
+
     struct Limits: ParsableArguments {
         @Option(
             help: ArgumentHelp(
-                "A machine that has not joined after this time has failed. Initially 3 times --boot, at least 10m.",
+                "A machine that has not joined after this time has failed. Initially 3 times --boot, at least 10m; "
+                    + "7d for pilots.",
                 valueName: "duration"
             ),
             transform: Limit.seconds
@@ -206,6 +229,8 @@ struct ScaleSet: GodwitCommand {
         set(\.currency, numbers.currency.map { $0 == "none" ? "" : $0 })
         set(\.dayBudget, numbers.dayBudget)
         set(\.monthBudget, numbers.monthBudget)
+        set(\.timeLimitSeconds, pilots.timeLimit)
+        set(\.drainTimeSeconds, pilots.drainTime)
         set(\.bootLimitSeconds, limits.bootLimit)
         set(\.shutdownLimitSeconds, limits.shutdownLimit?.inSeconds)
         set(\.pauseSeconds, limits.pause?.inSeconds)

@@ -27,12 +27,14 @@ extension Presentation {
             .init(title: "SINCE", isRight: true, isOptional: true), .init(title: "JOBS", isRight: true),
         ]
         machines.columns += [
-            .init(title: "MANUAL", isOptional: true), .init(title: "WHY", minimumWidth: 20, isOptional: true),
+            .init(title: "ENDS", isRight: true, isOptional: true), .init(title: "MANUAL", isOptional: true),
+            .init(title: "WHY", minimumWidth: 20, isOptional: true),
         ]
         machines.rows = reply.machines.map { machine in
             let since = machine.sinceUnixSeconds > 0 ? distance(to: machine.sinceUnixSeconds) : ""
+            let end = machine.allocationEndUnixSeconds > 0 ? distance(to: machine.allocationEndUnixSeconds) : ""
             return [.init(machine.name, .strong), .init(machine.power, machine.power == "on" ? .good : .plain)]
-                + [since, "\(machine.jobCount)", machine.byHand, message(machine.reason)].map { .init($0) }
+                + [since, "\(machine.jobCount)", end, machine.byHand, message(machine.reason)].map { .init($0) }
         }
         return classes.lines(self) + (reply.machines.isEmpty ? [] : [""] + machines.lines(self)) + problems(reply)
     }
@@ -43,7 +45,8 @@ extension Presentation {
         func pairs(_ all: [String: String]) -> String { all.map { "\($0)=\($1)" }.sorted().joined(separator: ", ") }
         let gpus = one.gpus > 0 ? ", \(count(one.gpus, "GPU")) \(one.gpuModel)" : ""
         let spare = one.spare > 0 || one.spareVcpus > 0 ? "; spare: \(one.spare), \(vcpus(one.spareVcpus)) vCPUs" : ""
-        let idle = one.hasIdleSeconds ? length(one.idleSeconds) : "its boot time, at least a minute,"
+        let usualIdle = one.hasTimeLimitSeconds ? length(60) : "its boot time, at least a minute,"
+        let idle = one.hasIdleSeconds ? length(one.idleSeconds) : usualIdle
         var fields = FieldList()
         fields.add("provider", "\(one.provider), called by \(one.via.joined(separator: ", "))")
         fields.add("options", pairs(one.options))
@@ -53,6 +56,9 @@ extension Presentation {
         fields.add("nodes", one.nodes.joined(separator: ", "))
         fields.add("join at", one.join.joined(separator: ", "))
         fields.add("machines", "\(one.minimum) to \(one.maximum)\(spare)\(one.isPaused ? "; paused" : "")")
+        if one.hasTimeLimitSeconds {
+            fields.add("time limit", "\(length(one.timeLimitSeconds)); drained \(length(one.drainTimeSeconds)) before")
+        }
         fields.add("boot", "\(length(one.bootSeconds)); given up after \(length(one.bootLimitSeconds))")
         fields.add(one.suspends ? "suspended" : "destroyed", "after \(idle) without a job")
         for (name, cost) in zip(["per hour", "today", "this month"], costs(one)) { fields.add(name, cost) }

@@ -50,6 +50,10 @@ struct AgentDependencies: Sendable {
     var batch: (queue: BatchQueue, folder: String)?
     /// What this agent can call, by name.
     var providers: [String: any Provider] = [:]
+    /// Where the machines that it starts may reach it, as `HOST:PORT`.
+    var addresses: @Sendable () -> [String] = { [] }
+    /// When the allocation ends in which it runs as a pilot.
+    var allocationEnd: Timestamp?
     /// Says whether this machine is taken back; nil where nobody does that.
     var reclaimNotice: (@Sendable () async throws -> Bool)?
     /// Where the output of ended containers lies; nil in memory.

@@ -169,7 +169,9 @@ struct Parts: Sendable {
 
     /// What the leader must know of this node to start machines, and to wake it in time if it is one.
     private var machineLabels: [Label] {
-        let offered = dependencies.providers.keys.map { NodeRecord.label(provider: $0) }
+        let offered =
+            dependencies.providers.keys.map { NodeRecord.label(provider: $0) }
+            + (dependencies.allocationEnd.map { [NodeRecord.label(allocationEnd: $0)] } ?? [])
         guard !settings.mayVote, let certificate = dependencies.tls?.context.certificate else { return offered }
         // Every node has begun to ask by then.
         return offered + [NodeRecord.label(renewal: certificate.issued + certificate.lifetime * 0.6)]
@@ -202,6 +204,7 @@ struct Parts: Sendable {
             now: base.now
         )
         (means.providers, means.output) = (dependencies.providers, dependencies.outputFolders)
+        means.addresses = dependencies.addresses
         return .scaling(means, notice: dependencies.reclaimNotice)
     }
 

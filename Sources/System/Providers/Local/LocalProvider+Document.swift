@@ -29,41 +29,8 @@ extension LocalProvider {
             reader.report(settings.place, settings.path("subnet"), "is missing; write the network that \(bridge) is in")
         }
         let program = reader.program("program", of: settings) ?? Self.ownProgram
-        let words = Self.agentSettings(of: settings, reader: &reader)
+        let words = reader.agentSettings(of: settings, except: LocalMachine.ownSettings)
         guard let folder, reader.problems.count == problemCount else { return nil }
         self.init(folder: folder, subnet: subnet, range: range, bridge: bridge, program: program, settings: words)
-    }
-
-    private static func agentSettings(of settings: DocumentMapping, reader: inout DocumentReader) -> [String] {
-        let path = settings.path("settings")
-        let nodes = settings["settings"].flatMap {
-            reader.list($0, path: path, expected: "a list of section.key=value")
-        }
-        return (nodes ?? []).enumerated().compactMap { index, node in
-            let path = "\(path)[\(index)]"
-            return reader.value(node, path: path, expected: "section.key=value, such as log.level=debug") { word in
-                word.contains("=") && word.prefix { $0 != "=" }.split(separator: ".").count == 2 ? word : nil
-            }
-            .flatMap { word in
-                let key = String(word.prefix { $0 != "=" })
-                guard LocalMachine.ownSettings.contains(key) else { return word }
-                reader.report(node.place, path, "the provider sets \(key) for each machine; remove it")
-                return nil
-            }
-        }
-    }
-}
-
-extension DocumentReader {
-    fileprivate mutating func value<Value>(
-        _ node: DocumentNode,
-        path: String,
-        expected: String,
-        _ parse: (String) -> Value?
-    ) -> Value? {
-        guard let text = text(node, path: path, expected: expected) else { return nil }
-        if let value = parse(text) { return value }
-        report(node.place, path, "expected \(expected), found '\(text)'")
-        return nil
     }
 }

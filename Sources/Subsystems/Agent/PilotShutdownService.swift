@@ -1,0 +1,38 @@
+import ClusterModel
+import ClusterState
+import Jobs
+import LinuxSystem
+import Replication
+import ServiceLifecycle
+
+/// Saves a pilot's jobs and their output when the batch system ends its allocation early.
+///
+/// It stops first, since it needs all other services.
+struct PilotShutdownService: Service {
+    /// By default Slurm sends SIGKILL 30 s after SIGTERM.
+    private static let limit = Duration.seconds(27)
+
+    let node: NodeID
+    let replica: Replica
+    let controller: NodeController
+
+    func run() async throws {
+        try? await gracefulShutdown()
+        guard await isInUse else { return }
+        let end = ContinuousClock.now + Self.limit
+        // The jobs must not come back here, and their checkpoints must not wait for the answer.
+        let notice = Task(name: "pilot.reclaim") {
+            _ = try? await replica.propose(.machine(.reclaim(node, time: WallClock.now())))
+        }
+        defer { notice.cancel() }
+        await controller.stopJobsForShutdown(within: Self.limit)
+        // The leader stops the machine when it has fetched the output.
+        while await isInUse, ContinuousClock.now < end, !Task.isCancelled {
+            try? await Task.sleep(for: .milliseconds(100))
+        }
+    }
+
+    private var isInUse: Bool {
+        get async { await replica.state.machines[node].map { $0.power == .on || $0.power == .draining } ?? false }
+    }
+}

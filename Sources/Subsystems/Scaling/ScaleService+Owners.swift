@@ -1,0 +1,45 @@
+import ClusterModel
+import ClusterState
+import TLS
+import Transport
+
+// What users may do with the machine classes of their own nodes.
+extension ScaleService {
+    /// So that no user takes the classes that the cluster can have.
+    private static let classLimitPerOwner = 4
+
+    /// Lets administrators pass, and a user who may bring nodes for a class or machine with their name in front.
+    func authorize(_ call: RPCCall, for name: String, in state: ClusterState) throws {
+        guard call.peer.right != .admin else { return }
+        let user = UserID(rawValue: call.peer.commonName)
+        guard state.refusal(ofOwner: user) == nil else { return try call.require(.admin) }
+        let node = NodeID(rawValue: name)
+        let known = state.machines.settings(name) ?? state.machines.classes.first { $0.number(of: node) != nil }
+        guard node.owner == user, known == nil || known?.owner == user else {
+            throw RPCFailure(
+                .forbidden,
+                "only administrators change this; name a class of your own nodes, such as \(user)--pilots"
+            )
+        }
+    }
+
+    /// Refuses a user's class that would take more than that user's nodes may.
+    func requireRoom(for new: ClassSettings, in state: ClusterState) throws {
+        guard let owner = new.owner else { return }
+        let others = state.machines.classes.filter { $0.owner == owner && $0.name != new.name }
+        let old = state.machines.settings(new.name)
+        guard old != nil || others.count < Self.classLimitPerOwner else {
+            throw Refusal(.exhausted, "A user has at most \(Self.classLimitPerOwner) classes. Remove one first.")
+        }
+        let permanent = state.nodes.count { $0.owner?.user == owner && $0.state != .left && $0.machineRank == nil }
+        let limit = state.access.ownerRule(for: owner)?.nodeLimit ?? 0
+        let room = max(0, limit - permanent - others.reduce(0) { $0 + $1.maximum })
+        guard new.maximum <= max(room, old?.maximum ?? 0) else {
+            throw Refusal(
+                .exhausted,
+                "User \(owner) may have \(limit) nodes, of which \(room) are left for this class. Lower --maximum, or ask "
+                    + "an administrator for a higher limit."
+            )
+        }
+    }
+}

@@ -1,0 +1,97 @@
+import ClusterModel
+import LinuxSystem
+
+/// How a pilot's agent is started inside its allocation; the settings of a provider's file.
+package struct PilotScript: Sendable {
+    /// The keys of its file, for ``DocumentReader``.
+    static let keys = ["kind", "program", "scratch", "setup", "sbatch", "settings"]
+    /// The options of a class; each becomes the option of `sbatch` with the same name.
+    private static let classOptions = [
+        "partition", "account", "qos", "constraint", "reservation", "gres", "nodelist", "exclude",
+    ]
+    /// Keys that keep the pilots of one machine apart, or that follow from the class.
+    private static let ownSettings: Set = [
+        "identity.bundle", "cluster.join", "cluster.voter", "folders.state", "folders.runtime", "checkpoints.tmpfs",
+        "machines.providers", "machines.allocationEnd",
+    ]
+    /// Asked for in addition to the memory of the jobs.
+    private static let agentMemoryBytes: Int64 = 256 << 20
+
+    /// `godwitd`, as the compute nodes see it.
+    package var program = LocalProvider.ownProgram
+    /// A folder on the compute node's own disk; nil: `$TMPDIR`, else /tmp.
+    package var scratch: String?
+    /// Shell commands that run first, such as `module load apptainer`.
+    package var setup = ""
+    /// Further words for `sbatch`.
+    package var options: [String] = []
+    /// Words `section.key=value` for the agent.
+    package var settings: [String] = []
+
+    /// Has the defaults.
+    package init() {}
+
+    /// Reads a mapping that was opened with ``keys``.
+    init(_ file: DocumentMapping, reader: inout DocumentReader) {
+        program = reader.absolutePath("program", of: file) ?? program
+        scratch = reader.absolutePath("scratch", of: file)
+        setup = reader.text("setup", in: file) ?? ""
+        settings = reader.agentSettings(of: file, except: Self.ownSettings)
+        let path = file.path("sbatch")
+        let nodes = file["sbatch"].flatMap { reader.list($0, path: path, expected: "a list of options") } ?? []
+        options = nodes.enumerated().compactMap { index, node in
+            reader.value(node, path: "\(path)[\(index)]", expected: "an option such as --exclusive or --nice=10") {
+                $0.hasPrefix("--") ? $0 : nil
+            }
+        }
+    }
+
+    /// The words for `sbatch`.
+    func options(for name: String, _ launch: Launch, timeLimit: Duration) throws(ProviderError) -> [String] {
+        let given = try ClassOptions(launch, known: Self.classOptions)
+        // A pilot's identity is void after its first use, so a requeued one could not join.
+        var words = ["--job-name=godwit-\(name)", "--nodes=1", "--ntasks=1", "--no-requeue", "--open-mode=truncate"]
+        words.append("--cpus-per-task=\(Int(launch.vcpus.rounded(.up)))")
+        words.append("--mem=\((launch.memory + Self.agentMemoryBytes) >> 20)M")
+        words.append("--time=\(Int((timeLimit.inSeconds / 60).rounded(.up)))")
+        if launch.gpus > 0, given["gres"] == nil { words.append("--gres=gpu:\(launch.gpus)") }
+        return words + Self.classOptions.compactMap { key in given[key].map { "--\(key)=\($0)" } } + options
+    }
+
+    /// The batch script; `folder` has the pilot's first identity and an empty configuration.
+    ///
+    /// The agent is no step of `srun`: Slurm would send SIGTERM to a step, and so to its containers, when the grace
+    /// time of a preemption begins.
+    func text(_ launch: Launch, timeLimit: Duration, folder: String) -> String {
+        var own = [
+            "cluster.voter=never", "listen.port=0", "metrics.enabled=false",
+            "qos.capacity=\(launch.vcpus.documentText)",
+            "limits.memory=\(launch.memory)",
+        ]
+        if launch.isOwned { own.append("listen.address=127.0.0.1") }
+        let words = launch.seeds.flatMap { ["--join", $0] } + (own + settings).flatMap { ["--set", $0] }
+        return #"""
+            #!/bin/bash
+            end=$(($(date +%s) + \#(Int(timeLimit.inSeconds))))
+            if ((${SLURM_JOB_END_TIME:-end} < end)); then end=$SLURM_JOB_END_TIME; fi
+            \#(setup)
+            umask 077
+            work=$(mktemp -d \#(scratch.map(Self.quoted) ?? #""${TMPDIR:-/tmp}""#)/godwit.XXXXXX) || exit
+            trap 'chmod -R u+rwX "$work" 2>/dev/null; rm -rf "$work" 2>/dev/null' EXIT
+            mv \#(Self.quoted(folder))/{node.pem,agent.yaml} "$work" && cd "$work" || exit
+            \#(Self.quoted(program)) run --config "$work/agent.yaml" --set "identity.bundle=$work/node.pem" \
+                --set "folders.state=$work/state" --set "folders.runtime=$work/run" \
+                --set "checkpoints.tmpfs=$work/images" --set "machines.providers=$work/providers" \
+                --set "machines.allocationEnd=$(date -u -d "@$end" +%Y-%m-%dT%H:%M:%SZ)" \
+                \#(words.map(Self.quoted).joined(separator: " ")) &
+            agent=$!
+            # The allocation ends with this script, so it waits while the agent saves its jobs.
+            trap 'kill "$agent" 2>/dev/null' TERM
+            while wait "$agent"; status=$?; kill -0 "$agent" 2>/dev/null; do :; done
+            exit "$status"
+
+            """#
+    }
+
+    private static func quoted(_ word: String) -> String { "'\(word.replacing("'", with: #"'\''"#))'" }
+}

@@ -1,0 +1,146 @@
+package import BatchSystem
+package import ClusterModel
+import FoundationEssentials
+import HTTPClient
+import LinuxSystem
+
+/// Starts agents as batch jobs (pilots).
+///
+/// Each pilot has a folder that the compute nodes see, with its ``PilotRecord``, its script and its first identity.
+package actor SlurmProvider: Provider {
+    private let queue: BatchQueue
+    private let folder: String
+    private let script: PilotScript
+    private let now: @Sendable () -> Timestamp
+    /// Owners of whom the last list showed no pilot; the batch system is left alone until one is submitted.
+    private var withoutPilots: Set<String> = []
+    /// The list whose cancellations were made; callers ask far more often than it is renewed.
+    private var handled: Timestamp?
+
+    /// Touches nothing yet.
+    package init(
+        queue: BatchQueue,
+        folder: String,
+        script: PilotScript = PilotScript(),
+        now: @escaping @Sendable () -> Timestamp = { WallClock.now() }
+    ) {
+        (self.queue, self.folder, self.script, self.now) = (queue, folder, script, now)
+    }
+
+    package func start(_ machine: MachineMark, _ launch: Launch) async throws(ProviderError) {
+        let own = try folder(of: machine)
+        guard let timeLimit = launch.timeLimit else {
+            throw ProviderError(
+                .refused,
+                "pilots need a time limit: `godwit scale set \(launch.className) --time-limit 4h`"
+            )
+        }
+        var request = BatchRequest(token: machine.batchToken, script: "\(own)/pilot.sh", folder: folder)
+        request.options = try script.options(for: machine.name, launch, timeLimit: timeLimit)
+        request.output = log(of: machine)
+        guard record(of: machine) == nil else { return }
+        do {
+            try FileSystem.createFolder(own, mode: 0o700)
+            try FileSystem.writeAtomically(launch.identity, to: "\(own)/node.pem", mode: 0o600)
+            try FileSystem.writeAtomically("{}\n", to: "\(own)/agent.yaml", mode: 0o600)
+            let text = script.text(launch, timeLimit: timeLimit, folder: own)
+            try FileSystem.writeAtomically(text, to: request.script, mode: 0o700)
+            try FileSystem.removeAll(log(of: machine))
+            try store(PilotRecord(since: now()), of: machine)
+        } catch {
+            try? FileSystem.removeAll(own)
+            throw ProviderError(.refused, "\(error)")
+        }
+        withoutPilots.remove(machine.owner)
+        do {
+            let id = try await queue.commands.submit(request)
+            // It may have been given up meanwhile. Without the ID the token still finds it.
+            let isCancelled = record(of: machine)?.isCancelled ?? true
+            try? store(PilotRecord(since: now(), id: id, isCancelled: isCancelled), of: machine)
+        } catch {
+            // A later list tells whether an uncertain submission has made a job.
+            guard error.kind != .uncertain else { return }
+            try? FileSystem.removeAll(own)
+            throw ProviderError(error.kind == .refused ? .refused : .uncertain, error.description)
+        }
+    }
+
+    package func suspend(_ machine: MachineMark) async throws(ProviderError) {
+        throw ProviderError(.refused, "a pilot cannot be suspended; set its class with --no-suspend")
+    }
+
+    package func destroy(_ machine: MachineMark) async throws(ProviderError) {
+        let own = try folder(of: machine)
+        // Without a record it may be an orphan, which the next list cancels by its token.
+        var record = record(of: machine) ?? PilotRecord(since: .epoch)
+        record.isCancelled = true
+        do {
+            try FileSystem.createFolder(own, mode: 0o700)
+            try store(record, of: machine)
+            try FileSystem.removeAll("\(own)/node.pem")
+        } catch {
+            // A full disk must not keep a pilot running.
+            guard record.id != nil else { throw ProviderError(.uncertain, "\(error)") }
+        }
+        withoutPilots.remove(machine.owner)
+        guard let id = record.id else { return }
+        do { try await queue.commands.cancel(id) } catch { throw ProviderError(.uncertain, error.description) }
+    }
+
+    package func list(of owner: String) async throws(ProviderError) -> [FoundMachine] {
+        guard !withoutPilots.contains(owner) else { return [] }
+        let listing: BatchQueue.Listing
+        do { listing = try await queue.listing() } catch { throw ProviderError(.uncertain, error.description) }
+        let live = listing.jobs.filter { $0.value.contains { !$0.state.isFinal } }.keys
+        let tokens = Set(((try? FileSystem.list(folder)) ?? []) + live).sorted()
+        let marks = tokens.compactMap(MachineMark.init(batchToken:)).filter { $0.owner == owner }
+        if marks.isEmpty { withoutPilots.insert(owner) }
+        var (found, cancellations): ([FoundMachine], [String]) = ([], [])
+        for mark in marks {
+            let verdict = (record(of: mark) ?? PilotRecord(since: .epoch)).verdict(
+                on: listing.jobs[mark.batchToken] ?? [],
+                listed: listing.began
+            )
+            cancellations += verdict.cancellations
+            if verdict.isForgotten { try? FileSystem.removeAll(folder(of: mark)) }
+            if case .failed(let why) = verdict.condition {
+                found.append(FoundMachine(mark, .failed(why + lastWords(of: mark))))
+            } else if let condition = verdict.condition {
+                found.append(FoundMachine(mark, condition))
+            }
+        }
+        guard !cancellations.isEmpty, handled != listing.began else { return found }
+        handled = listing.began
+        // What fails is in the next list again.
+        for id in cancellations { try? await queue.commands.cancel(id) }
+        return found
+    }
+
+    // MARK: Files
+
+    private func folder(of machine: MachineMark) throws(ProviderError) -> String {
+        guard MachineMark(batchToken: machine.batchToken) == machine else {
+            throw ProviderError(.refused, "'\(printable(machine.name))' cannot name a pilot; use a DNS label")
+        }
+        return "\(folder)/\(machine.batchToken)"
+    }
+
+    /// It stays until the next pilot of that name is submitted.
+    private func log(of machine: MachineMark) -> String { "\(folder)/\(machine.name).log" }
+
+    private func lastWords(of machine: MachineMark) -> String {
+        let path = log(of: machine)
+        guard FileSystem.exists(path) else { return "" }
+        let line = Programs.lastLine(of: (try? FileSystem.read(path)) ?? [])
+        return "; see \(path)" + (line.isEmpty ? "" : ": \(line)")
+    }
+
+    private func record(of machine: MachineMark) -> PilotRecord? {
+        try? JSONDecoder().decode(PilotRecord.self, from: Data(FileSystem.read("\(folder(of: machine))/record")))
+    }
+
+    private func store(_ record: PilotRecord, of machine: MachineMark) throws {
+        let text = String(decoding: try JSONEncoder().encode(record), as: UTF8.self)
+        try FileSystem.writeAtomically(text, to: "\(folder(of: machine))/record", mode: 0o600)
+    }
+}
