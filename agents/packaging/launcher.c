@@ -96,14 +96,17 @@ static long map(long file, const Elf64_Ehdr *header, long page) {
 
 /* The stack holds the number of arguments, the arguments, the environment and the auxiliary vector; see the System V ABI. */
 __attribute__((used, noreturn)) void begin(long *stack) {
-    static struct Paths paths;
+    /* Swift's runtime takes only texts that lie on the stack, above the vectors, for arguments. */
+    struct Paths paths;
+    append(paths.loader, "lib/ld.so");
     long count = stack[0], *vector = stack + count + 2, *end, page = 4096;
     while (*vector++) {}
     for (end = vector; end[0] != AT_NULL; end += 2)
         if (end[0] == AT_PAGESZ) page = end[1];
     end += 2;
 
-    call(SYS_readlinkat, AT_FDCWD, (long)"/proc/self/exe", (long)paths.self, PATH_MAX - 1, 0, 0);
+    long length = call(SYS_readlinkat, AT_FDCWD, (long)"/proc/self/exe", (long)paths.self, PATH_MAX - 1, 0, 0);
+    paths.self[length < 0 ? 0 : length] = paths.self[PATH_MAX - 1] = 0;
     long file = open_loader(&paths);
     if (file < 0 && count > 0 && *(char *)stack[1] == '/') {
         /* runc executes a copy in memory, under the name that it was given below. */
@@ -112,7 +115,7 @@ __attribute__((used, noreturn)) void begin(long *stack) {
     }
     Elf64_Ehdr header;
     long base = call(SYS_read, file, (long)&header, sizeof header, 0, 0, 0) == sizeof header ? map(file, &header, page) : 0;
-    if (!base || count < 1) fail(paths.loader[0] ? paths.loader : "lib/ld.so");
+    if (!base || count < 1) fail(paths.loader);
     call(SYS_close, file, 0, 0, 0, 0, 0);
 
     /* The loader sees from these that it is the program, and takes the real one from its arguments. */
