@@ -86,6 +86,20 @@ import Testing
         try FileSystem.removeAll(folder("tree"))
     }
 
+    @Test func `removing a tree takes names that are not UTF-8, and paths of any length`() throws {
+        try FileSystem.createFolder(folder("tree"))
+        var inner = try OwnedDescriptor(opening: folder("tree"), O_RDONLY)
+        let name = [CChar](repeating: CChar(truncatingIfNeeded: 0xFF), count: 200) + [0]
+        for _ in 0..<30 {
+            let number = inner.rawValue
+            let failures = unsafe [mkdirat(number, name, 0o700), symlinkat("nowhere", number, "link")]
+            try #require(failures == [0, 0])
+            inner = OwnedDescriptor(owning: unsafe openat(number, name, O_RDONLY | O_CLOEXEC))
+        }
+        try FileSystem.removeAll(folder("tree"))
+        #expect(try FileSystem.list(folder.path).isEmpty)
+    }
+
     @Test func `creating refuses to replace`() throws {
         let file = try FileSystem.create(folder("f"), mode: 0o640)
         try file.write([1, 2])

@@ -32,6 +32,70 @@ extension FileSystem {
         return found
     }
 
+    /// Empties a folder through descriptors: a job can write names that are not UTF-8, and paths beyond `PATH_MAX`.
+    static func removeContent(of root: String) throws(SystemError) {
+        let flags = O_RDONLY | O_DIRECTORY | O_NOFOLLOW | O_CLOEXEC
+        var folder = try OwnedDescriptor(opening: root, flags)
+        var left = try rawNames(in: folder.rawValue, below: root)
+        // No descriptors are kept for the folders above, since there may be more of them than a process can open.
+        var above: [(name: [CChar], left: [[CChar]], status: stat)] = []
+        func failure(_ name: [CChar], _ code: Int32) -> SystemError {
+            let names = (above.map(\.name) + [name]).map {
+                String(decoding: $0.dropLast().map(UInt8.init(truncatingIfNeeded:)), as: UTF8.self)
+            }
+            return SystemError("remove", ([root] + names.prefix(20)).joined(separator: "/"), code: code)
+        }
+        while true {
+            var (number, status) = (folder.rawValue, stat())
+            if let name = left.popLast() {
+                if unsafe unlinkat(number, name, 0) == 0 || errno == ENOENT { continue }
+                guard errno == EISDIR else { throw failure(name, errno) }
+                if unsafe unlinkat(number, name, AT_REMOVEDIR) == 0 || errno == ENOENT { continue }
+                _ = unsafe fstat(number, &status)
+                number = unsafe openat(number, name, flags)
+                guard number >= 0 else { throw failure(name, errno) }
+                folder = OwnedDescriptor(owning: number)
+                above.append((name, left, status))
+                left = try rawNames(in: number, below: root)
+            } else if let outer = above.popLast() {
+                number = unsafe openat(number, "..", flags)
+                guard number >= 0 else { throw failure(outer.name, errno) }
+                folder = OwnedDescriptor(owning: number)
+                _ = unsafe fstat(number, &status)
+                // The inner folder may have been moved out of the tree meanwhile.
+                guard (status.st_dev, status.st_ino) == (outer.status.st_dev, outer.status.st_ino) else {
+                    throw failure(outer.name, ESTALE)
+                }
+                if unsafe unlinkat(number, outer.name, AT_REMOVEDIR) != 0, errno != ENOENT {
+                    throw failure(outer.name, errno)
+                }
+                left = outer.left
+            } else {
+                return
+            }
+        }
+    }
+
+    /// The entries of an open folder as C strings.
+    private static func rawNames(in folder: Int32, below root: String) throws(SystemError) -> [[CChar]] {
+        let copy = try retrying("list", root) { fcntl(folder, F_DUPFD_CLOEXEC, 0) }
+        guard let stream = unsafe fdopendir(copy) else {
+            defer { close(copy) }
+            throw SystemError.last("list", root)
+        }
+        defer { unsafe closedir(stream) }
+        var names: [[CChar]] = []
+        while let entry = unsafe readdir(stream) {
+            let name = unsafe withUnsafePointer(to: &entry.pointee.d_name) {
+                unsafe $0.withMemoryRebound(to: CChar.self, capacity: 256) {
+                    unsafe Array(UnsafeBufferPointer(start: $0, count: strlen($0) + 1))
+                }
+            }
+            if name != [46, 0], name != [46, 46, 0] { names.append(name) }
+        }
+        return names
+    }
+
     /// Gives a file a second name; false where that cannot be, as across file systems.
     package static func hardLink(_ path: String, to existing: String) -> Bool { unsafe Glibc.link(existing, path) == 0 }
 }

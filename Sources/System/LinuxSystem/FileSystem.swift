@@ -200,7 +200,7 @@ package enum FileSystem {
         if status.kind == .folder {
             // Half of a container's folders are empty.
             if unsafe rmdir(path) == 0 { return }
-            for name in try list(path) { try removeAll("\(path)/\(name)") }
+            try removeContent(of: path)
             if unsafe rmdir(path) != 0, errno != ENOENT { throw SystemError.last("remove folder", path) }
         } else if unsafe unlink(path) != 0, errno != ENOENT {
             throw SystemError.last("remove", path)
