@@ -51,7 +51,7 @@ def kept_output(cluster: Cluster) -> None:
         for name in ("first", "second"):
             expect("keeps it" in (message := fate(name)), message)
         expect(TOO_MUCH in (message := fate("third")) and "It is lost" in message, message)
-        cluster.godwit("output", "discard", "first", "--yes", user="ada")
+        cluster.godwit("output", "discard", "first", user="ada")
         expect("keeps it" in (message := fate("fourth")), message)
 
 
@@ -110,7 +110,7 @@ def many_jobs(cluster: Cluster) -> None:
         eventually("a killed job", lambda: any("nearly full" in job.summary().get("message", "") for job in jobs))
         expect(large.summary()["state"] == "running", "the largest job was killed")
         for job in jobs:
-            cluster.attempt("job", "cancel", job.id, "--grace", "1ms", "--wait")
+            cluster.attempt("job", "cancel", job.id, "--grace", "1ms")
 
 
 CHECKS = [kept_output, uploads, images, checkpoints, inodes, many_jobs]

@@ -30,19 +30,20 @@ def no_user_namespaces(cluster: Cluster) -> None:
     with subprocess.Popen(["unshare", "--user", "--mount", "cat"], stdin=subprocess.PIPE) as holder:
         own = Path("/proc/self/ns/user").readlink()
         eventually("a user namespace", lambda: Path(f"/proc/{holder.pid}/ns/user").readlink() != own)
+        # Not all IDs, or runc would expect to have the rights of the initial namespace.
         for name in ("uid_map", "gid_map"):
-            Path(f"/proc/{holder.pid}/{name}").write_text("0 0 4294967295")
+            Path(f"/proc/{holder.pid}/{name}").write_text("0 0 4294967294")
         enter = ["nsenter", f"--target={holder.pid}", "--user", "--mount"]
         subprocess.run([*enter, "sh", "-c", "echo 0 >/proc/sys/user/max_user_namespaces"], check=True)
-        folders = [f"--set=folders.{name}={cluster.folder}/doctor" for name in ("state", "runtime")]
-        doctor = [*enter, "unshare", "--net", cluster.programs.resolve() / "godwitd", "doctor", *folders]
-        said = subprocess.run(doctor, capture_output=True, text=True, check=False).stdout
+        config = cluster.ingress.folder / "agent.yaml"
+        doctor = [*enter, "unshare", "--net", cluster.programs.resolve() / "godwitd", "doctor", "--config", config]
+        said = subprocess.run(doctor, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True, check=False).stdout
         expect("user.max_user_namespaces" in said, f"doctor does not warn: {said}")
         with agent_within(cluster, *enter):
             job = Job(cluster, "ada", "unshifted")
             expect(job.node_user() == 0, "it has a user namespace")
             expect(len((job.attempt("read", "/proc/net/dev") or "").splitlines()) == 3, "it has the node's network")
-            eventually("the warning", lambda: "user namespace" in " ".join(cluster.attempt("status").stdout.split()))
+            eventually("the warning", lambda: "still root" in " ".join(cluster.attempt("status").stdout.split()))
 
 
 def older_work(cluster: Cluster) -> None:
@@ -63,7 +64,7 @@ def older_work(cluster: Cluster) -> None:
     cluster.godwit("service", "restart", "api", "--wait", user="ada")
     expect(node_user(cluster, running(cluster, "api[2]")) == FIRST_ID, "the service's new instance is not isolated")
     cluster.godwit("service", "remove", "api", user="ada")
-    cluster.godwit("function", "call", "convert", user="ada")
+    cluster.godwit("function", "call", "convert", __file__, user="ada")
     expect(str(FIRST_ID) in cluster.godwit("job", "logs", "convert[1]"), "the call is not isolated")
 
 
@@ -72,10 +73,10 @@ def departed_user(cluster: Cluster) -> None:
     apply(cluster, "function", "held", command=["/tenant", "print", "1"], callers=["administrator"])
     cluster.godwit("user", "disable", "ada")
     try:
-        expect("paused" in cluster.attempt("function", "call", "held").stderr, "the function is not held")
+        expect("paused" in (said := cluster.attempt("function", "call", "ada/held", __file__).stderr), f"it is not held: {said}")
     finally:
         cluster.godwit("user", "enable", "ada")
-    eventually("a call", lambda: cluster.attempt("function", "call", "held", user="ada").returncode == 0)
+    eventually("a call", lambda: cluster.attempt("function", "call", "held", __file__, user="ada").returncode == 0)
 
 
 def connections(cluster: Cluster) -> None:
