@@ -4,6 +4,7 @@ The records are written into the agent's file directly: 200 users in 20 accounts
 """
 
 import contextlib
+import os
 import sqlite3
 import statistics
 import time
@@ -39,6 +40,9 @@ def fill(file: Path) -> None:
     with contextlib.closing(sqlite3.connect(file, timeout=60)) as database:
         database.execute(FILL, {"start": int(time.time()) - YEAR})
         database.executescript(STORE)
+    # Or the first commands would wait for the disk to take the file.
+    with file.open("rb") as written:
+        os.fsync(written.fileno())
 
 
 def timed(cluster: Cluster, command: str, wanted: str) -> None:

@@ -20,6 +20,7 @@ enum UsageTable {
             number INTEGER PRIMARY KEY, began INTEGER NOT NULL, ended INTEGER NOT NULL, \(columns)
         );
         CREATE INDEX IF NOT EXISTS usage_by_end ON usage (ended, began);
+        CREATE INDEX IF NOT EXISTS usage_by_length ON usage (ended - began);
         CREATE TABLE IF NOT EXISTS usageDay (
             day INTEGER NOT NULL, \(columns), PRIMARY KEY (day, user, account, site, currency)
         ) WITHOUT ROWID;
@@ -88,10 +89,13 @@ enum UsageTable {
                 period.lowerBound..<Timestamp(day: days.lowerBound),
                 Timestamp(day: days.upperBound)..<period.upperBound,
             ]
+        // Without an upper bound on the end, the period's first day would read the whole index.
+        let longest = try database.integer("SELECT max(ended - began) FROM usage") ?? 0
         for part in ends where !part.isEmpty {
             try database.forEachRow(
-                "SELECT * FROM usage INDEXED BY usage_by_end WHERE ended >= ? AND began < ? AND number < ?",
-                [.integer(part.lowerBound.rawValue), .integer(part.upperBound.rawValue), .number(number)]
+                "SELECT * FROM usage INDEXED BY usage_by_end WHERE ended >= ?1 AND ended < ?2 + ?3 AND began < ?2 "
+                    + "AND number < ?4",
+                [.integer(part.lowerBound.rawValue), .integer(part.upperBound.rawValue), .integer(longest), .number(number)]
             ) { report.add(record($0), in: part) }
         }
         return report
