@@ -95,7 +95,10 @@ enum UsageTable {
             try database.forEachRow(
                 "SELECT * FROM usage INDEXED BY usage_by_end WHERE ended >= ?1 AND ended < ?2 + ?3 AND began < ?2 "
                     + "AND number < ?4",
-                [.integer(part.lowerBound.rawValue), .integer(part.upperBound.rawValue), .integer(longest), .number(number)]
+                [
+                    .integer(part.lowerBound.rawValue), .integer(part.upperBound.rawValue), .integer(longest),
+                    .number(number),
+                ]
             ) { report.add(record($0), in: part) }
         }
         return report

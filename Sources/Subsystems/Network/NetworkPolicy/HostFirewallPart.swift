@@ -6,9 +6,13 @@ package import Tunnels
 ///
 /// That opens nothing: Godwit's own filter still judges every packet of these interfaces. Of the machine itself only
 /// the name server is opened, and the ports between nodes are left to the administrator.
-package struct HostFirewallPart: NetworkPart {
+package actor HostFirewallPart: NetworkPart {
+    /// Reading the firewall takes three processes, and Godwit's own filter changes with each start of a container.
+    private static let checkInterval = Duration.seconds(5)
+
     private let firewall: any HostFirewall
     private let tunnelPort: Int
+    private var allowed: (rules: [HostRule], at: ContinuousClock.Instant)?
 
     /// Changes nothing yet.
     package init(_ firewall: any HostFirewall, tunnelPort: Int) {
@@ -29,8 +33,13 @@ package struct HostFirewallPart: NetworkPart {
                 HostRule("INPUT", "-d \(plan.settings.gateway)/32 -p \($0) -m \($0) --dport \(port)", isIPv4Only: true)
             }
         }
+        if let allowed, allowed.rules == rules, allowed.at.duration(to: .now) < Self.checkInterval { return }
         try await firewall.allow(rules)
+        allowed = (rules, .now)
     }
 
-    package func remove() async { try? await firewall.allow([]) }
+    package func remove() async {
+        allowed = nil
+        try? await firewall.allow([])
+    }
 }
