@@ -49,7 +49,8 @@ extension AgentProgram {
                     from: document,
                     folder: "\(configuration.folders.state)/providers/\(name)",
                     environment: environment,
-                    batch: batch
+                    batch: batch,
+                    inherited: ["cluster.partitionTimeout=\(configuration.cluster.partitionTimeout.documentText)"]
                 )
             } catch let error as DocumentProblems {
                 throw Failure(error.problems.map { "\(path): \($0)" }.joined(separator: "\ngodwitd: "), exitCode: 78)

@@ -44,7 +44,8 @@ package enum AgentProgram {
 
     /// Says what is wrong with a configuration file, or that nothing is.
     package static func checkConfiguration(path: String) async throws {
-        _ = try providers(readConfiguration(path: path, role: .worker))
+        let worker = try readConfiguration(path: path, role: .worker)
+        _ = try providers(worker, batch: batchSystem(worker))
         write("\(path): nothing is wrong with it\n")
     }
 

@@ -37,7 +37,9 @@ struct ProviderCalls: Sendable {
         let (agent, reply): (NodeID, WireProviderReply)
         agent = agents[attempt % agents.count]
         do {
-            let limit = action == .start || action == .wake ? settings.effectiveBootLimit : settings.shutdownLimit
+            // The boot limit of a pilot is for its wait in the queue, which is no part of the call.
+            let boots = (action == .start || action == .wake) && settings.timeLimit == nil
+            let limit = boots ? settings.effectiveBootLimit : settings.shutdownLimit
             reply =
                 agent == means.facts.node
                 ? try await carryOut(request)

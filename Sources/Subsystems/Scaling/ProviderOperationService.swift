@@ -132,13 +132,14 @@ actor ProviderOperationService: Service {
                     complain(
                         "Machine \(record.name) is not \(what) yet: \(error).",
                         about: record.name.rawValue,
+                        of: settings,
                         in: term
                     )
                     try? await Task.sleep(for: min(.milliseconds(500) * (1 << min(attempt, 6)), Self.pauseLimit))
                     attempt += 1
                 }
             }
-            complain(nil, about: record.name.rawValue, in: term)
+            complain(nil, about: record.name.rawValue, of: settings, in: term)
         }
         operations[record.name] = (step, record.power == .draining, task)
     }
@@ -192,10 +193,11 @@ actor ProviderOperationService: Service {
         }
     }
 
-    private func complain(_ sentence: String?, about subject: String, in term: Term) {
+    private func complain(_ sentence: String?, about subject: String, of settings: ClassSettings, in term: Term) {
+        let key = "\(subject) \(settings.owner?.rawValue ?? "")"
         let old = endpoint.with(term) { papers in
-            defer { papers.complaints[subject] = sentence }
-            return papers.complaints[subject] ?? ""
+            defer { papers.complaints[key] = sentence.map { (settings.name, $0) } }
+            return papers.complaints[key]?.text ?? ""
         }
         if let sentence, old != sentence { means.logger.warning("scale.failed", metadata: ["reason": "\(sentence)"]) }
     }
@@ -216,6 +218,7 @@ actor ProviderOperationService: Service {
                 complain(
                     try await takeStock(for: settings, attempt: listing.failureCount, in: term),
                     about: subject,
+                    of: settings,
                     in: term
                 )
                 listings[source]?.failureCount = 0
@@ -224,7 +227,12 @@ actor ProviderOperationService: Service {
                 // Only an absence from an unbroken series of lists counts.
                 let machines = await means.replica.state.machines
                 missing = missing.filter { machines.settings(of: $0.key.name).map(Source.init) != source }
-                complain("The machines of \(subject) cannot be checked: \(error).", about: subject, in: term)
+                complain(
+                    "The machines of \(subject) cannot be checked: \(error).",
+                    about: subject,
+                    of: settings,
+                    in: term
+                )
             }
             listings[source]?.task = nil
         }

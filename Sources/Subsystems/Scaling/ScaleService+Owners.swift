@@ -1,5 +1,7 @@
+import SubsystemCore
 import ClusterModel
 import ClusterState
+import Replication
 import TLS
 import Transport
 
@@ -21,6 +23,12 @@ extension ScaleService {
                 "only administrators change this; name a class of your own nodes, such as \(user)--pilots"
             )
         }
+    }
+
+    /// The classes whose problems a caller sees: those of another user's nodes only if that user's jobs are visible.
+    func classFilter(for call: RPCCall, in state: ClusterState) -> (ClassSettings) -> Bool {
+        let (isRestricted, user) = (state.visibility(for: .present).isRestricted, call.peer.commonName)
+        return { !isRestricted || $0.owner == nil || $0.owner?.rawValue == user }
     }
 
     /// Refuses a user's class that would take more than that user's nodes may.

@@ -18,13 +18,15 @@ struct ScaleService: Sendable {
         let state = await means.replica.state
         var reply = await status(for: call)
         if request.plan { reply.plan = try await plan(state) }
-        if request.eventLimit > 0 { reply.events = try events(about: request.about, state, limit: request.eventLimit) }
         // The reasons for scaling name the jobs that caused it.
-        if state.visibility(for: .present).isRestricted {
-            (reply.plan, reply.events) = (
-                request.plan ? ["The plan is shown only to the roles read and admin."] : [], []
-            )
-            for index in reply.machines.indices { reply.machines[index].reason = "" }
+        let (shows, isRestricted) = (classFilter(for: call, in: state), state.visibility(for: .present).isRestricted)
+        let shown = isRestricted ? Set(state.machines.classes.filter { $0.owner != nil && shows($0) }.map(\.name)) : nil
+        if request.eventLimit > 0 {
+            reply.events = try events(about: request.about, of: shown, state, limit: request.eventLimit)
+        }
+        if isRestricted, request.plan { reply.plan = ["The plan is shown only to the roles read and admin."] }
+        for index in reply.machines.indices where shown?.contains(reply.machines[index].className) == false {
+            reply.machines[index].reason = ""
         }
         guard !request.imageOf.isEmpty else { return reply }
         try call.require(.admin)
@@ -45,6 +47,8 @@ struct ScaleService: Sendable {
         if old == nil, let owner = NodeID(rawValue: name).owner, state.access.ownerRule(for: owner) != nil {
             new.owner = owner
         }
+        // Usage reports add up the costs of each currency, which no user may inflate.
+        if call.peer.right != .admin, new.price > 0 { new.currency = ClassSettings.coreHours }
         try requireRoom(for: new, in: state)
         if request.settings.via.isEmpty, new.provider != old?.provider, isLabel(new.provider) {
             new.via = try agents(with: new, state)
@@ -123,18 +127,18 @@ struct ScaleService: Sendable {
             showsOptions: { call.peer.right == .admin || $0.owner?.rawValue == call.peer.commonName },
             at: means.now()
         )
-        reply.problems = await problems()
+        reply.problems = await problems(of: classFilter(for: call, in: await means.replica.state))
         return reply
     }
 
-    /// What is wrong with machines, one line each.
-    func problems() async -> [String] {
+    /// What is wrong with the machines of some classes, one line each.
+    func problems(of isShown: (ClassSettings) -> Bool) async -> [String] {
         let state = await means.replica.state
         guard !state.machines.classes.isEmpty else { return [] }
         let (spent, now) = (state.spendings(at: means.now()), means.now())
         let shortfalls = state.budgetShortfalls(at: now)
         var lines: [String] = []
-        for settings in state.machines.classes {
+        for settings in state.machines.classes where isShown(settings) {
             let (name, history) = (settings.name, state.machines.histories[settings.name])
             if settings.maximum > 0, let obstacle = state.obstacle(to: settings) { lines.append(obstacle) }
             // Once nobody has wanted a machine for a while, the last failure is only history.
@@ -154,7 +158,9 @@ struct ScaleService: Sendable {
             }
         }
         guard let term = await means.replica.leadingTerm else { return lines }
-        return lines + (endpoint.with(term) { $0.complaints.sorted { $0.key < $1.key }.prefix(20).map(\.value) } ?? [])
+        let complaints = (endpoint.with(term) { $0.complaints } ?? [:]).sorted { $0.key < $1.key }.map(\.value)
+        return lines
+            + complaints.filter { state.machines.settings($0.className).map(isShown) == true }.prefix(20).map(\.text)
     }
 
     /// A pass that changes nothing, and takes no notice of `scale pause`.
@@ -171,7 +177,13 @@ struct ScaleService: Sendable {
         return plan.look(at: state, observation, now: means.now()) { "0" }.estimator
     }
 
-    private func events(about name: String, _ state: ClusterState, limit: UInt32) throws -> [WireScaleEvent] {
+    /// Only those of `classes`, unless that is nil.
+    private func events(
+        about name: String,
+        of classes: Set<String>?,
+        _ state: ClusterState,
+        limit: UInt32
+    ) throws -> [WireScaleEvent] {
         let table = state.machines
         let node = NodeID(rawValue: name)
         var names: Set = [name]
@@ -181,6 +193,7 @@ struct ScaleService: Sendable {
         }
         let entries = state.audit.filter { entry in
             guard entry.by == MachineTable.author else { return false }
+            if let classes, !classes.contains(entry.reason?.names["class"] ?? "") { return false }
             if name.isEmpty { return true }
             guard let reason = entry.reason else { return LegacyMessages.mentions(names, in: entry.what) }
             return !names.isDisjoint(with: [reason.node?.rawValue, reason.names["class"]].compactMap(\.self))

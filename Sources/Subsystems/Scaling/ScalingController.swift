@@ -16,7 +16,7 @@ final class ScalingEndpoint: Sendable {
         var observation = MachineObservation()
         var reports: [MachineStep: MachineReport] = [:]
         /// What keeps failing, by the machine or provider that it is about.
-        var complaints: [String: String] = [:]
+        var complaints: [String: (className: String, text: String)] = [:]
     }
 
     private let papers = Mutex(Papers())

@@ -57,7 +57,8 @@ extension Subsystem {
             controllers: [ScalingController(endpoint: endpoint)],
             services: [operations] + (notice.map { [ReclaimService(means: means, notice: $0)] } ?? [])
         ) {
-            await control.problems().map { Problem(Reason(.autoscalingProblem), message: $0) }
+            // What goes wrong at a user's site says nothing about the cluster's health.
+            await control.problems { $0.owner == nil }.map { Problem(Reason(.autoscalingProblem), message: $0) }
         }
     }
 }

@@ -10,7 +10,7 @@ import Transport
 
 extension ClassSettings {
     /// The currency of pilots that have no price of their own.
-    private static let coreHours = "core-h"
+    static let coreHours = "core-h"
 
     /// With what a request names; the rules of the state check the ranges.
     func changed(by request: WireScaleSetRequest) throws -> ClassSettings {

@@ -7,12 +7,14 @@ package enum ProviderKind: String, CaseIterable, Sendable {
 
     /// Makes the provider that a file describes; `folder` is for its own use, unless the file names another.
     ///
-    /// `batch` is the agent's batch system, with a folder that its compute nodes see.
+    /// `batch` is the agent's batch system, with a folder that its compute nodes see. `inherited` are the words
+    /// `section.key=value` that pilots must have in common with this agent.
     package static func provider(
         from document: DocumentNode,
         folder: String,
         environment: [String: String],
-        batch: (queue: BatchQueue, folder: String)? = nil
+        batch: (queue: BatchQueue, folder: String)? = nil,
+        inherited: [String] = []
     ) throws(DocumentProblems) -> any Provider {
         var reader = DocumentReader()
         guard case .mapping(let pairs) = document.content, let word = pairs.first(where: { $0.key.text == "kind" })
@@ -30,7 +32,7 @@ package enum ProviderKind: String, CaseIterable, Sendable {
             case .ec2: EC2Provider(settings, reader: &reader, environment: environment)
             case .openstack: OpenStackProvider(settings, reader: &reader, environment: environment)
             case .local: LocalProvider(settings, reader: &reader, defaultFolder: folder)
-            case .slurm: slurm(settings, reader: &reader, batch: batch)
+            case .slurm: slurm(settings, reader: &reader, batch: batch, inherited: inherited)
             }
         }
         guard let provider, reader.problems.isEmpty else { throw DocumentProblems(reader.problems) }
@@ -40,9 +42,11 @@ package enum ProviderKind: String, CaseIterable, Sendable {
     private static func slurm(
         _ settings: DocumentMapping,
         reader: inout DocumentReader,
-        batch: (queue: BatchQueue, folder: String)?
+        batch: (queue: BatchQueue, folder: String)?,
+        inherited: [String]
     ) -> SlurmProvider? {
-        let script = PilotScript(settings, reader: &reader)
+        var script = PilotScript(settings, reader: &reader)
+        script.settings = inherited + script.settings
         if batch == nil { reader.report("kind", in: settings, "a pilot starts no pilots; use the login node's agent") }
         return batch.map { SlurmProvider(queue: $0.queue, folder: $0.folder + "/pilots", script: script) }
     }
