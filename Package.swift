@@ -127,7 +127,10 @@ let layers: [[Target]] = [
             module("Tunnels", ["Overlay", "LinuxSystem", "Digests"]),
             module(
                 "Containers",
-                ["JobModel", "ResourceSamples", "AccessRules", "Checkpointing", "LinuxSystem", "YAML", "Tunnels"]
+                [
+                    "JobModel", "ResourceSamples", "AccessRules", "Checkpointing", "CLinux", "LinuxSystem", "YAML",
+                    "Tunnels",
+                ]
             ),
             module("ImageStore", ["Checkpointing", "COpenSSL", "CLZ4", "LinuxSystem", "Digests"]),
             module("HAProxy", ["LinuxSystem"]),

@@ -310,7 +310,7 @@ static int write_map(pid_t pid, const char *name, const char *map) {
     return written < 0 ? -1 : 0;
 }
 
-int godwit_user_namespace(const char *map) {
+int godwit_mapped_namespace(const char *users, const char *groups) {
     // A process with threads cannot make one for itself. The child keeps its namespace until it is reaped.
     _Alignas(16) char stack[16384];
     sigset_t all, before;
@@ -318,7 +318,7 @@ int godwit_user_namespace(const char *map) {
     pthread_sigmask(SIG_SETMASK, &all, &before);
     pid_t child = clone(end_at_once, stack + sizeof stack, CLONE_NEWUSER | CLONE_VM | CLONE_VFORK | CLONE_FILES, NULL);
     int namespace = -1;
-    if (child > 0 && write_map(child, "uid_map", map) == 0 && write_map(child, "gid_map", map) == 0) {
+    if (child > 0 && write_map(child, "uid_map", users) == 0 && write_map(child, "gid_map", groups) == 0) {
         namespace = open_of_process(child, "ns/user", O_RDONLY);
     }
     int code = errno;
@@ -374,6 +374,15 @@ int godwit_try_overlay(pid_t pid, const char *folder) {
     if (child < 0 || waitpid(child, &status, 0) < 0) return -1;
     errno = WIFEXITED(status) ? WEXITSTATUS(status) : ECHILD;
     return status == 0 ? 0 : -1;
+}
+
+int64_t godwit_control_read(int file, enum godwit_control_slot slot) {
+    int64_t value;
+    return pread(file, &value, sizeof value, slot * sizeof value) == sizeof value ? value : 0;
+}
+
+int godwit_control_write(int file, enum godwit_control_slot slot, int64_t value) {
+    return pwrite(file, &value, sizeof value, slot * sizeof value) == sizeof value ? 0 : -1;
 }
 
 int godwit_task_clock(void) {

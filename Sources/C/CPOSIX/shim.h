@@ -20,3 +20,4 @@ static inline int godwit_errno(void) { return errno; }
 static inline void godwit_ignore_signal(int number) { signal(number, SIG_IGN); }
 static inline void godwit_close_on_exec(int descriptor) { fcntl(descriptor, F_SETFD, FD_CLOEXEC); }
 static inline int godwit_signalfd(const sigset_t *signals) { return signalfd(-1, signals, SFD_CLOEXEC | SFD_NONBLOCK); }
+static inline int godwit_entry_number(const struct dirent *entry) { return atoi(entry->d_name); }

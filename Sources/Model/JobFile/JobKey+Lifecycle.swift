@@ -36,7 +36,7 @@ extension JobKey {
         JobKey("checkpoint.portable", "`true` or `false`", default: "`false`").since(10)
             .help(
                 "whether the job can be checkpointed and restored on nodes without root too. It then runs without a "
-                    + "seccomp filter, as root of its own user namespace, and cannot keep TCP connections"
+                    + "seccomp filter, as root of its own user namespace, and its TCP connections do not survive a restore"
             )
             .optionalField(\.container.isPortable, .trueOrNil),
         JobKey("checkpoint.replicas", "0 to 8", default: "1")

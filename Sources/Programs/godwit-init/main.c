@@ -2,6 +2,9 @@
    reaps what others leave behind. With --attended for PATH it starts nothing: the agent starts the program beside it, on a user's terminal.
    With --stop-all=N before PATH, signal 42 makes it send signal N to every process, and then stay until all of them have ended.
    With --stdin=FILE after that, the program reads FILE as its standard input. With --exec for PATH, this process is replaced by PROGRAM.
+   With --search for PATH, PROGRAM is looked for as with --exec, and run as a child.
+   With --portable first it starts a second init that does the rest; CRIU, run inside the container, dumps that one with all below it.
+   With --adopt first it starts nothing, and waits for the second init that CRIU restores. With --criu first it runs CRIU.
    With --environment=FILE before all else, FILE holds the program's whole environment, each variable followed by a zero byte.
 
    The kernel keeps every signal without a handler from the first process of a PID namespace, and gives it all orphans. A program that does not expect
@@ -12,7 +15,7 @@
 #if defined(__x86_64__)
 
 enum { WRITE = 1, SIGPROCMASK = 14, CLONE = 56, EXECVE = 59, WAIT4 = 61, KILL = 62, SETPGID = 109 };
-enum { SIGTIMEDWAIT = 128, PRCTL = 157, EXIT_GROUP = 231, OPENAT = 257, CLOSE = 3, READ = 0, LSEEK = 8 };
+enum { SIGTIMEDWAIT = 128, PRCTL = 157, EXIT_GROUP = 231, OPENAT = 257, CLOSE = 3, SETSID = 112, GETPID = 39, READ = 0, LSEEK = 8 };
 
 /* System calls that take fewer arguments ignore the rest. */
 static long call(long number, long a, long b, long c, long d) {
@@ -30,7 +33,7 @@ __asm__(".globl _start\n_start: xor %ebp, %ebp\n mov %rsp, %rdi\n and $-16, %rsp
 #elif defined(__aarch64__)
 
 enum { WRITE = 64, SIGPROCMASK = 135, CLONE = 220, EXECVE = 221, WAIT4 = 260, KILL = 129, SETPGID = 154 };
-enum { SIGTIMEDWAIT = 137, PRCTL = 167, EXIT_GROUP = 94, OPENAT = 56, CLOSE = 57, READ = 63, LSEEK = 62 };
+enum { SIGTIMEDWAIT = 137, PRCTL = 167, EXIT_GROUP = 94, OPENAT = 56, CLOSE = 57, SETSID = 157, GETPID = 172, READ = 63, LSEEK = 62 };
 
 static long call(long number, long a, long b, long c, long d) {
     register long x8 __asm__("x8") = number;
@@ -48,6 +51,7 @@ __asm__(".globl _start\n_start: mov x29, #0\n mov x0, sp\n bl begin\n");
 #error "godwit-init needs its system calls and its entry for this processor"
 #endif
 
+enum { PR_SET_DUMPABLE = 4, PR_SET_CHILD_SUBREAPER = 36, SIG_UNBLOCK = 1 };
 enum { SIG_SETMASK = 2, SIGCHLD = 17, SIGCONT = 18, WNOHANG = 1, PR_SET_NAME = 15, ENOENT = 2 };
 
 static void say(const char *text) {
@@ -60,6 +64,13 @@ static void say(const char *text) {
 static void end(int status) {
     int signal = status & 0x7f;
     if (signal == 0) call(EXIT_GROUP, status >> 8 & 0xff, 0, 0, 0);
+    /* Only the first process of a PID namespace cannot die of the signal itself. */
+    if (call(GETPID, 0, 0, 0, 0) != 1) {
+        unsigned long only = 1ul << (signal - 1);
+        call(PRCTL, PR_SET_DUMPABLE, 0, 0, 0);
+        call(KILL, call(GETPID, 0, 0, 0, 0), signal, 0, 0);
+        call(SIGPROCMASK, SIG_UNBLOCK, (long)&only, 0, sizeof only);
+    }
     char name[] = {'s', 'i', 'g', 'n', 'a', 'l', ' ', 0, 0, 0};
     int at = 7;
     if (signal > 9) name[at++] = (char)('0' + signal / 10);
@@ -137,6 +148,57 @@ static long search(char **arguments, char **environment) {
     return result;
 }
 
+static int is(const char *option, const char *word) {
+    const char *rest = after(option, word);
+    return rest && !*rest;
+}
+
+/* The number of the second init. The lower ones stay free for the runc and CRIU that restore it: the kernel gives none below 300 twice. */
+enum { SECOND_INIT = 100 };
+
+/* Uses up the process numbers below that of the second init. */
+static void skip_numbers(void) {
+    for (long child = 1; child > 0 && child < SECOND_INIT - 1;) {
+        if ((child = call(CLONE, SIGCHLD, 0, 0, 0)) == 0) call(EXIT_GROUP, 0, 0, 0, 0);
+        if (child > 0) call(WAIT4, child, 0, 0, 0);
+    }
+}
+
+/* Hands signals on to the second init, and ends as that does. */
+static void supervise(unsigned long *all) {
+    for (;;) {
+        long signal = call(SIGTIMEDWAIT, (long)all, 0, 0, sizeof *all);
+        /* The agent continues each process itself. */
+        if (signal > 0 && signal != SIGCHLD && signal != SIGCONT) call(KILL, SECOND_INIT, signal, 0, 0);
+        int status = 0;
+        long ended;
+        while ((ended = call(WAIT4, -1, (long)&status, WNOHANG, 0)) > 0)
+            if (ended == SECOND_INIT) end(status);
+    }
+}
+
+/* Returns only in the second init, which leads the job's session and takes its orphans. */
+static void start_second_init(unsigned long *all) {
+    skip_numbers();
+    long child = call(CLONE, SIGCHLD, 0, 0, 0);
+    if (child == SECOND_INIT) supervise(all);
+    if (child != 0) {
+        say("godwit-init: no process can be started\n");
+        call(EXIT_GROUP, 126, 0, 0, 0);
+    }
+    call(SETSID, 0, 0, 0, 0);
+    call(PRCTL, PR_SET_CHILD_SUBREAPER, 1, 0, 0);
+}
+
+/* A restore does not advance the kernel's next number, so the job's new processes would take those that the next restore needs. */
+static void run_criu(char **arguments, char **environment) {
+    int status = 127 << 8;
+    long child = call(CLONE, SIGCHLD, 0, 0, 0);
+    if (child == 0) call(EXECVE, (long)arguments[0], (long)arguments, (long)environment, 0);
+    if (child > 0) call(WAIT4, child, (long)&status, 0, 0), skip_numbers();
+    end(status);
+}
+
 __attribute__((used, noreturn)) void begin(long *stack) {
     long count = stack[0];
     char **arguments = (char **)(stack + 1);
@@ -163,10 +225,13 @@ __attribute__((used, noreturn)) void begin(long *stack) {
         *next = 0;
         arguments++, count--;
     }
+    if (is("--criu", arguments[1])) run_criu(arguments + 2, environment);
     unsigned long all = ~0ul, before = 0;
     call(SIGPROCMASK, SIG_SETMASK, (long)&all, (long)&before, sizeof all);
-    const char *rest = after("--attended", arguments[1]);
-    if (rest && !*rest) attend(&all);
+    if (is("--attended", arguments[1])) attend(&all);
+    if (is("--adopt", arguments[1])) supervise(&all);
+    if (count > 3 && is("--portable", arguments[1])) start_second_init(&all), arguments++, count--;
+    const char *rest;
     long stopSignal = 0;
     if (count > 3 && (rest = after("--stop-all=", arguments[1]))) {
         while (*rest) stopSignal = stopSignal * 10 + (*rest++ - '0');
@@ -174,16 +239,16 @@ __attribute__((used, noreturn)) void begin(long *stack) {
     }
     const char *input = arguments[2] && arguments[3] ? after("--stdin=", arguments[1]) : 0;
     if (input) arguments++;
-    int isReplaced = (rest = after("--exec", arguments[1])) && !*rest;
+    int isReplaced = is("--exec", arguments[1]), isSearched = isReplaced || is("--search", arguments[1]);
     long program = isReplaced ? 0 : call(CLONE, SIGCHLD, 0, 0, 0);
     if (program == 0) {
         /* A group of its own: what it sends to its group must not come back through this process. */
         if (!isReplaced) call(SETPGID, 0, 0, 0, 0);
         call(SIGPROCMASK, SIG_SETMASK, (long)&before, 0, sizeof before);
         if (input) redirect(input);
-        long error = isReplaced ? search(arguments + 2, environment)
+        long error = isSearched ? search(arguments + 2, environment)
                                 : call(EXECVE, (long)arguments[1], (long)(arguments + 2), (long)environment, 0);
-        say(arguments[isReplaced ? 2 : 1]);
+        say(arguments[isSearched ? 2 : 1]);
         say(error == -ENOENT ? ": not found, or what it needs to run is not\n" : ": cannot be executed\n");
         call(EXIT_GROUP, error == -ENOENT ? 127 : 126, 0, 0, 0);
     }

@@ -34,14 +34,18 @@ final class Fence: Sendable {
     private let bell: Int32
 
     /// nil when the container has no lease; one that has expired already is closed from the beginning.
-    init?(_ specification: ShimSpecification) {
+    init?(_ specification: ShimSpecification, governor: Governor?) {
         guard let lease = specification.lease else { return nil }
-        (path, processes, freezer) = (lease, specification.processes, Freezer(specification))
+        (path, processes, freezer) = (lease, specification.processes, Freezer(specification, governor: governor))
         var ends: (Int32, Int32) = (-1, -1)
         guard unsafe godwit_pipe(&ends.0, &ends.1) == 0 else { fail("cannot make a pipe: error \(errno)") }
         (event, bell) = ends
         var first = Lease(boot: bootID())
-        if first.isOver(at: bootNanoseconds(), file: read) { close() } else { start(first) }
+        if first.isOver(at: bootNanoseconds(), file: read) {
+            close()
+        } else {
+            startThread { [self, first] in run(first) }
+        }
     }
 
     /// Whether the container must be killed; once it must, that stays so, and whoever asked must see to it.
@@ -62,32 +66,6 @@ final class Fence: Sendable {
     }
 
     // MARK: The thread
-
-    private func start(_ lease: Lease) {
-        final class Watch {
-            let (fence, lease): (Fence, Lease)
-            init(_ fence: Fence, _ lease: Lease) { (self.fence, self.lease) = (fence, lease) }
-        }
-        let watch = unsafe Unmanaged.passRetained(Watch(self, lease))
-        var thread = pthread_t()
-        // It inherits the mask: signals are for the other thread, which may wait for one (`PageFetcher`).
-        var (all, before) = (sigset_t(), sigset_t())
-        unsafe sigfillset(&all)
-        unsafe pthread_sigmask(SIG_SETMASK, &all, &before)
-        defer { unsafe pthread_sigmask(SIG_SETMASK, &before, nil) }
-        let failure = unsafe pthread_create(
-            &thread,
-            nil,
-            { argument in
-                guard let argument = unsafe argument else { return nil }
-                let watch = unsafe Unmanaged<Watch>.fromOpaque(argument).takeRetainedValue()
-                watch.fence.run(watch.lease)
-                return nil
-            },
-            watch.toOpaque()
-        )
-        if failure != 0 { fail("cannot start a thread: error \(failure)") }
-    }
 
     /// Enforces the lease until the shim ends.
     private func run(_ first: Lease) {
@@ -125,15 +103,19 @@ final class Fence: Sendable {
 
 /// The freezer of the container's cgroup, and the mark by which the agent learns that the lease has frozen it.
 private struct Freezer {
-    let file: String
+    let file: String?
+    /// Freezes a container that has no cgroup.
+    let governor: Governor?
     let markFile: String
 
-    init?(_ specification: ShimSpecification) {
-        guard let file = specification.freezer, let mark = specification.leaseMark else { return nil }
-        (self.file, markFile) = (file, mark)
+    init?(_ specification: ShimSpecification, governor: Governor?) {
+        guard let mark = specification.leaseMark else { return nil }
+        (file, self.governor, markFile) = (specification.freezer, governor, mark)
     }
 
     func freeze() -> Bool {
+        governor?.freeze()
+        guard let file else { return governor != nil }
         let descriptor = unsafe godwit_open(file, O_WRONLY | O_CLOEXEC, 0)
         guard descriptor >= 0 else { return false }
         defer { close(descriptor) }

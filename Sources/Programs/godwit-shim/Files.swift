@@ -66,13 +66,18 @@ func replaceFile(_ path: String, from temporary: String, with bytes: [UInt8], du
     return true
 }
 
-/// When a process started, in clock ticks since boot: field 22 of /proc/PID/stat (proc(5)); 0 when it is gone.
+/// The fields of a `stat` file of /proc from the third on, which is the state (proc(5)); nil when the process is gone.
+func statusFields(_ path: String) -> [ArraySlice<UInt8>]? {
+    // The name in field 2 may hold blanks and brackets: count from the last bracket.
+    guard let text = readFile(path, limit: 4096), let bracket = text.lastIndex(of: UInt8(ascii: ")")) else {
+        return nil
+    }
+    return text[text.index(after: bracket)...].split(separator: UInt8(ascii: " "))
+}
+
+/// When a process started, in clock ticks since boot: field 22; 0 when it is gone.
 func startTime(of process: pid_t) -> UInt64 {
-    guard let text = readFile("/proc/\(process)/stat", limit: 4096),
-        // The name in field 2 may hold blanks and brackets: count from the last bracket, after which comes field 3.
-        let bracket = text.lastIndex(of: UInt8(ascii: ")"))
-    else { return 0 }
-    let fields = text[text.index(after: bracket)...].split(separator: UInt8(ascii: " "))
+    let fields = statusFields("/proc/\(process)/stat") ?? []
     return fields.count > 19 ? UInt64(String(decoding: fields[19], as: UTF8.self)) ?? 0 : 0
 }
 
@@ -86,7 +91,7 @@ func bootID() -> String {
     return name.isEmpty ? "-" : String(decoding: name, as: UTF8.self)
 }
 
-private func nanoseconds(_ clock: clockid_t) -> Int64 {
+func nanoseconds(_ clock: clockid_t) -> Int64 {
     var moment = timespec()
     _ = unsafe clock_gettime(clock, &moment)
     return Int64(moment.tv_sec) * 1_000_000_000 + Int64(moment.tv_nsec)

@@ -16,6 +16,8 @@ struct Shim {
     private var streams: [OutputStream] = []
     /// nil when the container may run for ever.
     private let fence: Fence?
+    /// nil when the container has a cgroup.
+    private let governor: Governor?
     /// What fetches the container's memory; nil when all of it is there, or has arrived.
     private var fetcher: PageFetcher?
     private var alarm = Alarm()
@@ -23,7 +25,8 @@ struct Shim {
 
     init(_ specification: ShimSpecification) {
         self.specification = specification
-        fence = Fence(specification)
+        governor = Governor()
+        fence = Fence(specification, governor: governor)
         log = LogWriter(
             folder: "logs",
             fileBytes: specification.logFileBytes,
@@ -48,10 +51,12 @@ struct Shim {
         guard let text = readFile(specification.processFile, limit: 64),
             let first = pid_t(String(decoding: text.filter { $0 > 32 }, as: UTF8.self))
         else { return finishFailedStart(-1) }
+        governor?.start()
         fence?.containerRuns()
         announce(first)
         let end = wait(for: first)
         let moment = wallClockNanoseconds()
+        governor?.finish()
         // With the first process all of its PID namespace have ended.
         fetcher?.end()
         drain()
@@ -146,7 +151,7 @@ struct Shim {
             if ended > 0, status & 0xFF == 0x7F { godwit_trace_continue(ended, 0) }
             if ended > 0 || (ended < 0 && errno == EINTR) { continue }
             if ended < 0 { break }
-            for child in children() { kill(child, SIGKILL) }
+            for child in children(of: getpid(), threads: [getpid()]) { kill(child, SIGKILL) }
             _ = copyOutput(orUntil: -1, timeout: 10)
         }
         let moment = wallClockNanoseconds()
@@ -280,13 +285,8 @@ struct Shim {
         }
     }
 
-    /// The processes that have this one as parent: only its first thread starts any, and gets the orphans.
-    private func children() -> [pid_t] {
-        let text = readFile("/proc/self/task/\(getpid())/children", limit: 1 << 16) ?? []
-        return text.split(separator: UInt8(ascii: " ")).compactMap { pid_t(String(decoding: $0, as: UTF8.self)) }
-    }
-
     private func memoryKills() -> Int {
+        if let governor { return Int(governor[GODWIT_MEMORY_KILLS]) }
         guard let path = specification.memoryEvents, let text = readFile(path, limit: 4096) else { return 0 }
         for line in text.split(separator: UInt8(ascii: "\n")) {
             let words = line.split(separator: UInt8(ascii: " "))

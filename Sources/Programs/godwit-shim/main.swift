@@ -1,6 +1,6 @@
 // godwit-shim FOLDER: the parent of one container, which outlives the agent that started it.
 //
-// There is one of these per container, so start-up time and memory count: it has no thread but for the fence's, and on
+// There is one of these per container, so start-up time and memory count: it has threads only for a lease and limits, and on
 // x86-64 it is Embedded Swift, which has no run-time library, no `any` and no reflection.
 
 internal import CLinux

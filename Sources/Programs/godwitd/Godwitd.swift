@@ -25,6 +25,17 @@ struct Godwitd: AsyncParsableCommand {
             RecoverCommand.self, RestoreCommand.self,
         ]
     )
+
+    /// The first suspension starts threads, and only a process without any can enter a user namespace.
+    @MainActor
+    static func main() async {
+        switch try? parseAsRoot() {
+        case let run as RunCommand: AgentProgram.enterNamespace(configurationPath: run.config, settings: run.settings)
+        case let doctor as DoctorCommand: AgentProgram.enterNamespace(configurationPath: doctor.config, settings: [])
+        default: break
+        }
+        await main(nil)
+    }
 }
 
 /// `godwitd run`.
@@ -46,7 +57,7 @@ struct RunCommand: AsyncParsableCommand {
     )
 
     @Option(name: .long, help: "The configuration file (YAML or JSON).")
-    var config = "/etc/godwit/agent.yaml"
+    var config = AgentProgram.defaultConfigurationPath
 
     @Option(
         name: .customLong("set"),
@@ -176,7 +187,7 @@ struct RecoverCommand: AsyncParsableCommand {
     )
 
     @Option(name: .long, help: "The configuration file of this node's agent (YAML or JSON).")
-    var config = "/etc/godwit/agent.yaml"
+    var config = AgentProgram.defaultConfigurationPath
 
     @Flag(name: .long, help: "Do not ask for a confirmation.")
     var yes = false

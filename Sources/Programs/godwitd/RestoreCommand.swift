@@ -20,7 +20,7 @@ struct RestoreCommand: AsyncParsableCommand {
     var file: String
 
     @Option(help: "The configuration file of this node's agent (YAML or JSON).")
-    var config = "/etc/godwit/agent.yaml"
+    var config = AgentProgram.defaultConfigurationPath
 
     @Option(help: ArgumentHelp("Decrypt the backup with the first line of this file (mode 0600).", valueName: "file"))
     var passphraseFile: String?

@@ -45,7 +45,7 @@ struct InitCommand: AsyncParsableCommand {
         abstract: "Set up this machine as the first node of a new cluster.",
         discussion: """
             Creates the cluster's certificate authority (CA), the node's certificate and its configuration in \
-            /etc/godwit, and an administrator's context in ~/.config/godwit. Then it starts the systemd service, or \
+            /etc/godwit (~/.config/godwitd without root), and an administrator's context in ~/.config/godwit. Then it starts the systemd service, or \
             prints the command that starts the agent. The CA's key stays on this node, so that the agent can answer \
             invitations and renew certificates.
 
@@ -93,7 +93,7 @@ struct JoinCommand: AsyncParsableCommand {
         abstract: "Add this machine to a cluster, with a token from `godwit node invite`.",
         discussion: """
             Creates a key, gets its certificate from the cluster, and writes both and the configuration to \
-            /etc/godwit. Then it starts the systemd service, or prints the command that starts the agent. After a \
+            /etc/godwit (~/.config/godwitd without root). Then it starts the systemd service, or prints the command that starts the agent. After a \
             failure, run the same command again: it does not count as another use of the token.
 
             Other users of this machine can see a token on the command line. Use --token-file or - to keep it from \

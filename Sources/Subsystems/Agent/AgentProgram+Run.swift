@@ -47,12 +47,13 @@ extension AgentProgram {
         let registry = MetricsRegistry()
         let past = StructuredLogHandler.Past()
         let logger = bootstrap(configuration, registry: registry, past: past)
+        try UserFolders.prepare(configuration)
         try prepareFolders(configuration)
 
-        if let problem = await CRIUKernelCache.renew(criuCandidates(configuration)) {
+        if Privileges.current.isRoot, let problem = await CRIUKernelCache.renew(criuCandidates(configuration)) {
             logger.debug("criu.cache.failed", metadata: ["error": "\(problem)"])
         }
-        let probed = await probe(configuration)
+        let (probed, engine) = await probe(configuration)
         let reports = probed.capabilities
         for report in reports where !report.isPresent {
             logger.log(
@@ -87,6 +88,7 @@ extension AgentProgram {
         )
         let host = try SystemContainerHost(
             configuration,
+            engine: engine,
             criu: probed.facts.criu,
             capacity: settings.controller.capacity,
             inventory: inventory,
@@ -152,7 +154,7 @@ extension AgentProgram {
             (configuration.checkpoints.tmpfs, 0o700),
         ] {
             do { try FileSystem.createFolder(folder, mode: mode) } catch {
-                throw Failure("\(error); godwitd runs as root, or give it folders that it may write (folders.*)")
+                throw Failure("\(error); give the agent folders that it may write (folders.*)")
             }
         }
         try PrivateFolder.require(

@@ -53,7 +53,7 @@ package enum AgentProgram {
     package static func doctor(configurationPath: String?, asJSON: Bool) async throws {
         let configuration =
             try configurationPath.map { try readConfiguration(path: $0, role: .worker) }
-            ?? AgentConfiguration(role: .worker)
+            ?? readConfiguration(path: nil, role: .worker, environment: [:])
         let reports = await capabilities(configuration)
         write(asJSON ? DoctorReport.json(reports) : DoctorReport.table(reports))
         if reports.contains(where: { $0.isRequired && !$0.isPresent }) {
@@ -62,11 +62,14 @@ package enum AgentProgram {
     }
 
     static func capabilities(_ configuration: AgentConfiguration) async -> [CapabilityReport] {
-        await probe(configuration).capabilities + NetworkPrograms.capabilities() + [ProxyProcess.capability]
+        let own = await probe(configuration).result.capabilities
+        return await Privileges.current.isRoot ? own + NetworkPrograms.capabilities() + [ProxyProcess.capability] : own
     }
 
     /// What this machine can do, with the programs that the configuration names.
-    static func probe(_ configuration: AgentConfiguration) async -> NodeProbe.Result {
+    static func probe(
+        _ configuration: AgentConfiguration
+    ) async -> (result: NodeProbe.Result, engine: ContainersConfiguration.Engine) {
         var probe = NodeProbe.Configuration()
         probe.runc = configuration.programs.runc
         probe.criu = criuCandidates(configuration)
@@ -76,9 +79,13 @@ package enum AgentProgram {
         probe.stateFolder = configuration.folders.state
         var result = await NodeProbe(probe).run()
         result.capabilities.append(await ContainerBridge.capability(configuration.network.bridge))
-        result.capabilities.append(UserNamespace.capability(in: configuration.folders.state))
+        if Privileges.current.isRoot {
+            result.capabilities.append(UserNamespace.capability(in: configuration.folders.state))
+        }
+        let features = await features(configuration, &result)
+        result.capabilities += features.reports + [stateFileSystem(configuration.folders.state)]
         result.capabilities.append(await GPUInventory().capability())
-        return result
+        return (result, features.engine)
     }
 
     /// Where CRIU may be; the first that works is taken.
@@ -108,7 +115,14 @@ package enum AgentProgram {
             }
         }
         do {
-            return try AgentConfiguration.read(document, role: role, environment: environment, flags: settings)
+            var configuration = try AgentConfiguration.read(
+                document,
+                role: role,
+                environment: environment,
+                flags: settings
+            )
+            UserFolders.apply(to: &configuration)
+            return configuration
         } catch {
             let lines = error.problems.map { "\(path ?? "environment"): \($0)" }
             throw Failure(lines.joined(separator: "\ngodwitd: "), exitCode: 78)

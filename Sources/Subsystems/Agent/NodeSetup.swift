@@ -33,7 +33,7 @@ struct NodeSetup {
     /// The file that is there, and whether somebody has changed its values.
     private let old: (bytes: [UInt8], isEdited: Bool)?
 
-    private static let standardFolder = "/etc/godwit"
+    private static var standardFolder: String { Privileges.current.isRoot ? "/etc/godwit" : UserFolders.configuration }
     var configurationFile: String { folder + "/agent.yaml" }
     private var backupFile: String { configurationFile + ".before-setup" }
 
@@ -52,11 +52,14 @@ struct NodeSetup {
         let file = folder + "/agent.yaml"
         let isThere = FileSystem.exists(file)
         // The package ships a worker's defaults, which must not override those of a gateway.
-        let isEdited = try isThere && Self.read(file, .worker, []) != AgentConfiguration(role: .worker)
+        let isEdited = try isThere && Self.read(file, .worker, []) != Self.read(nil, .worker, [])
         old = isThere ? (try FileSystem.read(file), isEdited) : nil
-        let places = options.folder == nil ? [] : Self.places(in: folder, cgroup: "/godwit-\(cluster)-\(name)")
+        // Other users of the machine may run agents too.
+        let standard = Privileges.current.isRoot || isEdited ? [] : ["metrics.port=0"]
+        let places = options.folder == nil ? standard : Self.places(in: folder, name: "\(cluster)-\(name)")
         configuration = try Self.read(isEdited ? file : nil, role, places + defaults(folder) + options.settings)
         try requireNewMachine()
+        try UserFolders.prepare(configuration)
     }
 
     private static func read(_ file: String?, _ role: NodeRole, _ settings: [String]) throws -> AgentConfiguration {
@@ -64,10 +67,13 @@ struct NodeSetup {
     }
 
     /// What keeps a node apart from others on its machine, but for its port.
-    private static func places(in folder: String, cgroup: String) -> [String] {
-        [
-            "identity.bundle=\(folder)/node.pem", "folders.state=\(folder)/state", "folders.runtime=\(folder)/run",
-            "checkpoints.tmpfs=\(folder)/tmpfs", "machines.providers=\(folder)/providers", "cgroup.parent=\(cgroup)",
+    private static func places(in folder: String, name: String) -> [String] {
+        let isLocal = Privileges.current.isRoot || FileSystem.networkType(at: folder) == nil
+        let data = isLocal ? folder : "\(UserFolders.local)/\(name)"
+        return [
+            "identity.bundle=\(folder)/node.pem", "folders.state=\(data)/state", "folders.runtime=\(data)/run",
+            "checkpoints.tmpfs=\(data)/tmpfs", "machines.providers=\(folder)/providers",
+            "cgroup.parent=/godwit-\(name)",
             "metrics.port=0",
         ]
     }
@@ -141,7 +147,7 @@ struct NodeSetup {
         if old?.isEdited == true {
             AgentProgram.write("Your settings are kept. The earlier file, with its comments, is \(backupFile).\n")
         }
-        let hasService = folder == Self.standardFolder ? await Self.hasService() : false
+        let hasService = Privileges.current.isRoot && folder == Self.standardFolder ? await Self.hasService() : false
         guard hasService, startsService else {
             let service = hasService ? " with `systemctl enable --now godwitd`, or in the foreground" : ""
             AgentProgram.write("Start the agent\(service):\n  godwitd run --config \(configurationFile)\n")

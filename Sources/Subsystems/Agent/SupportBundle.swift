@@ -137,7 +137,7 @@ extension AgentProgram {
     /// Writes the file of `godwitd doctor --bundle`; without a path the default configuration file is read.
     package static func writeBundle(to path: String, configurationPath: String?, logPath: String?) async throws {
         guard !FileSystem.exists(path) else { throw Failure("\(path) exists; name another file") }
-        let file = configurationPath ?? "/etc/godwit/agent.yaml"
+        let file = configurationPath ?? AgentProgram.defaultConfigurationPath
         let configuration =
             (try? readIdentity(configurationPath: file, settings: []).0)
             ?? (try? readConfiguration(path: file, role: .worker))

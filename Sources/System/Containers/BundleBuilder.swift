@@ -19,6 +19,9 @@ struct BundleBuilder {
     var privatePaths: [String] = []
     /// Whether it gets a user namespace.
     var hasUserNamespace = false
+    /// For a ``PortableContainer``: the user of the node that is root in it, and the folder with CRIU.
+    var portable: (hostUser: UInt32, criu: String)?
+    var privileges = Privileges.current
 
     /// Everything but what a restore changes; checks what can be checked before runc would fail on it.
     func specification(for request: StartRequest) throws -> RuntimeSpecification {
@@ -38,7 +41,12 @@ struct BundleBuilder {
         if image.hasLauncher == true { arguments.insert(SIFLauncher.path, at: 0) }
         var (user, home) = try user(of: request)
         let devices = try DeviceEdits(request.devices)
-        if !devices.groups.isEmpty {
+        let hasAllIDs = privileges.hasAllIDs && portable == nil
+        // Without root, the files of the agent's user belong to root in the container.
+        let isAgentsUser = !privileges.isRoot && user.uid == privileges.user && request.user != nil
+        if !hasAllIDs || isAgentsUser {
+            user = .init(uid: 0, gid: 0)
+        } else if !devices.groups.isEmpty, privileges.isRoot {
             user.additionalGids = devices.groups.union(user.additionalGids ?? []).sorted()
         }
         let directory = request.workingDirectory ?? image.workingDirectory ?? "/"
@@ -66,6 +74,7 @@ struct BundleBuilder {
                     in: ContainerFiles(root: root, mounts: mounts, user: user)
                 )
             } : arguments
+        if portable != nil { words = InitProcess.forced(words) }
         if request.setup.stopsAllProcesses == true {
             words = InitProcess.stoppingAll(words, with: request.setup.stopSignal ?? request.image.stopSignal ?? 15)
         }
@@ -73,12 +82,15 @@ struct BundleBuilder {
             try requireInit()
             words = InitProcess.attending + arguments
         }
-        // The init is none of the processes that a job may have.
-        let processLimit = request.processLimit + (words.first == InitProcess.path ? 1 : 0)
+        // The init and CRIU are none of the processes that a job may have.
+        let processLimit = request.processLimit + (words.first == InitProcess.path ? 1 : 0) + (portable == nil ? 0 : 8)
         if let input = request.extraKeys["stdin"]?.text {
             try requireInit()
             let index = request.environment.last { $0.name == "GODWIT_TASK_INDEX" }?.value ?? ""
             words = InitProcess.redirecting(words, from: input.replacing("$GODWIT_TASK_INDEX", with: index))
+        }
+        if portable != nil, request.setup.isAttended != true {
+            words = InitProcess.portable(words, isRestored: request.checkpoint != nil)
         }
         var specification = RuntimeSpecification(
             process: .init(
@@ -118,6 +130,9 @@ struct BundleBuilder {
         } else if request.isolation != nil, networkPath == nil {
             specification.addNetworkNamespace()
         }
+        if let portable { specification.makePortable(as: portable.hostUser, criu: portable.criu, in: folder) }
+        if portable != nil || !privileges.isRoot { specification.fitUserNamespace(hasAllIDs: hasAllIDs) }
+        if !privileges.isRoot { specification.fitRootlessAgent() }
         return specification
     }
 

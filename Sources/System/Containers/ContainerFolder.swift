@@ -43,6 +43,12 @@ struct ContainerFolder: Sendable, Equatable {
     var restoreTime: String { "\(path)/restore-time" }
     /// Exists when the container was killed for its use of the disk.
     var diskMark: String { "\(path)/disk-excess" }
+    /// What the agent and the shim of a container without a cgroup tell each other; see ``ProcessTree``.
+    var control: String { "\(path)/control" }
+    /// `/dev/shm` of a ``PortableContainer``.
+    var sharedMemory: String { "\(path)/shm" }
+    /// Exists until CRIU has restored the job in a ``PortableContainer``.
+    var restoreMark: String { "\(path)/restoring" }
     func network(_ file: String) -> String { "\(path)/etc/\(file)" }
 
     /// What the agent notes about a container beside its bundle.
@@ -139,9 +145,15 @@ struct ContainerFolder: Sendable, Equatable {
             lower: (FileSystem.exists(sharedFiles) ? [layers.sharedFiles] : []) + [image, layers.skeleton],
             upper: layers.upper,
             work: layers.work,
-            extraOptions: ["volatile", "index=off", "metacopy=off", "redirect_dir=off", "xino=off"]
+            extraOptions: ["volatile", "index=off", "xino=off"]
+                + (hasUserAttributes ? ["userxattr"] : ["metacopy=off", "redirect_dir=off"])
         )
     }
+
+    /// Whether overlayfs marks opaque folders with `user.` attributes, the only ones that an ordinary user can set.
+    ///
+    /// That turns `metacopy` and `redirect_dir` off. The layer of a portable container is the same on every node.
+    private var hasUserAttributes: Bool { !Privileges.current.isRoot || FileSystem.exists(sharedMemory) }
 
     func write(_ record: Record, _ specification: RuntimeSpecification, criuOptions options: String) throws {
         let encoder = JSONEncoder()

@@ -59,7 +59,10 @@ extension ContainerRuntime {
             }
         }
         clearSources(of: id)
-        if let exit = folder.readExit() {
+        if FileSystem.exists(folder.restoreMark) {
+            try await group(of: id).kill()
+            found.mayHaveRun = false
+        } else if let exit = folder.readExit() {
             found.state = .exited(exit)
         } else if awaitsInspection(id) {
             try await kill(id)

@@ -20,10 +20,28 @@ extension ContainerRuntime {
     ///
     /// On cgroup v2, releases before 0.5.0 restored a container into the cgroup that it was dumped from.
     func repairPlace(of id: ContainerID, _ process: ProcessIdentity) async throws {
-        let own = try cgroup(of: id)
+        guard let slice, let own = try group(of: id) as? Cgroup else { return }
         guard let path = own.otherPlace(of: process), FileSystem.parent(of: path) == slice.path else { return }
         let other = try slice.cgroup(FileSystem.name(of: path))
         try own.takeProcesses(of: other)
         try await other.remove()
+    }
+}
+
+extension ProcessGroup {
+    /// Sets the limits that runc has not set.
+    ///
+    /// One that is refused does not keep the job from going on: its agent writes it once more, and tells of it.
+    func setLimits(weight: VCPUCount, cpu: VCPUCount?, memory: ByteCount?) throws {
+        do {
+            try setCPUWeight(weight)
+            if let cpu { do throws(SystemError) { try setCPULimit(cpu) } catch  where error.code == EINVAL {} }
+            if let memory {
+                do { try setMemoryLimit(memory) } catch let error as SystemError where error.code == EBUSY {}
+            }
+        } catch let error as SystemError {
+            // A short program may have ended already, and its cgroup with it.
+            if !error.isAbsent { throw ContainerError(error, while: "setting the limits of the container") }
+        }
     }
 }

@@ -13,11 +13,10 @@ extension ContainerRuntime {
         let first = try folder(of: id).readProcess()?.identity.pid ?? 0
         // Of a socket only its own network namespace knows.
         let peers = try? await NetworkNamespace.run(at: "/proc/\(first)/ns/net") { UnixSocketPeers.all() }
-        let cgroup = try cgroup(of: id)
         let search = ObstacleSearch(
             processes: try ownProcesses(of: id),
             tcpEstablished: tcpEstablished,
-            refusesStopped: cgroup.freezerHoldsTracers,
+            refusesStopped: try !isPortable(id) && cgroup(of: id).freezerHoldsTracers,
             peers: peers ?? nil
         )
         return search.run()
@@ -34,7 +33,15 @@ extension ContainerRuntime {
         withMemory: Bool = true
     ) async throws {
         try requireCRIU(for: "checkpointed")
-        guard try existingFolder(of: id).readSpecification().attendedProgram == nil else {
+        let specification = try existingFolder(of: id).readSpecification()
+        guard Privileges.current.isRoot || specification.isPortable else {
+            throw ContainerError(
+                .checkpointObstructed,
+                "This node's agent is not root, so it cannot checkpoint a job that has a seccomp filter.",
+                remedy: "Submit the job with `checkpoint.portable: true`."
+            )
+        }
+        guard specification.attendedProgram == nil else {
             throw ContainerError(
                 .checkpointObstructed,
                 "The job's program is attached to a user's terminal or input.",
@@ -42,7 +49,7 @@ extension ContainerRuntime {
             )
         }
         var obstacles = try await checkpointObstacles(of: id, tcpEstablished: tcpEstablished)
-        if withMemory { obstacles += try space(for: cgroup(of: id), in: folder) }
+        if withMemory { obstacles += try space(for: group(of: id), in: folder) }
         guard let first = obstacles.first else { return }
         throw ContainerError(
             first.kind == .space ? .diskFull : .checkpointObstructed,
@@ -72,17 +79,17 @@ extension ContainerRuntime {
             in: options.folder,
             withMemory: options.frozenMemory == nil
         )
-        let cgroup = try cgroup(of: id)
+        let (group, specification) = (try group(of: id), try folder.readSpecification())
         let patience = Interest()
         // In a user namespace CRIU could not clear the flags, such as nodev, that a folder of the node comes with.
-        let masks = try folder.readSpecification().hasUserNamespace ? "" : await maskOptions(of: process.identity.pid)
-        let work = Task(name: "checkpoint \(id)") { try await dump(id, folder, cgroup, options, masks, patience) }
+        let masks = specification.hasUserNamespace ? "" : try await maskOptions(of: process.identity.pid)
+        let work = Task(name: "checkpoint \(id)") { try await dump(id, folder, group, options, masks, patience) }
         return try await withTaskCancellationHandler {
             try await work.value
         } onCancel: {
             patience.end()
             // CRIU may wait for a process that the freezer holds, and could not even be killed.
-            if cgroup.freezerHoldsTracers { try? unfreeze(id) }
+            if !specification.isPortable, (group as? Cgroup)?.freezerHoldsTracers == true { try? unfreeze(id) }
         }
     }
 
@@ -91,9 +98,10 @@ extension ContainerRuntime {
     package func thaw(_ id: ContainerID) async throws {
         let folder = try existingFolder(of: id)
         guard let mark = try? FileSystem.readLine(folder.freezeMark) else { return }
-        let cgroup = try cgroup(of: id)
+        let group = try group(of: id)
         do {
-            if let quota = Double(mark) { try cgroup.setCPUQuota(VCPUCount(quota)) }
+            if let quota = Double(mark) { try group.setCPULimit(VCPUCount(quota)) }
+            if group is Cgroup, isPortable(id) { try group.signalAll(SIGCONT) }
             try unfreeze(id)
         } catch let error as SystemError {
             if !error.isAbsent { throw ContainerError(error, while: "letting \(id) run on") }
@@ -111,7 +119,7 @@ extension ContainerRuntime {
     private func dump(
         _ id: ContainerID,
         _ folder: ContainerFolder,
-        _ cgroup: Cgroup,
+        _ group: any ProcessGroup,
         _ options: CheckpointOptions,
         _ maskOptions: String,
         _ patience: Interest
@@ -131,14 +139,15 @@ extension ContainerRuntime {
         let watchedOptions = await onThread { watched.options() }
         let yardOption = CgroupYard.option(in: "\(options.folder)/work")
         let specification = try FileSystem.read(folder.configuration, limit: 8 << 20)
+        let isPortable = isPortable(id)
         do {
-            let quota = try cgroup.cpuQuota()
+            let quota = try group.cpuQuota()
             // The mark comes first: an agent that starts after this one was killed knows what to give back.
             let mark = "\(quota.map { "\($0.rawValue)" } ?? "none")\n\(options.folder)\n"
             try FileSystem.writePlain(Array(mark.utf8), to: folder.freezeMark)
             try await lockNetwork(of: id)
             // Our own lock keeps packets out, and what the end of the sockets would say in; see `cutNetwork(of:)`.
-            let endsInCRIU = options.endsInCRIU && !isNetworkLocked(of: id)
+            let endsInCRIU = options.endsInCRIU && !isNetworkLocked(of: id) && !isPortable
             // A container that CRIU ends could not run on if what it then lacks were found out afterwards.
             let remapOption = endsInCRIU ? "" : "link-remap\n"
             let dumpOptions =
@@ -147,15 +156,18 @@ extension ContainerRuntime {
             try explaining("writing CRIU's options") { () throws(SystemError) in
                 try FileSystem.writePlain(Array(dumpOptions.utf8), to: folder.criuOptions)
             }
-            let dumper = Dumper { try await self.dumpProcesses(id, folder, options, endsInCRIU: endsInCRIU) }
+            let dumper = Dumper {
+                if isPortable { return try await self.dumpPortable(id, folder, options) }
+                try await self.dumpProcesses(id, folder, options, endsInCRIU: endsInCRIU)
+            }
             // With connections, more must be done between the freeze and CRIU.
-            if !endsInCRIU, !isNetworkLocked(of: id) { await dumper.begin(heldAt: folder.criuOptions) }
+            if !endsInCRIU, !isPortable, !isNetworkLocked(of: id) { await dumper.begin(heldAt: folder.criuOptions) }
             let (takenAt, start) = (WallClock.now(), MonotonicClock.nanoseconds())
             do {
                 try await options.whenReady()
                 // Lifted before freezing: a throttled process can be frozen only when its next period begins.
-                if quota != nil { try cgroup.setCPUQuota(nil) }
-                try await cgroup.freeze()
+                if quota != nil { try group.setCPULimit(nil) }
+                try await group.freeze()
                 try patience.check()
                 try dumper.requireHeld(id)
             } catch {
@@ -166,7 +178,7 @@ extension ContainerRuntime {
             // Long before CRIU looks at a socket, which it takes some tens of milliseconds to come to.
             async let cut: Void = cutNetwork(of: id)
             // Nothing in the container runs and CRIU writes only folders of its own, so the layer is final now.
-            async let layer = capture(folder.upper, to: "\(options.folder)/layer.tar")
+            async let layer = capture(folder.upper, to: "\(options.folder)/layer.tar", isPortable: isPortable)
             if endsInCRIU { _ = try await layer }
             let dumping: Duration
             do {
@@ -278,14 +290,15 @@ extension ContainerRuntime {
     }
 
     /// Packs a writable layer; an empty one makes no file.
-    private func capture(_ upper: String, to archive: String) async throws -> ByteCount {
+    func capture(_ upper: String, to archive: String, isPortable: Bool) async throws -> ByteCount {
         guard try !FileSystem.list(upper).isEmpty else { return .zero }
         // Whiteouts are devices 0:0 and opaque folders an attribute of overlayfs; `origin` refers to inodes of this
         // node's image.
         let result = try await Tool("tar").run(
             [
                 "--create", "--file", archive, "--directory", upper, "--numeric-owner", "--sparse", "--xattrs",
-                "--xattrs-include=*", "--xattrs-exclude=trusted.overlay.origin", "--warning=no-file-ignored",
+                "--xattrs-include=\(isPortable ? "user.*" : "*")", "--xattrs-exclude=*.overlay.origin",
+                "--warning=no-file-ignored",
             ] + criuFolders.map { "--exclude=.\($0)" } + ["."],
             timeout: configuration.checkpointTimeout
         )
@@ -301,14 +314,15 @@ extension ContainerRuntime {
     }
 
     /// An obstacle when the folder's file system is smaller than the container's memory.
-    private func space(for cgroup: Cgroup, in folder: String) throws -> [CheckpointObstacle] {
+    private func space(for group: any ProcessGroup, in folder: String) throws -> [CheckpointObstacle] {
         try explaining("making the checkpoint's folder") { () throws(SystemError) in
             try FileSystem.createFolder(folder, mode: 0o700)
         }
-        guard let memory = try? cgroup.memoryStatistics(), let space = try? FileSystem.space(at: folder) else {
-            return []
-        }
-        let needed = memory.anonymous + memory.shared + .mebibytes(8)
+        let statistics = try? (group as? Cgroup)?.memoryStatistics()
+        guard let memory = statistics.map({ $0.anonymous + $0.shared }) ?? (try? group.makeReader()().memory),
+            let space = try? FileSystem.space(at: folder)
+        else { return [] }
+        let needed = memory + .mebibytes(8)
         if space.available >= needed { return [] }
         return [
             CheckpointObstacle(

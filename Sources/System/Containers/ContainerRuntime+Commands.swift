@@ -7,7 +7,7 @@ package import LinuxSystem
 package struct ContainerCommand: Sendable {
     /// runc, which stands for it: it passes input, output and the exit code on.
     package let program: AttachedProgram
-    fileprivate let cgroup: Cgroup
+    fileprivate let group: any ProcessGroup
     fileprivate let folder: String
     /// The container whose own program it is.
     fileprivate var attended: ContainerFolder?
@@ -25,26 +25,26 @@ package struct ContainerCommand: Sendable {
         while Self.session(folder).map({ Glibc.kill($0, 0) == 0 }) ?? true {
             try await Task.sleep(for: .milliseconds(100))
         }
-        for pid in (try? cgroup.processes()) ?? [] where pid != first { try? ProcessControl.signal(SIGKILL, to: pid) }
+        for pid in (try? group.processes()) ?? [] where pid != first { try? ProcessControl.signal(SIGKILL, to: pid) }
     }
 
     /// Kills it with all that is in its session, and removes its files.
     package func end() {
-        Self.end(folder, in: cgroup)
+        Self.end(folder, in: group)
         program.kill()
         attended?.hangUp()
     }
 
-    fileprivate static func end(_ folder: String, in cgroup: Cgroup) {
+    fileprivate static func end(_ folder: String, in group: any ProcessGroup) {
         let session = session(folder)
-        for pid in (try? cgroup.processes()) ?? [] where getsid(pid) == session {
+        for pid in (try? group.processes()) ?? [] where getsid(pid) == session {
             try? ProcessControl.signal(SIGKILL, to: pid)
         }
         try? FileSystem.removeAll(folder)
     }
 
     /// runc makes the program the leader of a session.
-    fileprivate static func session(_ folder: String) -> Int32? {
+    static func session(_ folder: String) -> Int32? {
         (try? FileSystem.readLine(folder + "/pid")).flatMap { Int32($0) }
     }
 }
@@ -65,7 +65,7 @@ extension ContainerFolder {
     /// Ends an attended container as a shell ends whose terminal is gone, unless it has heard of another end.
     fileprivate func hangUp() { tellInit(InitProcess.endedSignal, 128 + SIGHUP) }
 
-    fileprivate var commands: [String] {
+    var commands: [String] {
         ((try? FileSystem.list(path)) ?? []).filter { $0.hasPrefix("command-") }.map { "\(path)/\($0)" }
     }
 }
@@ -110,19 +110,19 @@ extension ContainerRuntime {
         }
         let attended = arguments.isEmpty ? container : nil
         attended?.tellInit(InitProcess.attachedSignal)
-        return ContainerCommand(program: program, cgroup: try cgroup(of: id), folder: folder, attended: attended)
+        return ContainerCommand(program: program, group: try group(of: id), folder: folder, attended: attended)
     }
 
     /// The processes of a container without those of further programs, which no checkpoint takes.
     func ownProcesses(of id: ContainerID) throws -> [Int32] {
         let sessions = try folder(of: id).commands.compactMap(ContainerCommand.session)
-        return try cgroup(of: id).processes().filter { sessions.isEmpty || !sessions.contains(getsid($0)) }
+        return try group(of: id).processes().filter { sessions.isEmpty || !sessions.contains(getsid($0)) }
     }
 
     /// Ends the programs to which an earlier agent was attached.
     func endCommands(in id: ContainerID) throws {
         let container = try folder(of: id)
-        for command in container.commands { ContainerCommand.end(command, in: try cgroup(of: id)) }
+        for command in container.commands { ContainerCommand.end(command, in: try group(of: id)) }
         if FileSystem.exists(container.attendedMark) { container.hangUp() }
     }
 }

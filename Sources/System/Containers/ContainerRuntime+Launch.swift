@@ -14,7 +14,7 @@ extension ContainerRuntime {
     func launch(
         _ id: ContainerID,
         _ folder: ContainerFolder,
-        _ cgroup: Cgroup,
+        _ cgroup: Cgroup?,
         _ verb: [String],
         operation: Operation,
         isFenced: Bool,
@@ -32,8 +32,8 @@ extension ContainerRuntime {
         lines.append("process-file init.pid")
         lines.append("log-file-bytes \(configuration.logFileLimit.rawValue)")
         lines.append("log-file-count \(configuration.logFileCount * (keepsMoreLogs ? 64 : 1))")
-        if let events = memoryEvents(cgroup) { lines.append("memory-events \(events)") }
-        if let list = cgroup.processList { lines.append("processes \(list)") }
+        if let events = cgroup.flatMap(memoryEvents) { lines.append("memory-events \(events)") }
+        if let list = cgroup?.processList { lines.append("processes \(list)") }
         if isFenced { lines += leaseLines(of: id, cgroup) }
         lines += fetch?.lines ?? []
         guard !lines.contains(where: { $0.utf8.contains(UInt8(ascii: "\n")) }) else {
@@ -68,13 +68,13 @@ extension ContainerRuntime {
                 id: id,
                 process: identity,
                 startedAt: folder.readProcess()?.startedAt ?? WallClock.now(),
-                cgroupPath: cgroup.path
+                cgroupPath: cgroup?.path ?? ""
             )
         }
         // The shim leads a process group, in which runc is but the container is not.
         if report == nil {
             // Before the program that fetches its memory, and could not any more.
-            if fetch != nil { try? await cgroup.kill(timeout: .seconds(5)) }
+            if fetch != nil { try? await cgroup?.kill(timeout: .seconds(5)) }
             _ = Glibc.kill(-spawned.pid, SIGKILL)
         }
         _ = try? await watcher.exit(of: spawned.pid)

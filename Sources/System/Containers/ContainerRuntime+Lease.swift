@@ -6,7 +6,7 @@ internal import LinuxSystem
 extension ContainerRuntime {
     /// Freezes a container as its shim does when the lease expires; may be repeated.
     package func freezeForLease(_ id: ContainerID) throws {
-        try cgroup(of: id).beginFreeze()
+        try group(of: id).beginFreeze()
         try FileSystem.writePlain([], to: leaseMark(of: id))
     }
 
@@ -18,19 +18,19 @@ extension ContainerRuntime {
     /// Takes the lease's freeze back; a container that its user has paused stays frozen.
     package func thawAfterLease(_ id: ContainerID) throws {
         try FileSystem.removeAll(leaseMark(of: id))
-        if !isPaused(id) { try cgroup(of: id).thaw() }
+        if !isPaused(id) { try group(of: id).thaw() }
     }
 
     /// Thaws a container's cgroup, unless the lease has frozen it: its job may run elsewhere by now.
     package func unfreeze(_ id: ContainerID) throws {
-        if !FileSystem.exists(leaseMark(of: id)) { try cgroup(of: id).thaw() }
+        if !FileSystem.exists(leaseMark(of: id)) { try group(of: id).thaw() }
     }
 
     func leaseMark(of id: ContainerID) -> String { "\(configuration.leaseMarksFolder)/\(id)" }
 
     /// What the shim of a container is told about the lease.
-    func leaseLines(of id: ContainerID, _ cgroup: Cgroup) -> [String] {
+    func leaseLines(of id: ContainerID, _ cgroup: Cgroup?) -> [String] {
         ["lease \(configuration.leaseFile)", "lease-mark \(leaseMark(of: id))"]
-            + (cgroup.freezerFile.map { ["freezer \($0)"] } ?? [])
+            + (cgroup?.freezerFile.map { ["freezer \($0)"] } ?? [])
     }
 }

@@ -37,6 +37,7 @@ extension ContainerRuntime {
     /// Why containers cannot run before their memory has arrived on this node; nil when they can.
     package var lazyRestoreObstacle: String? {
         guard let criu else { return "no CRIU works on this node" }
+        guard Privileges.current.isRoot else { return "this node's agent is not root" }
         if let obstacle = criu.pageServerObstacle { return obstacle }
         return NodeProbe.hasUserfaultfd
             ? nil : "this node's kernel has no userfaultfd, or does not let the agent use it"

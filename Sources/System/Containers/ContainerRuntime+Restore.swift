@@ -99,22 +99,7 @@ extension ContainerRuntime {
                 try await announce(request.id)
                 try await unlockNetwork(of: request.id)
             }
-            do {
-                try cgroup.setCPUWeight(request.cpuAllocation)
-                // A limit that is refused does not keep the job from going on: its agent writes it once more, and tells
-                // of it.
-                if let limit = request.cpuLimit {
-                    do { try cgroup.setCPUQuota(limit) } catch let error as SystemError where error.code == EINVAL {}
-                }
-                if let limit = request.memoryLimit {
-                    do { try cgroup.setMemoryLimit(limit) } catch let error as SystemError where error.code == EBUSY {}
-                }
-            } catch let error as SystemError {
-                // A short program may have ended already, and its cgroup with it.
-                if !error.isAbsent {
-                    throw ContainerError(error, while: "setting the limits of the restored container")
-                }
-            }
+            try cgroup.setLimits(weight: request.cpuAllocation, cpu: request.cpuLimit, memory: request.memoryLimit)
             setKillOrder(request.killOrder, of: request.id)
             watchDisk(of: request.id, request.isolation)
             forgetRun(of: request.id)
@@ -132,7 +117,7 @@ extension ContainerRuntime {
     }
 
     /// Sets right what would keep the program from going on; see ``OpenFiles/prepareForRestore(sizeNow:)``.
-    private func prepareOpenFiles(_ path: String, _ specification: RuntimeSpecification) throws {
+    func prepareOpenFiles(_ path: String, _ specification: RuntimeSpecification) throws {
         // What is no such list, CRIU refuses with its own words.
         guard let bytes = try? FileSystem.read(path, limit: 256 << 20), var files = try? OpenFiles(bytes) else {
             return
@@ -150,12 +135,13 @@ extension ContainerRuntime {
         }
     }
 
-    private func unpackLayer(_ archive: String, into upper: String) async throws {
+    /// The files of a portable container all become root's, and keep only attributes that its user could have set.
+    func unpackLayer(_ archive: String, into upper: String, isPortable: Bool = false) async throws {
         let result = try await Tool("tar").run(
             [
                 "--extract", "--file", archive, "--directory", upper, "--numeric-owner", "--same-permissions",
-                "--same-owner",
-                "--xattrs", "--xattrs-include=*",
+                isPortable ? "--no-same-owner" : "--same-owner",
+                "--xattrs", isPortable ? "--xattrs-include=user.*" : "--xattrs-include=*",
             ],
             forContainers: true,
             timeout: configuration.checkpointTimeout

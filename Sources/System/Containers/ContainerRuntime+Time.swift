@@ -36,12 +36,12 @@ extension ContainerRuntime {
 
     /// Freezes a container for a user, or thaws it.
     package func setPaused(_ isPaused: Bool, of id: ContainerID) async throws {
-        let (mark, cgroup) = (try folder(of: id).pauseMark, try cgroup(of: id))
+        let (mark, group) = (try folder(of: id).pauseMark, try group(of: id))
         guard isPaused else {
             try FileSystem.removeAll(mark)
             return try unfreeze(id)
         }
-        try await cgroup.freeze()
+        try await group.freeze()
         // Without it the next agent lets the container run for a moment, and no more.
         try? FileSystem.writePlain([], to: mark)
     }

@@ -9,8 +9,8 @@ internal import Synchronization
 /// moment.
 package final class ContainerRuntime: Sendable {
     package let configuration: ContainersConfiguration
-    /// The parent of all containers' cgroups.
-    package let slice: CgroupSlice
+    /// The parent of all containers' cgroups; nil when the agent may make none.
+    package let slice: CgroupSlice?
     /// nil when the node has none; when it does not work, checkpoints are refused with its complaint.
     package let criu: CRIUFacts?
     let leavesOutMasks: @Sendable () async -> Bool
@@ -35,7 +35,7 @@ package final class ContainerRuntime: Sendable {
     /// `leavesOutMasks` says whether all who may restore a dump can do so without its ``MaskedFolders``.
     package init(
         _ configuration: ContainersConfiguration,
-        slice: CgroupSlice,
+        slice: CgroupSlice?,
         criu: CRIUFacts?,
         leavesOutMasks: @escaping @Sendable () async -> Bool = { true }
     ) throws {
@@ -43,7 +43,7 @@ package final class ContainerRuntime: Sendable {
         self.configuration = configuration
         self.slice = slice
         self.criu = criu
-        runc = try Tool(configuration.runc, package: "runc")
+        runc = configuration.engine == .runc ? try Tool(configuration.runc, package: "runc") : Tool(unused: "runc")
         shim = try Self.findShim(configuration)
         let initProgram = FileSystem.parent(of: shim) + "/godwit-init"
         self.initProgram = FileSystem.isExecutable(initProgram) ? initProgram : nil
@@ -78,19 +78,37 @@ package final class ContainerRuntime: Sendable {
     /// Starts a container and returns as soon as its first process runs; on failure nothing of it is left.
     package func start(_ request: StartRequest) async throws -> RunningContainer {
         let folder = try folder(of: request.id)
-        let cgroup = try cgroup(of: request.id)
-        var bundle = BundleBuilder(folder: folder, cgroupPath: cgroup.path)
+        guard configuration.engine != .none else {
+            throw ContainerError(
+                .toolMissing,
+                "This node runs no containers.",
+                remedy: "`godwitd doctor` there says why."
+            )
+        }
+        let group = try group(of: request.id)
+        // A limit would slow a restore down, or make it fail.
+        var unlimited = request
+        if request.checkpoint != nil { (unlimited.cpuLimit, unlimited.memoryLimit) = (nil, nil) }
+        var bundle = BundleBuilder(folder: folder, cgroupPath: group.path)
         if let network = request.network {
             bundle.networkPath = NetworkNamespace.path(try newLink(request.id, network).namespace)
         }
-        (bundle.limitsSwap, bundle.hasInit) = (slice.limitsSwap, hasInit)
+        (bundle.limitsSwap, bundle.hasInit) = (slice?.limitsSwap ?? false, hasInit)
         let paths = try HeldPaths(image: request.image, mounts: request.mounts, by: pathGuard(request.securityContext))
         bundle.account = paths.account
         bundle.privatePaths = [configuration.stateFolder, configuration.runtimeFolder] + configuration.privatePaths
         // One that runs as a Unix user of the node has no root, and needs its own ID for the node's files.
-        let map = request.isolation == nil || paths.account != nil ? nil : try layerMapIfSupported()
-        bundle.hasUserNamespace = map != nil
-        let specification = try bundle.specification(for: request)
+        var map: IDMap?
+        if request.setup.isPortable == true {
+            let hostUser = PortableContainer.hostUser(of: request, account: paths.account)
+            (bundle.portable, map) = ((hostUser, try portableCRIU()), try layerMap(root: hostUser))
+        } else if request.isolation != nil, paths.account == nil, Privileges.current.isRoot {
+            map = try layerMapIfSupported()
+            bundle.hasUserNamespace = map != nil
+        }
+        // In a user namespace runc has no more rights than the account.
+        let inspected = bundle.portable == nil ? paths.account : nil
+        let specification = try bundle.specification(for: unlimited)
         let hasNetworkHook = specification.makesNetwork && request.network != nil
         try specification.process.requireRights(allowing: configuration.allowedCapabilities)
         return try await undoing(request.id) {
@@ -104,6 +122,15 @@ package final class ContainerRuntime: Sendable {
             if let initProgram, specification.process.args.first == InitProcess.path {
                 try InitProcess.install(initProgram, in: folder.upper)
             }
+            if let portable = bundle.portable { try await preparePortable(request, folder, as: portable.hostUser) }
+            if let tree = group as? ProcessTree {
+                try tree.create()
+                try tree.setLimits(
+                    weight: request.cpuAllocation,
+                    cpu: unlimited.cpuLimit,
+                    memory: unlimited.memoryLimit
+                )
+            }
             try await LayerWriter(folder: folder, image: request.image.rootFolder, specification: specification).put(
                 request.files
             )
@@ -111,7 +138,7 @@ package final class ContainerRuntime: Sendable {
             try paths.mountRoot(of: request.image, in: folder, mappedBy: map)
             let record = ContainerFolder.Record(
                 image: request.image,
-                cgroupPath: cgroup.path,
+                cgroupPath: group.path,
                 stopSignal: InitProcess.stopSignal(of: specification.process.args) ?? request.setup.stopSignal
                     ?? request.image.stopSignal,
                 devices: request.devices.isEmpty ? nil : request.devices.map { String($0.number) },
@@ -125,8 +152,8 @@ package final class ContainerRuntime: Sendable {
                 try await launch(
                     request.id,
                     folder,
-                    cgroup,
-                    paths.account == nil ? ["run", "--detach"] : ["create"],
+                    group as? Cgroup,
+                    inspected == nil ? ["run", "--detach"] : ["create"],
                     operation: .start(request),
                     isFenced: request.isFenced,
                     keepsMoreLogs: request.keepsMoreLogs
@@ -136,12 +163,17 @@ package final class ContainerRuntime: Sendable {
                 hasNetworkHook
                 ? try await settingUpNetwork(request.network, of: request.id, isHeld: false, during: run)
                 : try await run()
-            try requirePlace(of: running, in: cgroup)
-            if let account = paths.account {
+            if let cgroup = group as? Cgroup { try requirePlace(of: running, in: cgroup) }
+            if let account = inspected {
                 try await startInspected(running, as: account, specification.process.user)
             }
             // runc converts v1's shares to v2's weight by another rule than ours.
-            if cgroup.hierarchy.mode == .v2 { try? cgroup.setCPUWeight(request.cpuAllocation) }
+            if (group as? Cgroup)?.hierarchy.mode == .v2 { try? group.setCPUWeight(request.cpuAllocation) }
+            if let checkpoint = request.checkpoint {
+                try await resumePortable(running, from: checkpoint)
+                try group.setLimits(weight: request.cpuAllocation, cpu: request.cpuLimit, memory: request.memoryLimit)
+                forgetRun(of: request.id)
+            }
             watchDisk(of: request.id, request.isolation)
             return running
         }
@@ -159,9 +191,9 @@ package final class ContainerRuntime: Sendable {
             arrivals.withLock { $0[id] = nil }
             // What goes on elsewhere must not hear of the end of its connections here.
             try? await cutNetwork(of: id)
-            _ = try? await cgroup(of: id).kill(timeout: .seconds(2))
+            _ = try? await group(of: id).kill(timeout: .seconds(2))
             // The shim of one that was refused after its launch still writes into the folder.
-            if (try? cgroup(of: id).processes())?.isEmpty == true { _ = await watches.withLock { $0[id] }?.value }
+            if (try? group(of: id).processes())?.isEmpty == true { _ = await watches.withLock { $0[id] }?.value }
             _ = try? await deleteRuntimeState(id)
             // A runc that was killed before it wrote its state knows nothing of the cgroup that it made.
             _ = try? await cgroup(of: id).remove()
@@ -217,7 +249,7 @@ package final class ContainerRuntime: Sendable {
     /// Kills all processes of the container at once, frozen or not; `exit(of:)` tells when they are gone.
     package func kill(_ id: ContainerID) async throws {
         let folder = try existingFolder(of: id)
-        do { try cgroup(of: id).killAll() } catch let error as SystemError {
+        do { try group(of: id).killAll() } catch let error as SystemError {
             if !error.isAbsent { throw ContainerError(error, while: "killing \(id)") }
         }
         try? FileSystem.removeAll(folder.freezeMark)
@@ -226,10 +258,10 @@ package final class ContainerRuntime: Sendable {
     /// Removes all that is left of a container, killing it first if it still runs; nothing there is no error.
     package func remove(_ id: ContainerID) async throws {
         let folder = try folder(of: id)
-        let cgroup = try cgroup(of: id)
+        let group = try group(of: id)
         if FileSystem.exists(folder.path), folder.readExit() == nil {
             try? FileSystem.removeAll(folder.freezeMark)
-            try await cgroup.kill()
+            try await group.kill()
             if let shim = folder.readShim(), shim.isAlive { _ = await watch(id, folder).value }
         }
         clearSources(of: id)
@@ -238,7 +270,7 @@ package final class ContainerRuntime: Sendable {
             forgetRuntimeState(id)
         }
         try await deleteRuntimeState(id)
-        if cgroup.exists { try await cgroup.remove() }
+        if let cgroup = group as? Cgroup, cgroup.exists { try await cgroup.remove() }
         if case .code = folder.readExit()?.cause { await lingerNetwork(of: id) }
         try await removeNetwork(of: id)
         // Unmounting waits for the kernel, deleting for the disk.
@@ -327,6 +359,7 @@ package final class ContainerRuntime: Sendable {
     /// The container's cgroup, for samples and limits.
     package func cgroup(of id: ContainerID) throws -> Cgroup {
         guard id.isSafe else { throw unsafeName(id) }
+        guard let slice else { throw SystemError("find the cgroup of", id.rawValue, code: ENOENT) }
         return try slice.cgroup(id.rawValue)
     }
 
@@ -359,7 +392,7 @@ package final class ContainerRuntime: Sendable {
     /// leaves the others alone.
     func setKillOrder(_ order: MemoryKillOrder, of id: ContainerID) {
         let score = order.score
-        for process in (try? cgroup(of: id).processes()) ?? [] {
+        for process in (try? group(of: id).processes()) ?? [] {
             let file = "/proc/\(process)/oom_score_adj"
             guard let own = (try? FileSystem.readLine(file)).flatMap({ Int($0) }), own < score else { continue }
             try? FileSystem.writeValue("\(score)", to: file)

@@ -1,4 +1,5 @@
 package import JobModel
+package import LinuxSystem
 
 /// Where containers live on this node, and with which programs they are run.
 package struct ContainersConfiguration: Sendable, Equatable {
@@ -20,6 +21,8 @@ package struct ContainersConfiguration: Sendable, Equatable {
     package var privatePaths: [String] = []
     /// The capabilities that jobs may add to the usual ones, without `CAP_`.
     package var allowedCapabilities: [String] = []
+    /// Whether a ``PortableContainer`` may run.
+    package var allowsPortable = true
     /// An absolute path, or a name that is looked for in `PATH`.
     package var runc: String
     /// Unpacks OCI images; as `runc`.
@@ -75,6 +78,12 @@ package struct ContainersConfiguration: Sendable, Equatable {
 
     /// Holds a directory for each container.
     package var containersFolder: String { "\(stateFolder)/containers" }
+    /// The shims that the containers' folders name, alive or not.
+    package var shims: [ProcessIdentity] {
+        ((try? FileSystem.list(containersFolder)) ?? []).compactMap {
+            ContainerFolder(path: "\(containersFolder)/\($0)").readShim()
+        }
+    }
     var imagesFolder: String { "\(stateFolder)/images" }
     var leaseMarksFolder: String { "\(runtimeFolder)/lease-expired" }
     var runcRoot: String { "\(runtimeFolder)/runc" }

@@ -340,7 +340,9 @@ package actor ImageCache {
         return try await store(key) { root, scratch in
             try await offer(found, of: layout, in: scratch)
             let result = try await umoci.run(
-                ["raw", "unpack", "--image", "\(scratch):image", root],
+                ["raw", "unpack"] + (Privileges.current.hasAllIDs ? [] : ["--rootless"]) + [
+                    "--image", "\(scratch):image", root,
+                ],
                 forContainers: true,
                 timeout: timeout
             )
@@ -372,8 +374,11 @@ package actor ImageCache {
             [
                 "--extract", "--file", file.path, "--directory", root, "--numeric-owner", "--same-permissions",
                 "--xattrs",
-                "--xattrs-include=*",
-            ],
+            ] + (Privileges.current.hasAllIDs ? [] : ["--no-same-owner"])
+                // Only the machine's root can make devices and set all attributes; a container has its own /dev.
+                + (Privileges.current.isRoot
+                    ? ["--xattrs-include=*"]
+                    : ["--xattrs-include=user.*", "--anchored", "--exclude=dev/*", "--exclude=./dev/*"]),
             forContainers: true,
             timeout: timeout
         )

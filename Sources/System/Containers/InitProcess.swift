@@ -57,9 +57,23 @@ enum InitProcess {
         return arguments[..<position] + [option] + arguments[position...]
     }
 
+    /// The same arguments for a ``PortableContainer``, which always has an init.
+    static func portable(_ arguments: [String], isRestored: Bool) -> [String] {
+        [path, isRestored ? "--adopt" : "--portable"] + arguments.dropFirst()
+    }
+
+    /// The same arguments with an init also for a program that would do without.
+    static func forced(_ arguments: [String]) -> [String] {
+        arguments.first == path ? arguments : [path, "--search"] + arguments
+    }
+
+    /// What comes before CRIU's arguments in a ``PortableContainer``.
+    static let runningCRIU = [path, "--criu"]
+
     /// The signal that stops a first process with these arguments; nil when it is the job's own stop signal.
     static func stopSignal(of arguments: [String]) -> Int32? {
-        arguments.count > 1 && arguments[0] == path && arguments[1].hasPrefix(stopAll.option) ? stopAll.signal : nil
+        let first = arguments.dropFirst().first { $0 != "--portable" && $0 != "--adopt" }
+        return arguments.first == path && first?.hasPrefix(stopAll.option) == true ? stopAll.signal : nil
     }
 
     private static func isMissing(_ interpreter: String, of script: String) -> ContainerError {

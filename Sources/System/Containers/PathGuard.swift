@@ -32,7 +32,7 @@ struct PathGuard: Sendable {
     let securityContext: SecurityContext?
 
     /// Whether a mount brings along what is mounted below it, which would stay writable under a read-only one.
-    var isRecursive: Bool { securityContext == nil }
+    var isRecursive: Bool { securityContext == nil || !Privileges.current.isRoot }
 
     /// The file or folder, if the job may use it; nil when there is none.
     func open(_ path: String, for use: Use) throws -> HeldFile? {

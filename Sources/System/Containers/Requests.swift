@@ -65,6 +65,8 @@ package struct StartRequest: Sendable {
     package var securityContext: SecurityContext?
     /// Nil shares the node's users and, without `network`, its network.
     package var isolation: ContainerIsolation?
+    /// For a ``PortableContainer``: the folder with the checkpoint that it resumes from, as `checkpoint` wrote it.
+    package var checkpoint: String?
 
     package init(id: ContainerID, image: PreparedImage) {
         (self.id, self.image) = (id, image)

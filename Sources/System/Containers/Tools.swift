@@ -23,6 +23,9 @@ struct Tool: Sendable {
         self.path = path
     }
 
+    /// A program that this node has no use for, and need not have.
+    init(unused name: String) { (self.name, package, path) = (name, name, name) }
+
     /// Runs it to its end; the caller judges the result.
     ///
     /// `forContainers`: it unpacks files for a container's users, so what their archive gives no mode (a folder that is

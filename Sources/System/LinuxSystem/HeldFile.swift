@@ -55,6 +55,8 @@ extension FileSystem {
         groups: [UInt32],
         _ body: () throws -> Result
     ) throws -> Result {
+        // An agent without root has only its own user's rights, and all its jobs have those.
+        guard Privileges.current.isRoot else { return try body() }
         var own = [gid_t](repeating: 0, count: Int(max(0, getgroups(0, nil))))
         _ = try retrying("ask for the own groups", "") { unsafe getgroups(Int32(own.count), &own) }
         // Tried first: who cannot come back must not leave.

@@ -156,9 +156,9 @@ package final class IDMap: Sendable {
     fileprivate let namespace: OwnedDescriptor
 
     /// Takes lines `ID-ON-DISK ID-AS-SHOWN COUNT`.
-    package init(_ lines: String) throws(SystemError) {
+    package init(users: String, groups: String) throws(SystemError) {
         namespace = OwnedDescriptor(
-            owning: try retrying("make", "a user namespace") { unsafe godwit_user_namespace(lines) }
+            owning: try retrying("make", "a user namespace") { unsafe godwit_mapped_namespace(users, groups) }
         )
     }
 }

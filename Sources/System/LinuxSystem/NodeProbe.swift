@@ -170,7 +170,16 @@ package struct NodeProbe: Sendable {
     }
 
     private func check(_ tool: ToolFacts) async -> CRIUFacts {
-        let check = await criu(tool.path, ["check"])
+        let isRoot = Privileges.current.isRoot
+        // Without root it works only inside a container, and the whole check would ask for the network too.
+        let inside = ["--user", "--map-root-user", "--pid", "--fork", "--mount-proc", tool.path]
+        let check =
+            isRoot
+            ? await criu(tool.path, ["check"])
+            : await criu(
+                "unshare",
+                inside + ["check", "--unprivileged", "--no-default-config", "--feature", "clone3_set_tid"]
+            )
         let required = Self.minimumCRIU(for: Machine.kernelVersion)
         let isNewEnough = tool.version.map { $0 >= required } ?? false
         let complaint =
@@ -186,6 +195,9 @@ package struct NodeProbe: Sendable {
             var tool = tool
             tool.hasTimedOut = check.complaint == silence
             return CRIUFacts(tool: tool, works: false, hasLazyPages: false, complaint: complaint)
+        }
+        guard isRoot else {
+            return CRIUFacts(tool: tool, works: isNewEnough, hasLazyPages: false, complaint: complaint)
         }
         let lazy = await criu(tool.path, ["check", "--feature", "uffd-noncoop"])
         return CRIUFacts(

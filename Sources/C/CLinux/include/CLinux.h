@@ -176,8 +176,8 @@ int godwit_mount(
 
 int godwit_unmount(const char *_Nonnull target, int flags);
 
-/// Makes a user namespace with this map of user and group IDs (user_namespaces(7)), and gives a descriptor of it.
-int godwit_user_namespace(const char *_Nonnull map);
+/// Makes a user namespace with these maps of user and group IDs (user_namespaces(7)), and gives a descriptor of it.
+int godwit_mapped_namespace(const char *_Nonnull users, const char *_Nonnull groups);
 
 /// Forks a child that waits in a new user and mount namespace until it is killed; for a process with one thread.
 pid_t godwit_hold_namespaces(void);
@@ -236,6 +236,21 @@ int godwit_cpuid(uint32_t leaf, uint32_t subleaf, uint32_t registers[_Nonnull 4]
 
 /// Whether the kernel believes its clock to be set by NTP or the like (adjtimex(2)); -1 with errno on failure.
 int godwit_clock_is_synchronized(void);
+
+// ---- the file `control` of a container without a cgroup
+
+/// Its numbers of 8 bytes each. CPU is in thousandths of a vCPU, memory in bytes, and 0 is no limit.
+enum godwit_control_slot {
+    // Written by the agent. A freeze is any number but 0, and another one each time.
+    GODWIT_FREEZE, GODWIT_CPU_QUOTA, GODWIT_CPU_SHARE, GODWIT_CPU_WEIGHT, GODWIT_PROCESSORS, GODWIT_MEMORY_LIMIT,
+    // Written by the shim: the freeze that it has completed, nanoseconds of CPU time, and the mean of runnable threads.
+    GODWIT_FROZEN, GODWIT_CPU_TIME, GODWIT_DEMAND,
+    GODWIT_MEMORY, GODWIT_MEMORY_PEAK, GODWIT_MEMORY_KILLS, GODWIT_THREADS,
+    GODWIT_SLOT_COUNT
+};
+/// 0 when it cannot be read.
+int64_t godwit_control_read(int file, enum godwit_control_slot slot);
+int godwit_control_write(int file, enum godwit_control_slot slot, int64_t value);
 
 // ---- networks
 

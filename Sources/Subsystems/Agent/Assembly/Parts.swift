@@ -132,6 +132,7 @@ struct Parts: Sendable {
         _ keeper: CopyKeeper
     ) -> ClusterNode {
         let node = settings.controller
+        let missing = NodeFeature.labels(missing: NodeFeature.missing(in: settings.facts.capabilities))
         var offer = NodeOffer(
             vcpus: node.capacity,
             memory: node.memory,
@@ -146,6 +147,7 @@ struct Parts: Sendable {
                 keeper.labels + machineLabels + LinuxCapability.labels(allowing: node.allowedCapabilities)
                     + (dependencies.proxy?.isEnabled == true ? [NodeRecord.ingressLabel] : [])
                     + (dependencies.host.mirroring?.isEnabled == true ? [NodeRecord.mirrorLabel] : [])
+                    + missing
                     + [NodeRecord.label(containerLimit: node.containerLimit)]
                     + (node.disk.map { [NodeRecord.label(disk: $0)] } ?? [])
                     + (dependencies.systemHost?.keptOutputProblem == nil ? [] : [NodeRecord.keptOutputLabel])

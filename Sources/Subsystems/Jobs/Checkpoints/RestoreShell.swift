@@ -35,7 +35,8 @@ actor RestoreShell {
     ) {
         core = RestoreOperation(request, limits: limits, now: .now)
         (self.plan, self.host, self.images, self.logger, self.onDamage) = (plan, host, images, logger, onDamage)
-        (job, self.lazyObstacle) = (request.job, lazyObstacle ?? host.lazyRestoreObstacle)
+        let portable = plan.specification.isPortable ? "the job has `checkpoint.portable`" : nil
+        (job, self.lazyObstacle) = (request.job, lazyObstacle ?? portable ?? host.lazyRestoreObstacle)
     }
 
     /// Tells the core to give up, if that is still possible; nothing of the container is left then.

@@ -87,6 +87,7 @@ extension JobRunner {
             number: migration.number,
             incarnation: key.incarnation,
             isLazy: MigrationFacts.isLazy(memory, obstacle: host.lazyRestoreObstacle)
+                && !record.specification.isPortable
                 && controller.endpoint.takesLazily(place),
             hasAddress: record.address != nil,
             expectedBytes: memory

@@ -21,7 +21,7 @@ extension ContainerRuntime {
     package func diskUse(of id: ContainerID) async throws -> ByteCount {
         let folder = try existingFolder(of: id)
         let total = await DiskUse.bytes(of: [folder.upper, folder.logs])
-        let processes = (try? cgroup(of: id).processes()) ?? []
+        let processes = (try? group(of: id).processes()) ?? []
         return await .bytes(total ?? 0) + onThread { Self.deletedBytes(heldBy: processes) }
     }
 

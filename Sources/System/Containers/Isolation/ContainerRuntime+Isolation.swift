@@ -53,14 +53,21 @@ extension ContainerRuntime {
         hasNetworkHook: Bool,
         isRestore: Bool = false
     ) throws {
-        let (folder, isShifted) = (try folder(of: id), specification.hasUserNamespace)
-        var staged = try paths.stage(specification, on: stage(of: id, isShifted: isShifted), isRestore: isRestore)
-        if isShifted {
+        let (folder, isShifted) = (try folder(of: id), specification.isShifted)
+        // Restrictions that a mount has on the stage cannot be lifted by the CRIU inside a portable container.
+        var staged = try paths.stage(
+            specification,
+            on: stage(of: id, isShifted: isShifted),
+            isRestore: isRestore || specification.isPortable
+        )
+        if specification.hasUserNamespace || !Privileges.current.isRoot {
             // runc could not clear that flag of a source.
             for (index, mount) in staged.mounts.enumerated() where mount.type == "bind" && Mounts.isNoExec(mount.source)
             {
                 staged.mounts[index].options.append("noexec")
             }
+        }
+        if isShifted {
             staged.root.path = try rootStage(of: id).add(HeldFile(folder.rootMount), as: "root", isRecursive: false)
             // runc mounts the root below its own state for CRIU.
             if isRestore {
@@ -75,7 +82,7 @@ extension ContainerRuntime {
             var hooks = staged.hooks ?? .init()
             hooks.createRuntime = [NetworkHook.declaration(in: folder)] + (hooks.createRuntime ?? [])
             staged.hooks = hooks
-        } else if specification.makesNetwork {
+        } else if specification.makesNetwork, Privileges.current.isRoot, !specification.isPortable {
             // So that ping(8) works without CAP_NET_RAW.
             staged.linux.sysctl = ["net.ipv4.ping_group_range": "0 \(UserNamespace.idCount - 1)"]
         }

@@ -43,7 +43,8 @@ package enum UserNamespace {
     /// The map for the layers of containers, after a trial with an overlay in a folder.
     static func workingMap(in folder: String) throws(SystemError) -> IDMap {
         // overlayfs makes its own files as the node's root, which therefore needs an ID too.
-        let map = try IDMap("0 \(firstID) \(idCount)\n\(idCount) 0 1\n")
+        let lines = "0 \(firstID) \(idCount)\n\(idCount) 0 1\n"
+        let map = try IDMap(users: lines, groups: lines)
         let trial = ContainerFolder(path: "\(folder)/.trial-\(UInt64.random(in: 0 ... .max))")
         defer { try? trial.remove() }
         try FileSystem.createFolder(trial.path, mode: 0o700)

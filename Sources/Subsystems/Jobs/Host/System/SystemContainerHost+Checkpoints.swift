@@ -51,9 +51,9 @@ extension SystemContainerHost: CheckpointHost {
         // While it still runs, so that no frame finds it frozen.
         try await runtime.lockNetwork(of: id(key))
         // A throttled process can be frozen only when its next period begins, so the quota goes first.
-        let cgroup = try runtime.cgroup(of: id(key))
-        try? cgroup.setCPUQuota(nil)
-        do { try await cgroup.freeze() } catch {
+        let group = try runtime.group(of: id(key))
+        try? group.setCPULimit(nil)
+        do { try await group.freeze() } catch {
             try? await unlockNetwork(key)
             throw error
         }

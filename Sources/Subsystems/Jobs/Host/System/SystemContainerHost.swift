@@ -29,12 +29,14 @@ package final class SystemContainerHost: ContainerHost, LogSource {
     let logger: Logger
     private let open = Mutex<[ContainerKey: OpenContainer]>([:])
     let jobImages: JobImages
+    /// When the CPUs were last divided among containers without a cgroup.
+    let lastSharing = Mutex<Int64>(0)
     let lateSupplier = Mutex<any JobSupplier>(NoSupplier())
     let lateMirroring = Mutex<Mirroring?>(nil)
 
     private struct OpenContainer {
-        let cgroup: Cgroup
-        let sampler: CgroupSampler
+        let group: any ProcessGroup
+        let read: @Sendable () throws -> CgroupSample
         /// CPU time of the cgroup that is no work of the job's: CRIU's, in a restore.
         let restoreTime: Duration
     }
@@ -47,16 +49,23 @@ package final class SystemContainerHost: ContainerHost, LogSource {
     /// `clusterVersion` gives the version of the state that all agents know.
     package init(
         _ configuration: AgentConfiguration,
+        engine: ContainersConfiguration.Engine = .runc,
         criu: CRIUFacts?,
         capacity: VCPUCount,
         inventory: GPUInventory,
         clusterVersion: @escaping @Sendable () async -> Int,
         logger: Logger
     ) throws {
-        let slice = try CgroupSlice(in: try CgroupHierarchy.detect(), path: configuration.cgroup.parent)
-        try slice.setUp()
-        try slice.setCPUWeight(capacity: capacity)
-        let containers = Self.containersConfiguration(configuration)
+        var slice: CgroupSlice?
+        if Privileges.current.isRoot {
+            slice = try CgroupSlice(in: try CgroupHierarchy.detect(), path: configuration.cgroup.parent)
+            try slice?.setUp()
+        } else if engine == .runc {
+            slice = CgroupSlice.ofUser(named: configuration.cgroup.parent)
+        }
+        try slice?.setCPUWeight(capacity: capacity)
+        var containers = Self.containersConfiguration(configuration)
+        containers.engine = engine
         runtime = try ContainerRuntime(containers, slice: slice, criu: criu) {
             await clusterVersion() >= Self.masksVersion
         }
@@ -92,6 +101,7 @@ package final class SystemContainerHost: ContainerHost, LogSource {
             identity.bundle, identity.issuer, configuration.checkpoints.tmpfs, "/root/.config/godwit",
         ].filter { !$0.isEmpty }
         containers.allowedCapabilities = configuration.limits.capabilities
+        containers.allowsPortable = configuration.limits.portableJobs
         containers.runc = configuration.programs.runc
         containers.umoci = configuration.programs.umoci
         containers.skopeo = configuration.programs.skopeo
@@ -112,7 +122,7 @@ package final class SystemContainerHost: ContainerHost, LogSource {
 
     /// Moves the processes that outlive the agent out of its systemd service.
     package func releaseHelpers() {
-        do { try runtime.slice.takeHelpersOfService() } catch {
+        do { try runtime.slice?.takeHelpersOfService() } catch {
             logger.warning("helpers.move.failed", metadata: ["error": "\(error)"])
         }
     }
@@ -171,6 +181,14 @@ package final class SystemContainerHost: ContainerHost, LogSource {
     package func start(_ plan: ContainerPlan) async throws {
         try plan.securityContext?.check(plan.specification)
         let image = if let image = plan.image { image } else { try await prepareImage(plan) }
+        let request = try await startRequest(plan, image: image)
+        do { _ = try await runtime.start(request) } catch let error as ContainerError where error.code == .fenced {
+            throw StartFenced()
+        }
+        try remember(plan.key)
+    }
+
+    private func startRequest(_ plan: ContainerPlan, image: PreparedImage) async throws -> StartRequest {
         var request = StartRequest(
             id: id(plan.key),
             image: image,
@@ -185,10 +203,7 @@ package final class SystemContainerHost: ContainerHost, LogSource {
         request.securityContext = plan.securityContext
         request.mounts = mounts(of: plan)
         (request.files, request.keepsMoreLogs) = (plan.files, plan.specification.files.output != nil)
-        do { _ = try await runtime.start(request) } catch let error as ContainerError where error.code == .fenced {
-            throw StartFenced()
-        }
-        try remember(plan.key)
+        return request
     }
 
     /// Restores a container from checkpoint images; with `pages`, its memory is copied after it resumes.
@@ -211,6 +226,12 @@ package final class SystemContainerHost: ContainerHost, LogSource {
         } catch let error as ContainerError {
             // The checkpoint is as good as it was: another generation of it needs the same image.
             throw RestoreProblem.unavailable(reason: "\(error)")
+        }
+        if plan.specification.isPortable {
+            var request = try await startRequest(plan, image: image)
+            (request.checkpoint, request.files) = (root, files)
+            do { _ = try await runtime.start(request) } catch let error as ContainerError { throw error.restoreProblem }
+            return try remember(plan.key)
         }
         try FileSystem.move("\(folder)/\(Self.specificationName)", to: "\(root)/container.json")
         var request = Containers.RestoreRequest(
@@ -321,8 +342,8 @@ package final class SystemContainerHost: ContainerHost, LogSource {
             } else {
                 try await runtime.kill(id(key))
                 // On cgroup v1 a process dies only when it is thawed, and without a lease the shim freezes it again.
-                if frozenForLease().contains(key) { try? await runtime.cgroup(of: id(key)).kill() }
-                try? runtime.cgroup(of: id(key)).thaw()
+                if frozenForLease().contains(key) { try? await runtime.group(of: id(key)).kill() }
+                try? runtime.group(of: id(key)).thaw()
                 _ = try await runtime.exit(of: id(key))
             }
         } catch let error as ContainerError where error.code == .containerMissing {
@@ -358,10 +379,10 @@ package final class SystemContainerHost: ContainerHost, LogSource {
     var jobsWithContainers: [JobID] { open.withLock { $0.keys.map(\.job) } }
 
     private func remember(_ key: ContainerKey) throws {
-        let cgroup = try runtime.cgroup(of: id(key))
+        let group = try runtime.group(of: id(key))
         // A container that has ended already has no cgroup to read; its exit tells the rest.
-        guard let sampler = try? cgroup.makeSampler() else { return }
-        let container = OpenContainer(cgroup: cgroup, sampler: sampler, restoreTime: runtime.restoreTime(of: id(key)))
+        guard let read = try? group.makeReader() else { return }
+        let container = OpenContainer(group: group, read: read, restoreTime: runtime.restoreTime(of: id(key)))
         open.withLock { $0[key] = container }
     }
 
@@ -370,8 +391,8 @@ package final class SystemContainerHost: ContainerHost, LogSource {
 
     /// The processes of a job's container; none when it has none here.
     package func processes(of job: JobID) -> [Int32] {
-        let cgroups = open.withLock { $0.filter { $0.key.job == job }.map(\.value.cgroup) }
-        return cgroups.flatMap { (try? $0.processes()) ?? [] }
+        let groups = open.withLock { $0.filter { $0.key.job == job }.map(\.value.group) }
+        return groups.flatMap { (try? $0.processes()) ?? [] }
     }
 
     /// Starts a program in a job's container; nil when it has none here.
@@ -381,21 +402,22 @@ package final class SystemContainerHost: ContainerHost, LogSource {
 
     package func sample(_ key: ContainerKey) -> CgroupSample? {
         guard let container = open.withLock({ $0[key] }) else { return nil }
-        guard var sample = try? container.sampler.sample() else { return nil }
+        if container.group is ProcessTree { shareProcessors() }
+        guard var sample = try? container.read() else { return nil }
         sample.cpuTime = max(.zero, sample.cpuTime - container.restoreTime)
         return sample
     }
 
     package func setAllocation(_ allocation: VCPUCount, of key: ContainerKey) throws {
-        try open.withLock { $0[key] }?.cgroup.setCPUWeight(allocation)
+        try open.withLock { $0[key] }?.group.setCPUWeight(allocation)
     }
 
     package func setCPULimit(_ limit: VCPUCount?, of key: ContainerKey) throws {
-        try open.withLock { $0[key] }?.cgroup.setCPUQuota(limit)
+        try open.withLock { $0[key] }?.group.setCPULimit(limit)
     }
 
     package func setMemoryLimit(_ limit: ByteCount?, of key: ContainerKey) throws {
-        do { try open.withLock { $0[key] }?.cgroup.setMemoryLimit(limit) } catch let error as SystemError
+        do { try open.withLock { $0[key] }?.group.setMemoryLimit(limit) } catch let error as SystemError
             where !error.isAbsent
         {
             let inUse = limit.map { "more than \($0) is in use and cannot be given back" }

@@ -1,0 +1,126 @@
+internal import CLinux
+internal import CPOSIX
+internal import Synchronization
+
+/// Stands in for the cgroup of a container that has none: it measures, limits and freezes the shim's descendants.
+///
+/// It is the only one who stops and continues them, on a thread of its own, so limits and the lease hold while no agent
+/// runs. The agent's wishes and the readings are in the file `control` (`godwit_control_slot` in CLinux.h).
+final class Governor: Sendable {
+    private let file: Int32
+    /// The named pipe that makes the thread read `control` at once.
+    private let bell: Int32
+    /// Negative where the kernel refuses perf_event_open(2); then only /proc counts.
+    private let counter: Int32
+    private let isEnding = Atomic(false)
+    private let thread = Atomic<UInt>(0)
+
+    /// Nil when the container has a cgroup.
+    init?() {
+        let file = unsafe godwit_open("control", O_RDWR | O_CLOEXEC, 0)
+        guard file >= 0 else { return nil }
+        counter = godwit_task_clock()
+        _ = unsafe mkfifo("control.bell", 0o600)
+        (self.file, bell) = (file, unsafe godwit_open("control.bell", O_RDWR | O_NONBLOCK | O_CLOEXEC, 0))
+    }
+
+    subscript(slot: godwit_control_slot) -> Int64 {
+        get { godwit_control_read(file, slot) }
+        set { _ = godwit_control_write(file, slot, newValue) }
+    }
+
+    /// Begins when the container runs, so that the runtime's CPU time is not the job's.
+    func start() {
+        thread.store(startThread { [self] in run() }, ordering: .relaxed)
+    }
+
+    /// Takes the last reading.
+    func finish() {
+        isEnding.store(true, ordering: .releasing)
+        writeAll([1], to: bell)
+        pthread_join(thread.load(ordering: .relaxed), nil)
+    }
+
+    /// Freezes the container for the lease; the agent thaws it.
+    func freeze() {
+        guard self[GODWIT_FREEZE] == 0 else { return }
+        self[GODWIT_FREEZE] = bootNanoseconds()
+        writeAll([1], to: bell)
+    }
+
+    // MARK: The thread
+
+    /// Microseconds between two readings: of a container that is limited, and of any other.
+    private static let (slice, period): (Int64, Int64) = (20_000, 250_000)
+
+    private func run() {
+        let (firstCount, firstTime) = (countedTime, ProcessTable.reapedTime)
+        var (used, budget, last, lastDemand): (Int64, Int64, Int64, Int64) = (0, 0, microseconds, 0)
+        var isStopped = false
+        while true {
+            let (isLast, began) = (isEnding.load(ordering: .acquiring), microseconds)
+            let table = ProcessTable()
+            // /proc misses children that nobody waits for, and the counter what has run a setuid program.
+            let total = max(used, countedTime - firstCount, table.cpuTime + ProcessTable.reapedTime - firstTime)
+            self[GODWIT_CPU_TIME] = total * 1000
+            if isLast { return }
+            watchMemory(table)
+            let (freeze, limit, now) = (self[GODWIT_FREEZE], cpuLimit, microseconds)
+            if !isStopped, now - lastDemand >= Self.period {
+                self[GODWIT_DEMAND] = (3 * self[GODWIT_DEMAND] + 1000 * table.runnableThreads) / 4
+                lastDemand = now
+            }
+            // Time that was not used is kept for one period, as a quota of the kernel's would.
+            budget = min(budget + (now - last) * limit / 1000 - (total - used), 100 * limit)
+            if limit == 0 { budget = 0 }
+            (used, last) = (total, now)
+            var pause = limit == 0 ? Self.period : max(Self.slice, 10 * (now - began))
+            if freeze != 0 {
+                // Once they have stopped they are left alone: CRIU runs its own code in them.
+                if self[GODWIT_FROZEN] != freeze {
+                    if table.stop() { self[GODWIT_FROZEN] = freeze } else { pause = 2000 }
+                }
+                isStopped = true
+            } else if budget < 0 {
+                _ = table.stop()
+                (isStopped, pause) = (true, min(Self.period, -budget * 1000 / limit))
+            } else if isStopped {
+                table.signal(SIGCONT)
+                isStopped = false
+            }
+            var wait = pollfd(fd: bell, events: Int16(POLLIN), revents: 0)
+            if unsafe poll(&wait, 1, Int32(pause / 1000 + 1)) > 0 { _ = readPipe(bell) }
+        }
+    }
+
+    private func watchMemory(_ table: ProcessTable) {
+        var memory = table.memory
+        let limit = self[GODWIT_MEMORY_LIMIT]
+        if limit > 0, memory > limit {
+            // Pages that processes share after a fork were counted for each.
+            memory = table.proportionalMemory
+            if memory > limit {
+                self[GODWIT_MEMORY_KILLS] = 1
+                table.signal(SIGKILL)
+            }
+        }
+        self[GODWIT_MEMORY] = memory
+        self[GODWIT_MEMORY_PEAK] = max(memory, self[GODWIT_MEMORY_PEAK])
+        self[GODWIT_THREADS] = table.threadCount
+    }
+
+    /// In thousandths of a vCPU; 0 is none.
+    private var cpuLimit: Int64 {
+        let (quota, share) = (self[GODWIT_CPU_QUOTA], self[GODWIT_CPU_SHARE])
+        return quota > 0 && share > 0 ? min(quota, share) : max(quota, share)
+    }
+
+    /// Microseconds of all descendants, ended ones too.
+    private var countedTime: Int64 {
+        var count: Int64 = 0
+        guard counter >= 0, unsafe read(counter, &count, 8) == 8 else { return 0 }
+        return (count - nanoseconds(CLOCK_PROCESS_CPUTIME_ID)) / 1000
+    }
+
+    private var microseconds: Int64 { nanoseconds(CLOCK_MONOTONIC) / 1000 }
+}

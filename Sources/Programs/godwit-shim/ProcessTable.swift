@@ -1,0 +1,96 @@
+internal import CLinux
+internal import CPOSIX
+
+/// The shim's descendants at one moment, parents before their children (proc(5)).
+struct ProcessTable {
+    private struct Entry {
+        let pid: pid_t
+        let threads: [pid_t]
+    }
+
+    private var entries: [Entry] = []
+    /// Microseconds, with those of the children that they have waited for.
+    private(set) var cpuTime: Int64 = 0
+
+    init() {
+        var waiting = children(of: getpid(), threads: [getpid()])
+        while let pid = waiting.popLast() {
+            guard let status = Self.status("/proc/\(pid)/stat") else { continue }
+            let threads = Self.number(status[17]) == 1 ? [pid] : numberedEntries(in: "/proc/\(pid)/task")
+            entries.append(Entry(pid: pid, threads: threads))
+            cpuTime += Self.microseconds(status[11...14])
+            waiting += children(of: pid, threads: threads)
+        }
+    }
+
+    /// Microseconds of the children that the shim has waited for.
+    static var reapedTime: Int64 { status("/proc/self/stat").map { microseconds($0[13...14]) } ?? 0 }
+
+    var threadCount: Int64 { Int64(entries.reduce(0) { $0 + $1.threads.count }) }
+
+    /// Threads that run or wait for a CPU.
+    var runnableThreads: Int64 { Int64(entries.reduce(0) { $0 + states(of: $1).count { $0 == UInt8(ascii: "R") } }) }
+
+    /// Resident bytes that are no file's, and so cannot be given back.
+    var memory: Int64 { kibibytes(in: "status", ["RssAnon:", "RssShmem:"]) }
+
+    /// The same with each page counted once; slow.
+    var proportionalMemory: Int64 { kibibytes(in: "smaps_rollup", ["Pss_Anon:", "Pss_Shmem:"]) }
+
+    func signal(_ number: Int32) { for entry in entries.reversed() { kill(entry.pid, number) } }
+
+    /// Stops those that run; true when none did.
+    func stop() -> Bool {
+        let running = entries.filter { states(of: $0).contains { !"TtZX".utf8.contains($0) } }
+        // A parent of vfork(2) waits in the kernel for its stopped child, and would never count as stopped.
+        let waiting = running.filter { states(of: $0).allSatisfy { "TtZXD".utf8.contains($0) } }
+        for entry in running { kill(entry.pid, SIGSTOP) }
+        return running.count == waiting.count
+    }
+
+    private func states(of entry: Entry) -> [UInt8] {
+        entry.threads.compactMap { Self.status("/proc/\(entry.pid)/task/\($0)/stat")?[0].first }
+    }
+
+    private func kibibytes(in file: String, _ keys: [String]) -> Int64 {
+        var total: Int64 = 0
+        for entry in entries {
+            for line in (readFile("/proc/\(entry.pid)/\(file)", limit: 8192) ?? []).split(separator: 10)
+            where keys.contains(where: { line.starts(with: $0.utf8) }) {
+                total += Self.number(line.filter { (48...57).contains($0) }[...]) << 10
+            }
+        }
+        return total
+    }
+
+    private static func status(_ path: String) -> [ArraySlice<UInt8>]? {
+        statusFields(path).flatMap { $0.count > 17 ? $0 : nil }
+    }
+
+    private static func microseconds(_ ticks: ArraySlice<ArraySlice<UInt8>>) -> Int64 {
+        // USER_HZ is 100 on every architecture.
+        ticks.reduce(0) { $0 + number($1) } * 10_000
+    }
+
+    private static func number(_ digits: ArraySlice<UInt8>) -> Int64 {
+        Int64(String(decoding: digits, as: UTF8.self)) ?? 0
+    }
+}
+
+/// The processes that these threads of a process have started or taken over.
+func children(of pid: pid_t, threads: [pid_t]) -> [pid_t] {
+    threads.flatMap { thread in
+        (readFile("/proc/\(pid)/task/\(thread)/children", limit: 1 << 20) ?? []).split(separator: UInt8(ascii: " "))
+            .compactMap { pid_t(String(decoding: $0, as: UTF8.self)) }
+    }
+}
+
+private func numberedEntries(in path: String) -> [pid_t] {
+    guard let folder = unsafe opendir(path) else { return [] }
+    defer { unsafe closedir(folder) }
+    var numbers: [pid_t] = []
+    while let entry = unsafe readdir(folder) {
+        if case let number = unsafe godwit_entry_number(entry), number > 0 { numbers.append(number) }
+    }
+    return numbers
+}

@@ -1,0 +1,147 @@
+import AgentConfiguration
+import JobModel
+import Containers
+import Jobs
+import LinuxSystem
+
+// What the agent can do on this machine as root, and as an ordinary user.
+extension AgentProgram {
+    /// The configuration file of commands that name none.
+    package static var defaultConfigurationPath: String {
+        let (system, own) = ("/etc/godwit/agent.yaml", UserFolders.configuration + "/agent.yaml")
+        return Privileges.current.isRoot || !FileSystem.exists(own) && FileSystem.exists(system) ? system : own
+    }
+
+    /// Has an ordinary user's agent enter the namespace of its containers; the process must still have one thread.
+    ///
+    /// The command reports what is wrong with the configuration.
+    package static func enterNamespace(configurationPath: String?, settings: [String]) {
+        guard !Privileges.current.isRoot,
+            let configuration = try? readConfiguration(path: configurationPath, role: .worker, settings: settings),
+            [.auto, .runc].contains(configuration.programs.runtime), (try? UserFolders.prepare(configuration)) != nil
+        else { return }
+        let containers = SystemContainerHost.containersConfiguration(configuration)
+        try? FileSystem.createFolder(configuration.folders.state, mode: 0o700)
+        Privileges.enterNamespace(of: containers.shims, trial: configuration.folders.state)
+    }
+
+    /// What runs containers, and the state of each ``NodeFeature``.
+    struct Features {
+        var engine = ContainersConfiguration.Engine.runc
+        var reports: [CapabilityReport] = []
+
+        mutating func add(_ feature: NodeFeature, _ problem: String?, has detail: String, remedy: String) {
+            let name = feature.reportName
+            reports.append(
+                problem.map { .absent(name, $0, cost: feature.cost, remedy: remedy) } ?? .present(name, detail)
+            )
+        }
+    }
+
+    /// Tries what the agent may do; for an ordinary user it takes the rows that concern only root out of `result`.
+    static func features(_ configuration: AgentConfiguration, _ result: inout NodeProbe.Result) async -> Features {
+        var features = Features()
+        var noNamespace = result.capabilities.first { $0.name == UserNamespace.capabilityName && !$0.isPresent }?.detail
+        if !Privileges.current.isRoot {
+            features = await rootlessFeatures(configuration, hasRunc: result.facts.runc != nil)
+            noNamespace = features.engine == .runc ? nil : "containers do not run in a user namespace"
+            let kept = ["kernel", "umoci", "skopeo", "tar", "criu", "tmpfs", "stateSpace", "clock", "openFiles"]
+            result.capabilities.removeAll { !kept.contains($0.name) }
+        }
+        let problem =
+            !configuration.limits.portableJobs
+            ? "limits.portableJobs is false"
+            : noNamespace
+                ?? (PortableContainer.folder(of: result.facts.criu) == nil ? "no working CRIU of Godwit's" : nil)
+        features.add(
+            .portableCheckpoints,
+            problem,
+            has: "CRIU runs inside the container",
+            remedy: "They need user namespaces, the CRIU of Godwit's package or archive, and limits.portableJobs."
+        )
+        return features
+    }
+
+    private static func rootlessFeatures(_ configuration: AgentConfiguration, hasRunc: Bool) async -> Features {
+        let (privileges, programs) = (Privileges.current, configuration.programs)
+        var features = Features()
+        var problem: String?
+        if privileges.namespace == nil {
+            problem = privileges.namespaceProblem ?? "programs.runtime is \(programs.runtime.rawValue)"
+        } else {
+            problem = hasRunc ? await attempt(["--pid", "--fork", "--mount-proc"]) : "runc was not found"
+        }
+        if let found = problem {
+            features.engine = .none
+            if privileges.namespace == nil, [.auto, .apptainer].contains(programs.runtime) {
+                features.engine = ProcessRunner.find(programs.apptainer).map { .apptainer($0) } ?? .none
+                problem = features.engine == .none ? found + ", and \(programs.apptainer) was not found" : nil
+            }
+        }
+        let isRunc = features.engine == .runc
+        features.add(
+            .containers,
+            problem,
+            has: isRunc ? "runc in a user namespace of user \(privileges.user)" : "Apptainer",
+            remedy: "They need runc, user namespaces and Linux 5.11, or else the site's Apptainer (programs.apptainer)."
+        )
+        features.reports[0].isRequired = programs.runtime != .none
+        let slice = isRunc ? CgroupSlice.ofUser(named: configuration.cgroup.parent) : nil
+        features.add(
+            .cgroups,
+            slice == nil ? "no cgroup v2 with cpu, memory and pids is delegated to this process" : nil,
+            has: slice?.path ?? "",
+            remedy: "Start the agent with `systemd-run --user`, where systemd delegates these controllers."
+        )
+        features.add(
+            .userIDs,
+            isRunc && privileges.hasAllIDs ? nil : "only one user ID can be mapped",
+            has: "65536 subordinate IDs",
+            remedy: "Ask for 65536 IDs in /etc/subuid and /etc/subgid, and for newuidmap and newgidmap."
+        )
+        features.add(
+            .isolation,
+            isRunc ? await attempt(["--net"]) : "containers do not run in a user namespace",
+            has: "network namespaces",
+            remedy: "Ask for user.max_user_namespaces and user.max_net_namespaces above 0."
+        )
+        features.add(
+            .checkpoints,
+            "the agent is not root",
+            has: "",
+            remedy: "Set `checkpoint.portable: true` in jobs that can do without a seccomp filter."
+        )
+        return features
+    }
+
+    /// Why a process cannot get these namespaces; nil when it can.
+    private static func attempt(_ options: [String]) async -> String? {
+        let command = ProgramCommand.tool("unshare", options + [BundledPrograms.shell, "-c", ":"])
+        do {
+            let result = try await ProcessRunner.run(command, timeout: .seconds(45))
+            return result.isSuccess ? nil : result.complaint
+        } catch { return "\(error)" }
+    }
+
+    /// Whether the state folder is on the machine's own disk.
+    static func stateFileSystem(_ folder: String) -> CapabilityReport {
+        guard let type = FileSystem.networkType(at: folder) else { return .present("localState", folder) }
+        return .absent(
+            "localState",
+            "\(folder) is on \(type)",
+            cost: "The agent's database can be corrupted there, and an agent without root refuses to start.",
+            remedy: "Set folders.state to a folder on this machine's own disk.",
+            isRequired: !Privileges.current.isRoot
+        )
+    }
+}
+
+extension NodeFeature {
+    /// Its name in `godwitd doctor`.
+    var reportName: String { "feature." + rawValue }
+
+    /// Those that a probe has not found.
+    static func missing(in reports: [CapabilityReport]) -> Set<NodeFeature> {
+        Set(allCases.filter { feature in reports.contains { $0.name == feature.reportName && !$0.isPresent } })
+    }
+}

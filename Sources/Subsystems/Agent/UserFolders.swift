@@ -1,0 +1,56 @@
+import AgentConfiguration
+import ClusterModel
+import Glibc
+import LinuxSystem
+
+/// Where the agent of an ordinary user keeps its files (XDG Base Directory Specification).
+enum UserFolders {
+    /// Holds the configuration and the node's key.
+    static var configuration: String { base("XDG_CONFIG_HOME", ".config") + "/godwitd" }
+
+    /// On the machine's own disk, for a user whose home is on a network file system.
+    static var local: String { "/var/tmp/godwit-\(Privileges.current.user)" }
+
+    private static func base(_ variable: String, _ standard: String) -> String {
+        let values = [variable, "HOME"].map {
+            ProcessRunner.environmentVariable($0).flatMap { $0.hasPrefix("/") ? $0 : nil }
+        }
+        return values[0] ?? values[1].map { "\($0)/\(standard)" } ?? "\(local)/\(standard)"
+    }
+
+    /// Replaces root's default places by the user's, but for those that the user may write.
+    static func apply(to configuration: inout AgentConfiguration) {
+        let privileges = Privileges.current
+        guard !privileges.isRoot else { return }
+        let home = base("XDG_STATE_HOME", ".local/state") + "/godwit"
+        let state = FileSystem.networkType(at: home) == nil ? home : local
+        let places: [(WritableKeyPath<AgentConfiguration, String>, String)] = [
+            (\.identity.bundle, Self.configuration + "/node.pem"),
+            (\.machines.providers, Self.configuration + "/providers"),
+            (\.folders.state, state + "/state"),
+            // Not XDG_RUNTIME_DIR, which is deleted at the logout while containers still run.
+            (\.folders.runtime, state + "/run"),
+            (\.checkpoints.tmpfs, "/dev/shm/godwit-\(privileges.user)"),
+        ]
+        let standard = AgentConfiguration(role: .worker)
+        for (key, place) in places where configuration[keyPath: key] == standard[keyPath: key] {
+            if unsafe access(standard[keyPath: key], W_OK) != 0 { configuration[keyPath: key] = place }
+        }
+    }
+
+    /// Makes the folder in /var/tmp if the configuration uses it, and refuses a database on a network file system.
+    static func prepare(_ configuration: AgentConfiguration) throws(AgentProgram.Failure) {
+        guard !Privileges.current.isRoot else { return }
+        let folders = configuration.folders
+        if let type = FileSystem.networkType(at: folders.state) {
+            throw AgentProgram.Failure(
+                "\(folders.state) is on \(type), where the agent's database would be corrupted; set folders.state to "
+                    + "a folder on this machine's own disk, such as \(local)/state",
+                exitCode: 78
+            )
+        }
+        guard [folders.state, folders.runtime].contains(where: { $0.hasPrefix(local + "/") }) else { return }
+        try? FileSystem.createFolder(local, mode: 0o700)
+        try PrivateFolder.require(local, setting: "folders.state", because: "the agent's state lies in it")
+    }
+}

@@ -1,0 +1,33 @@
+import QoS
+
+/// Divides a node's CPUs among containers without cgroups, as the kernel would by their weights.
+enum ProcessorShares {
+    /// What one container is held to; nil is no restriction.
+    struct Share: Equatable {
+        var limit: Double?
+        /// Positions among the node's CPUs.
+        var processors: Range<Int>?
+    }
+
+    /// Restricts only those that want more than their share.
+    ///
+    /// Stopping alone would not do: while a job with many threads runs, it crowds out the others on every CPU.
+    static func plan(_ claims: [(weight: Double, demand: Double)], processors: Int) -> [Share] {
+        let demands = claims.map { min($0.demand, Double(processors)) }
+        var plan = claims.map { _ in Share() }
+        guard demands.reduce(0, +) > Double(processors) + tolerance else { return plan }
+        let shares = FluidSchedule.share(Double(processors), weights: claims.map(\.weight), limits: demands)
+        var start = 0.0
+        for index in claims.indices where demands[index] > shares[index] + tolerance {
+            let end = start + shares[index]
+            let first = min(processors - 1, Int(start + tolerance))
+            let last = min(processors, max(first + 1, Int((end - tolerance).rounded(.up))))
+            plan[index] = Share(limit: shares[index], processors: first..<last)
+            start = end
+        }
+        return plan
+    }
+
+    /// In vCPUs; demand is an average of samples, and never exact.
+    private static let tolerance = 0.05
+}

@@ -1,0 +1,24 @@
+import Containers
+import JobModel
+import LinuxSystem
+import Synchronization
+
+extension SystemContainerHost {
+    /// Turns the weights of containers without a cgroup into limits, at most twice a second.
+    func shareProcessors() {
+        let now = MonotonicClock.nanoseconds()
+        let isDue = lastSharing.withLock { last in
+            guard now - last >= 500_000_000 else { return false }
+            last = now
+            return true
+        }
+        guard isDue else { return }
+        let trees = openContainers.sorted().compactMap { key in
+            (try? runtime.group(of: id(key)) as? ProcessTree).flatMap { tree in (try? tree.claim()).map { (tree, $0) } }
+        }
+        for (tree, share) in zip(trees, ProcessorShares.plan(trees.map(\.1), processors: Machine.processorCount)) {
+            // It may have been removed in this moment.
+            try? tree.0.confine(to: share.limit.map { VCPUCount($0) }, on: share.processors)
+        }
+    }
+}

@@ -1,0 +1,32 @@
+internal import AccessRules
+internal import JobModel
+package import LinuxSystem
+
+/// How a container with `checkpoint.portable` is laid out, the same with and without root.
+///
+/// CRIU runs inside it and dumps the processes below a second init; namespaces and mounts are no part of the dump. A
+/// restore starts a new container from the job's own specification, so images that somebody has forged can do only what
+/// the job could.
+package enum PortableContainer {
+    /// Where the container has CRIU and its libraries.
+    static let criuFolder = "/.godwit-criu"
+    /// The number of the second init in the container; godwit-init has it too.
+    static let rootProcess = 100
+
+    /// The folder with a CRIU that needs nothing of an image; nil for one of the system's.
+    package static func folder(of criu: CRIUFacts?) -> String? {
+        guard let criu, criu.works else { return nil }
+        let home = FileSystem.parent(of: FileSystem.parent(of: criu.tool.path))
+        return ["\(home)/lib", "\(home)/current/lib"].first {
+            FileSystem.isExecutable($0 + "/ld.so") && FileSystem.isExecutable($0 + "/criu")
+        }
+    }
+
+    /// The user of the node that is root in it: the one that the job would otherwise run as, but never the real root.
+    static func hostUser(of request: StartRequest, account: Account?) -> UInt32 {
+        guard Privileges.current.isRoot else { return 0 }
+        let named = request.isolation == nil ? request.user.flatMap { UInt32($0.prefix { $0 != ":" }) } : nil
+        return (account?.uid ?? named).flatMap { (1..<UserNamespace.firstID).contains($0) ? $0 : nil }
+            ?? UserNamespace.firstID
+    }
+}

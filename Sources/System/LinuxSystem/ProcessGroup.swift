@@ -1,0 +1,115 @@
+package import ClusterModel
+internal import Glibc
+package import ResourceSamples
+
+/// The processes of one container, which are measured, limited, frozen and killed together.
+///
+/// A ``Cgroup`` has the kernel do that. An agent that may not make cgroups has the container's shim do it.
+package protocol ProcessGroup: Sendable {
+    /// That of its cgroup; empty without one.
+    var path: String { get }
+    /// Its processes, sorted; empty when it is gone.
+    func processes() throws -> [Int32]
+    /// Opens what tells its use of CPU and memory.
+    func makeReader() throws -> @Sendable () throws -> CgroupSample
+
+    /// Sets its share of CPU time under contention.
+    func setCPUWeight(_ allocation: VCPUCount) throws(SystemError)
+    /// Sets or lifts the most CPU that it may use.
+    func setCPULimit(_ limit: VCPUCount?) throws(SystemError)
+    /// That limit; nil without one.
+    func cpuQuota() throws -> VCPUCount?
+    /// Sets or lifts its memory limit; fails with EBUSY when more is in use.
+    func setMemoryLimit(_ limit: ByteCount?) throws
+
+    /// Stops all its processes, and waits for nothing.
+    func beginFreeze() throws(SystemError)
+    /// Whether all its processes have stopped.
+    func isFrozen() throws -> Bool
+    /// Lets them run again.
+    func thaw() throws
+    /// Sends SIGKILL to all of them.
+    func killAll() throws
+}
+
+extension Cgroup: ProcessGroup {
+    package func makeReader() throws -> @Sendable () throws -> CgroupSample {
+        let sampler = try makeSampler()
+        return { try sampler.sample() }
+    }
+
+    package func setCPULimit(_ limit: VCPUCount?) throws(SystemError) { try setCPUQuota(limit) }
+}
+
+extension ProcessGroup {
+    /// Stops all its processes where they are and waits until the kernel says so; about 3 ms.
+    ///
+    /// Polls in steps of 50 µs at first, where CRIU polls in steps of 100 ms. A process in an uninterruptible wait
+    /// delays it; when `timeout` is over, or the task is cancelled, everything runs again and it fails.
+    @concurrent
+    package func freeze(timeout: Duration = .seconds(5)) async throws {
+        let start = MonotonicClock.nanoseconds()
+        try beginFreeze()
+        do {
+            var rounds = 0
+            while try !isFrozen() {
+                let passed = Duration.nanoseconds(MonotonicClock.nanoseconds() - start)
+                guard passed < timeout else {
+                    throw SystemError(
+                        "freeze",
+                        path,
+                        code: ETIMEDOUT,
+                        remedy:
+                            "A process did not stop within \(timeout.text): it probably waits for storage or a network file system."
+                    )
+                }
+                rounds += 1
+                if passed < .milliseconds(20) {
+                    MonotonicClock.sleepThread(for: .microseconds(50))
+                } else {
+                    try await Task.sleep(for: .milliseconds(1))
+                }
+                // A v1 group in which processes fork can stay FREEZING: a second request takes the new ones in
+                // (cgroup-v1/freezer).
+                if rounds.isMultiple(of: 64) { try beginFreeze() }
+            }
+        } catch {
+            try? thaw()
+            throw error
+        }
+    }
+
+    /// Kills all its processes, and those that they start meanwhile, until none is left.
+    ///
+    /// - Parameter timeout: a process in an uninterruptible wait cannot be killed, so this has a limit.
+    /// - Throws: ``SystemError`` with ETIMEDOUT, naming one that is left.
+    @concurrent
+    package func kill(timeout: Duration = .seconds(10)) async throws {
+        let start = MonotonicClock.nanoseconds()
+        var wait = Duration.microseconds(200)
+        var left: Set<ProcessIdentity> = []
+        while true {
+            // A process leaves its cgroup a moment before it has ended.
+            left.formUnion(try processes().compactMap { ProcessIdentity(of: $0) })
+            left = left.filter(\.isAlive)
+            guard let first = left.first else { return }
+            try killAll()
+            guard .nanoseconds(MonotonicClock.nanoseconds() - start) < timeout else {
+                throw SystemError(
+                    "kill all processes of",
+                    path,
+                    code: ETIMEDOUT,
+                    remedy: "\(left.count) did not end within \(timeout.text), \(first) among them: "
+                        + "look at /proc/\(first.pid)/stack; a hanging file system is the usual cause."
+                )
+            }
+            try await Task.sleep(for: wait)
+            wait = min(wait * 2, .milliseconds(20))
+        }
+    }
+
+    /// Sends a signal to each of its processes.
+    package func signalAll(_ signal: Int32) throws {
+        for pid in try processes() { try? ProcessControl.signal(signal, to: pid) }
+    }
+}
