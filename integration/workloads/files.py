@@ -14,6 +14,7 @@ import sys
 import time
 
 folder = pathlib.Path(sys.argv[1])
+host = sys.argv[2] if len(sys.argv) > 2 else "127.0.0.1"
 LOGIN = "Basic " + base64.b64encode(b"ada:S3CR3T").decode()
 broken: set[str] = set()
 
@@ -95,7 +96,7 @@ class Handler(http.server.BaseHTTPRequestHandler):
         pass
 
 
-server = http.server.ThreadingHTTPServer(("127.0.0.1", 0), Handler)
-(folder / "address.new").write_text(f"127.0.0.1:{server.server_port}\n")
+server = http.server.ThreadingHTTPServer((host, 0), Handler)
+(folder / "address.new").write_text(f"{host}:{server.server_port}\n")
 (folder / "address.new").rename(folder / "address")
 server.serve_forever()
