@@ -73,6 +73,18 @@ struct MirroredJobTests {
         #expect(bench.state.openUsage(at: Bench.at(7202)).map(\.amounts.cpuHours) == [0])
     }
 
+    @Test func coreHoursCountAgainstTheBudgetOfThePilotsAtItsSite() {
+        var bench = running()
+        var pilots = ClassSettings(name: "hpc", site: SiteID(rawValue: "north"))
+        (pilots.vcpus, pilots.price, pilots.dayBudget, pilots.timeLimit) = (4, 4, 100, .seconds(3600))
+        (pilots.memory, pilots.maximum, pilots.provider, pilots.via) = (.gibibytes(1), 1, "slurm", [Bench.node])
+        bench.apply(
+            .machine(.setClass(pilots, cluster: ClusterID(rawValue: "c"), draw: "1", by: Bench.user, time: Bench.at(3)))
+        )
+        report("pending", cpus: 0, at: 3602, on: &bench)
+        #expect(bench.state.machines.histories["hpc"]?.spendings.map(\.amount) == [8, 8])
+    }
+
     @Test func whatNeedsAContainerIsRefused() {
         var bench = running()
         let (job, time) = (Bench.id(1), Bench.at(5))

@@ -1,6 +1,7 @@
 """Mirrored jobs against a real Slurm: what users do with them."""
 
 import json
+import re
 import shutil
 import subprocess
 import sys
@@ -16,7 +17,7 @@ site: Site
 
 def prepare(world: World) -> None:
     """Starts Slurm, the node at home, and ada's agent on the login node."""
-    global site  # noqa: PLW0603
+    global site
     site = Site(world)
 
 
@@ -115,9 +116,10 @@ def array(world: World) -> None:
 def workflow(world: World) -> None:
     """A file goes from a container at home through a mirrored job and back, by way of a stand-in for S3."""
     root, store = world.folder / "image", world.folder / "store"
-    for folder in (root / "bin", store):
+    for folder in (root, store):
         folder.mkdir(parents=True)
-    shutil.copy("/bin/busybox", root / "bin")
+    libraries = re.findall(r"/\S+", world.home.run("ldd", "/bin/sh", root=True))
+    subprocess.run(["cp", "--dereference", "--parents", "/bin/sh", *libraries, root], check=True)
     subprocess.run(["tar", "-cf", root.with_suffix(".tar"), "-C", root, "."], check=True)
     server = world.home.start("store", sys.executable, REPOSITORY / "integration/workloads/files.py", store, HOME, root=True)
     world.cleanups.append(server.kill)
@@ -133,9 +135,9 @@ def workflow(world: World) -> None:
 
     at_home = {"image": {"rootfsArchive": f"{root}.tar"}, "constraints": {"node": "home"}}
     steps = [
-        step("first", "", command=["/bin/busybox", "echo", "home"], **at_home),
+        step("first", "", command=["/bin/sh", "-c", "echo home"], **at_home),
         step("second", "first", batchScript='#!/bin/sh\necho "$(cat in), $SLURM_CLUSTER_NAME"\n'),
-        step("third", "second", command=["/bin/busybox", "sed", "s/$/, home/", "/in"], **at_home),
+        step("third", "second", command=["/bin/sh", "-c", 'read -r line </in; echo "$line, home"'], **at_home),
     ]
     world.godwit("job", "submit", "-", text=json.dumps({"workflow": "trip", "jobs": steps}))
     site.await_state("trip", "completed", 120)

@@ -9,7 +9,7 @@ site: Site
 
 def prepare(world: World) -> None:
     """Starts a Slurm that forgets jobs after ten seconds, and agents with a short lease."""
-    global site  # noqa: PLW0603
+    global site
     site = Site(world, "cluster.partitionTimeout=10s", slurm="MinJobAge=10")
 
 

@@ -1,5 +1,6 @@
-"""A web server that breaks off, a registry with a login, and a store of objects: files.py FOLDER writes its `address` there.
+"""A web server that breaks off, a registry with a login, and a store of objects: files.py FOLDER [HOST].
 
+It writes its `address` into the folder.
 It serves `served/` and the OCI layout `layout/`, keeps objects in `objects/`, and notes `requests`. The registry is
 down while the file `registry-down` exists, and objects are held back while `storage-slow` does. The bucket `bucket` is
 in the region `north` and demands checksums; the bucket `full` begins uploads but takes no object.

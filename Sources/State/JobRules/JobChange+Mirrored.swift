@@ -37,6 +37,8 @@ package struct MirrorStatus: Sendable, Codable, Equatable {
 extension Reason.Code {
     /// A batch system has the job.
     package static let mirrored = Self(rawValue: "mirrored")
+    /// The budget that a mirrored job counts against has nothing left.
+    package static let budgetSpent = Self(rawValue: "budgetSpent")
 }
 
 extension JobRecord {

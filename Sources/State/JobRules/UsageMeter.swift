@@ -67,7 +67,7 @@ extension JobChange {
         var usage: UsageRecord?
         if let old, let meter = old.openMeter {
             let isResized = record.demand != old.demand || record.mirror?.cpus != old.mirror?.cpus
-            let isCut = usesVersion10Rules && (isResized || time.day > meter.since.day)
+            let isCut = usesVersion10Rules && (isResized || old.mirror == nil && time.day > meter.since.day)
             guard !goesOn || isCut else { return nil }
             usage = old.usage(from: meter, to: now, nodes: nodes, machines: machines)
         }

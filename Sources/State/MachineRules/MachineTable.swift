@@ -156,6 +156,23 @@ package struct MachineTable: Sendable, Codable, Equatable {
         throw Refusal(.conflict, "Node \(taken) has the name of a machine of this class. Give the class another name.")
     }
 
+    /// Adds core hours that were used outside of a class's machines to what it has spent today and this month.
+    package mutating func charge(coreHours: Double, to settings: ClassSettings, at time: Timestamp) {
+        let amount = coreHours * settings.price / max(1, settings.vcpus.rawValue.rounded(.up))
+        let ends = [Double(time.day + 1) * 86400, time.calendarMonth.upperBound.seconds]
+        var history = histories[settings.name] ?? ClassHistory()
+        history.spendings = ends.enumerated().map { index, end in
+            let open = history.spendings.dropFirst(index).first.flatMap { time.seconds < $0.end ? $0 : nil }
+            return .init(
+                amount: (open?.amount ?? 0) + amount,
+                end: open?.end ?? end,
+                hasWarned: open?.hasWarned ?? false
+            )
+        }
+        histories[settings.name] = history
+        revision += 1
+    }
+
     /// Removes a class that has no machine any more.
     package mutating func remove(_ name: String) throws(Refusal) {
         try release(known(name)) { _ in true }

@@ -23,6 +23,7 @@ extension NodeController {
             else { continue }
             let record = state.job(job) ?? state.unborn(job)
             guard let specification = record?.specification ?? submitted[job], record?.state ?? .queued == .queued,
+                !specification.isMirrored,
                 claimRoom(
                     for: job,
                     specification,
@@ -90,6 +91,13 @@ extension NodeController {
     /// Why a queued job does not begin now; nil when it does.
     func obstacle(toBeginning record: JobRecord, _ state: ClusterState) -> (reason: Reason, message: String)? {
         if let obstacle = roomObstacle(record.specification, memoryLimit: record.memoryLimit) { return obstacle }
+        if record.specification.isMirrored, let settings = state.budgetedClass(ofMirrorNode: node),
+            let spent = state.spendings(at: now())[settings.name],
+            spent.day >= settings.dayBudget ?? .infinity || spent.month >= settings.monthBudget ?? .infinity
+        {
+            let message = "Waits: the budget of class \(settings.name) is spent. Raise it with `godwit scale set`."
+            return (Reason(.budgetSpent, node: node, names: ["class": settings.name]), message)
+        }
         // Who has which address is known where the job begins; asked here for the words.
         return state.addressObstacle(to: record, on: settings.network ?? state.network.offer(of: node)).map {
             (Reason(.noAddress, node: node), "Waits for an address: \($0).")
@@ -116,7 +124,7 @@ extension NodeController {
     @discardableResult
     func claim(_ job: JobID, _ specification: JobSpecification, memoryLimit: ByteCount?) -> JobRunner.Claim {
         let claim = JobRunner.Claim(
-            memory: specification.isMirrored ? .zero : memoryLimit ?? .zero,
+            memory: memoryLimit ?? .zero,
             devices: Array(freeDevices(for: specification).prefix(specification.resources.gpus)),
             disk: specification.container.disk
         )
@@ -143,7 +151,7 @@ extension NodeController {
             return (Reason(.nodeJobLimit, node: node), "Waits: \(others) here, and `limits.containers` allows no more.")
         }
         let promised = claims.reduce(ByteCount.zero) { $0 + $1.memory }
-        let wanted = specification.isMirrored ? .zero : memoryLimit ?? .zero
+        let wanted = memoryLimit ?? .zero
         guard promised + wanted <= settings.memory else {
             return (
                 Reason(.insufficientMemory, node: node, numbers: ["neededBytes": Double(wanted.rawValue)]),

@@ -1,0 +1,26 @@
+package import JobModel
+
+// Mirrored jobs and pilots use up the same allocation of a site, so they share a budget.
+extension ClusterState {
+    /// The first class of pilots with a budget that has the site and the owner of a login node.
+    package func budgetedClass(ofMirrorNode name: NodeID) -> ClassSettings? {
+        guard let node = node(name) else { return nil }
+        return machines.classes.first {
+            $0.timeLimit != nil && $0.site == node.site && $0.owner == node.owner?.user
+                && ($0.dayBudget != nil || $0.monthBudget != nil)
+        }
+    }
+
+    /// Charges the core hours of an allocation whose end the command has reported.
+    mutating func chargeMirroredJob(after command: Command, _ acceptance: Acceptance) {
+        guard !acceptance.usage.isEmpty else { return }
+        switch command {
+        case .job(.exited(let id, _, _, _, let time, _)), .flow(.mirror(let id, _, _, let time)):
+            guard let job = job(id), job.specification.isMirrored, let settings = job.node.flatMap(budgetedClass)
+            else { return }
+            let hours = acceptance.usage.reduce(0) { $0 + $1.amounts.cpuHours }
+            machines.charge(coreHours: hours, to: settings, at: time)
+        default: break
+        }
+    }
+}
