@@ -1,3 +1,4 @@
+internal import CLinux
 internal import CPOSIX
 
 /// Runs a closure on a new thread that gets no signals; the first thread may wait for one (`PageFetcher`).
