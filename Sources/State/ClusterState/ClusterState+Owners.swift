@@ -28,12 +28,6 @@ extension ClusterState {
         return Refusal(.conflict, "User \(user) was revoked, and node \(node) with them. It needs a new invitation.")
     }
 
-    mutating func accept(_ command: AccessCommand) throws(Refusal) -> Acceptance {
-        var acceptance = try access.apply(command, audit: &auditLog)
-        if case .setOwnerRule = command { acceptance.changedNodes = nodes.map(\.node).filter { bind($0) } }
-        return acceptance
-    }
-
     /// The registration with the account that the owner's rule names; that of a member stays as it is.
     func admitted(_ registration: NodeRegistration) throws(Refusal) -> NodeRegistration {
         guard let user = registration.owner?.user else { return registration }

@@ -23,6 +23,7 @@ extension ClusterState {
     mutating func accept(_ command: AccessCommand) throws(Refusal) -> Acceptance {
         let wasPrivate = context.isPrivate
         var acceptance = try access.apply(command, audit: &auditLog)
+        if case .setOwnerRule = command { acceptance.changedNodes = nodes.map(\.node).filter { bind($0) } }
         guard !wasPrivate, context.isPrivate, case .setGates(_, _, let user?, let time, _) = command else {
             return acceptance
         }
