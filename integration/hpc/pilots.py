@@ -1,0 +1,88 @@
+"""Pilots come and go with the work, and a job outlives their allocations."""
+
+from expectations import eventually, expect
+from pilot_site import CLASS, PilotSite
+from world import World
+
+site: PilotSite
+
+
+def prepare(world: World) -> None:
+    """Ada's agent on the login node joins the cluster, and offers Slurm."""
+    global site
+    site = PilotSite(world)
+
+
+def burst(world: World) -> None:
+    """An array grows pilots, which end when it is done and leave nothing; their core hours are counted."""
+    site.set_class()
+    array = site.submit(0.5, 1, array=9, timeLimit="1m")
+    eventually("three pilots", lambda: len(site.slurm.jobs("all")) >= 3)
+    world.godwit("job", "wait", array, "--timeout", "100s")
+    site.await_no_pilots()
+    expect(len(site.slurm.jobs("all")) == 3, f"the batch jobs are {site.slurm.jobs('all')}")
+    expect("done" in world.godwit("job", "logs", f"{site.show(array)['name']}[0]"), "a task's log is lost")
+    pilots = site.status()["classes"][0]
+    expect(pilots["currency"] == "core-h" and pilots["spentThisMonth"] > 0, f"no core hours in {pilots}")
+    expect(pilots["timedBootSeconds"] > 0, f"no time in the queue is learned in {pilots}")
+    site.expect_nothing_left()
+
+
+def only_what_fits(world: World) -> None:
+    """A job that neither fits nor can be checkpointed starts no pilot; bob can neither use nor change ada's."""
+    site.set_class(minimum=1, idle="1h")
+    world.cleanups.append(lambda: world.godwit("scale", "set", CLASS, "--minimum", 0))
+    short = site.submit(0.1, 1, timeLimit="1m")
+    world.godwit("job", "wait", short, "--timeout", "100s")
+    long = site.submit(0.1, 1, timeLimit="10m")
+    eventually("the reason", lambda: "end before the job" in world.godwit("job", "explain", long))
+    expect(site.status()["machines"][0]["allocationEndUnixSeconds"] > 0, "the allocation's end is not shown")
+    document = {"image": {"rootfs": str(site.root)}, "command": ["/counter"], "timeLimit": "1m"}
+    foreign = world.submit(document | {"name": "foreign", "constraints": {"labels": {"godwit-class": CLASS}}}, "bob")
+    for words in (("set", CLASS, "--maximum", 9), ("stop", f"{CLASS}-1"), ("pause",), ("remove", CLASS)):
+        expect("admin" in world.godwit("scale", *words, user="bob", status=None), f"bob may `scale {words[0]}`")
+    expect("ada--pilots" in world.godwit("scale", "pause", status=None), "ada may pause all classes")
+    expect(world.ask("job", "show", foreign, user="bob")["job"]["state"] == "queued", "bob's job has run")
+    expect(site.show(long)["state"] == "queued" and len(site.slurm.jobs()) == 1, "the long job got a pilot")
+
+
+def three_allocations(world: World) -> None:
+    """A counter runs for longer than the partition's time limit, and skips no number."""
+    site.set_class(time_limit="40s", option="partition=short", idle="20s")
+    job = site.submit()
+    site.await_running(job, 4, seconds=240)
+    site.expect_counting(job)
+    expect("outlasts the allocation" in world.godwit("scale", "explain"), "no pilot was requested in advance")
+
+
+def one_pilot_at_a_time(world: World) -> None:
+    """Without a next pilot the job waits as a checkpoint, which a later one restores."""
+    site.set_class(time_limit="24s", maximum=1)
+    job = site.submit()
+    site.await_running(job, 2)
+    site.expect_counting(job)
+
+
+def home(world: World) -> None:
+    """A job that may also run at home goes there when its pilot ends."""
+    site.set_class(time_limit="24s", maximum=1)
+    world.godwit("node", "cordon", "home", user="admin")
+    world.cleanups.append(lambda: world.godwit("node", "undrain", "home", user="admin", status=None))
+    job = site.submit(constraints={})
+    site.await_running(job)
+    world.godwit("node", "undrain", "home", user="admin")
+    expect(site.await_running(job, 2)["node"] == "home", "it has not gone home")
+    site.expect_counting(job)
+
+
+def budget(world: World) -> None:
+    """No pilot is submitted when the core hours are used up."""
+    site.set_class(day_budget=0.01)
+    job = site.submit()
+    eventually("the reason", lambda: "budget" in world.godwit("job", "explain", job))
+    expect(not site.slurm.jobs(), "a pilot was submitted")
+    site.set_class(day_budget=10)
+    site.await_running(job)
+
+
+CHECKS = [burst, only_what_fits, three_allocations, one_pilot_at_a_time, home, budget]
