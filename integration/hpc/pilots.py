@@ -75,6 +75,19 @@ def home(world: World) -> None:
     site.expect_counting(job)
 
 
+def deadline(world: World) -> None:
+    """A deadline is admitted with a pilot only if the time in the queue leaves room for its work."""
+    site.set_class(boot="10m")
+    work = {"cpuTime": "1s"}
+    hasty = site.submit(1, 1, objective=work | {"deadline": "2m"}, checkpoint={"portable": True})
+    expect("On time with" not in world.godwit("job", "explain", hasty), "the queue is left out of the plan")
+    world.godwit("job", "cancel", hasty, status=None)
+    site.set_class(boot="5s")
+    job = site.submit(1, 1, objective=work | {"deadline": "2m"})
+    expect("On time with" in world.godwit("job", "explain", job), "the deadline is not admitted")
+    world.godwit("job", "wait", job, "--timeout", "100s")
+
+
 def budget(world: World) -> None:
     """No pilot is submitted when the core hours are used up."""
     site.set_class(day_budget=0.01)
@@ -85,4 +98,4 @@ def budget(world: World) -> None:
     site.await_running(job)
 
 
-CHECKS = [burst, only_what_fits, three_allocations, one_pilot_at_a_time, home, budget]
+CHECKS = [burst, only_what_fits, three_allocations, one_pilot_at_a_time, home, deadline, budget]

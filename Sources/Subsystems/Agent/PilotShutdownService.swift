@@ -10,7 +10,9 @@ import ServiceLifecycle
 /// It stops first, since it needs all other services.
 struct PilotShutdownService: Service {
     /// By default Slurm sends SIGKILL 30 s after SIGTERM.
-    private static let limit = Duration.seconds(27)
+    private static let limit = Duration.seconds(25)
+    /// For a pilot that was already drained: most likely the leader has ended it, and it hears no more.
+    private static let drainedLimit = Duration.seconds(2)
 
     let node: NodeID
     let replica: Replica
@@ -19,7 +21,9 @@ struct PilotShutdownService: Service {
     func run() async throws {
         try? await gracefulShutdown()
         guard await isInUse else { return }
-        let end = ContinuousClock.now + Self.limit
+        let state = await replica.state
+        let isDrained = state.machines[node]?.power == .draining && state.jobsLeft(on: node).isEmpty
+        let end = ContinuousClock.now + (isDrained ? Self.drainedLimit : Self.limit)
         // The jobs must not come back here, and their checkpoints must not wait for the answer.
         let notice = Task(name: "pilot.reclaim") {
             _ = try? await replica.propose(.machine(.reclaim(node, time: WallClock.now())))
