@@ -5,7 +5,7 @@
    With --search for PATH, PROGRAM is looked for as with --exec, and run as a child.
    With --portable first it starts a second init that does the rest; CRIU, run inside the container, dumps that one with all below it.
    With --adopt first it starts nothing, and waits for the second init that CRIU restores. With --criu first it runs CRIU.
-   With --environment=FILE before all else, FILE holds the program's whole environment, each variable followed by a zero byte.
+   With --from=FILE alone, it reads FILE and deletes it: the whole environment, an empty word, and its own command line, each word ended by a zero byte.
 
    The kernel keeps every signal without a handler from the first process of a PID namespace, and gives it all orphans. A program that does not expect
    that cannot be asked to end, calls abort() in vain, and fills the container with zombies.
@@ -15,7 +15,7 @@
 #if defined(__x86_64__)
 
 enum { WRITE = 1, SIGPROCMASK = 14, CLONE = 56, EXECVE = 59, WAIT4 = 61, KILL = 62, SETPGID = 109 };
-enum { SIGTIMEDWAIT = 128, PRCTL = 157, EXIT_GROUP = 231, OPENAT = 257, CLOSE = 3, SETSID = 112, GETPID = 39, READ = 0, LSEEK = 8 };
+enum { SIGTIMEDWAIT = 128, PRCTL = 157, EXIT_GROUP = 231, OPENAT = 257, CLOSE = 3, SETSID = 112, GETPID = 39, READ = 0, LSEEK = 8, UNLINKAT = 263 };
 
 /* System calls that take fewer arguments ignore the rest. */
 static long call(long number, long a, long b, long c, long d) {
@@ -33,7 +33,7 @@ __asm__(".globl _start\n_start: xor %ebp, %ebp\n mov %rsp, %rdi\n and $-16, %rsp
 #elif defined(__aarch64__)
 
 enum { WRITE = 64, SIGPROCMASK = 135, CLONE = 220, EXECVE = 221, WAIT4 = 260, KILL = 129, SETPGID = 154 };
-enum { SIGTIMEDWAIT = 137, PRCTL = 167, EXIT_GROUP = 94, OPENAT = 56, CLOSE = 57, SETSID = 157, GETPID = 172, READ = 63, LSEEK = 62 };
+enum { SIGTIMEDWAIT = 137, PRCTL = 167, EXIT_GROUP = 94, OPENAT = 56, CLOSE = 57, SETSID = 157, GETPID = 172, READ = 63, LSEEK = 62, UNLINKAT = 35 };
 
 static long call(long number, long a, long b, long c, long d) {
     register long x8 __asm__("x8") = number;
@@ -108,7 +108,7 @@ static const char *after(const char *start, const char *word) {
 }
 
 enum { AT_FDCWD = -100, O_RDONLY = 0, O_NOCTTY = 0400, EACCES = 13, ENOTDIR = 20, SEEK_SET = 0, SEEK_END = 2 };
-enum { ENVIRONMENT_LIMIT = 1 << 20 };
+enum { WORDS_LIMIT = 1 << 20 };
 
 /* The file is opened in the container with the program's rights, and CRIU restores its position as that of any open file. */
 static void redirect(const char *input) {
@@ -203,27 +203,33 @@ __attribute__((used, noreturn)) void begin(long *stack) {
     long count = stack[0];
     char **arguments = (char **)(stack + 1);
     char **environment = arguments + count + 1;
-    if (count < 3) {
-        say("Usage: godwit-init PATH PROGRAM ARGUMENT...\nGodwit's agent starts it, as the first process of a container.\n");
-        call(EXIT_GROUP, 2, 0, 0, 0);
-    }
-    const char *variables = count > 3 ? after("--environment=", arguments[1]) : 0;
-    if (variables) {
-        long file = call(OPENAT, AT_FDCWD, (long)variables, O_RDONLY, 0), size = call(LSEEK, file, 0, SEEK_END, 0);
+    const char *source = count == 2 ? after("--from=", arguments[1]) : 0;
+    if (source) {
+        long file = call(OPENAT, AT_FDCWD, (long)source, O_RDONLY, 0), size = call(LSEEK, file, 0, SEEK_END, 0);
         call(LSEEK, file, 0, SEEK_SET, 0);
-        char *text = size < 0 || size > ENVIRONMENT_LIMIT ? 0 : __builtin_alloca((unsigned long)size + 1);
+        char *text = size < 0 || size > WORDS_LIMIT ? 0 : __builtin_alloca((unsigned long)size + 1);
         if (!text || call(READ, file, (long)text, size, 0) != size) {
-            say("godwit-init: the environment cannot be read, or has more than 1 MiB\n");
+            say("godwit-init: the command and the environment cannot be read, or have more than 1 MiB\n");
             call(EXIT_GROUP, 126, 0, 0, 0);
         }
         call(CLOSE, file, 0, 0, 0);
+        call(UNLINKAT, AT_FDCWD, (long)source, 0, 0);
         unsigned long found = 0;
         for (long at = 0; at < size; at++) found += !text[at];
         char **next = environment = __builtin_alloca((found + 1) * sizeof *next);
-        for (long at = 0, start = 0; at < size; at++)
-            if (!text[at]) *next++ = text + start, start = at + 1;
+        arguments = 0;
+        for (long at = 0, start = 0; at < size; at++) {
+            if (text[at]) continue;
+            if (!arguments && at == start) *next++ = 0, arguments = next;
+            else *next++ = text + start;
+            start = at + 1;
+        }
         *next = 0;
-        arguments++, count--;
+        count = arguments ? next - arguments : 0;
+    }
+    if (count < 3) {
+        say("Usage: godwit-init PATH PROGRAM ARGUMENT...\nGodwit's agent starts it, as the first process of a container.\n");
+        call(EXIT_GROUP, 2, 0, 0, 0);
     }
     if (is("--criu", arguments[1])) run_criu(arguments + 2, environment);
     unsigned long all = ~0ul, before = 0;

@@ -29,9 +29,9 @@ final class Governor: Sendable {
         set { _ = godwit_control_write(file, slot, newValue) }
     }
 
-    /// Begins when the container runs, so that the runtime's CPU time is not the job's.
-    func start() {
-        thread.store(startThread { [self] in run() }, ordering: .relaxed)
+    /// Begins when the container runs, so that the runtime's CPU time is not the job's; `runtime` is Apptainer's process.
+    func start(runtime: pid_t?) {
+        thread.store(startThread { [self] in run(runtime: runtime) }, ordering: .relaxed)
     }
 
     /// Takes the last reading.
@@ -53,13 +53,13 @@ final class Governor: Sendable {
     /// Microseconds between two readings: of a container that is limited, and of any other.
     private static let (slice, period): (Int64, Int64) = (20_000, 250_000)
 
-    private func run() {
+    private func run(runtime: pid_t?) {
         let (firstCount, firstTime) = (countedTime, ProcessTable.reapedTime)
         var (used, budget, last, lastDemand): (Int64, Int64, Int64, Int64) = (0, 0, microseconds, 0)
         var isStopped = false
         while true {
             let (isLast, began) = (isEnding.load(ordering: .acquiring), microseconds)
-            let table = ProcessTable()
+            let table = ProcessTable(runtime: runtime)
             // /proc misses children that nobody waits for, and the counter what has run a setuid program.
             let total = max(used, countedTime - firstCount, table.cpuTime + ProcessTable.reapedTime - firstTime)
             self[GODWIT_CPU_TIME] = total * 1000

@@ -12,7 +12,11 @@ struct ProcessTable {
     /// Microseconds, with those of the children that they have waited for.
     private(set) var cpuTime: Int64 = 0
 
-    init() {
+    /// The process whose memory is not the job's.
+    private let runtime: pid_t?
+
+    init(runtime: pid_t?) {
+        self.runtime = runtime
         var waiting = children(of: getpid(), threads: [getpid()])
         while let pid = waiting.popLast() {
             guard let status = Self.status("/proc/\(pid)/stat") else { continue }
@@ -54,7 +58,7 @@ struct ProcessTable {
 
     private func kibibytes(in file: String, _ keys: [String]) -> Int64 {
         var total: Int64 = 0
-        for entry in entries {
+        for entry in entries where entry.pid != runtime {
             for line in (readFile("/proc/\(entry.pid)/\(file)", limit: 8192) ?? []).split(separator: 10)
             where keys.contains(where: { line.starts(with: $0.utf8) }) {
                 total += Self.number(line.filter { (48...57).contains($0) }[...]) << 10

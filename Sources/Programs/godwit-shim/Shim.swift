@@ -43,15 +43,21 @@ struct Shim {
             fetcher = PageFetcher(specification)
             if fetcher == nil { return finishFailedStart(-1) }
         }
-        let pacemaker = Pacemaker(before: specification.processes)
-        let start = wait(for: startRuntime())
-        pacemaker.end()
-        if start.isFenced || start.status != 0 && fence?.isClosed == true { return finishFencedStart() }
-        guard start.status == 0, fetcher?.hasFailed != true else { return finishFailedStart(start.status ?? -1) }
-        guard let text = readFile(specification.processFile, limit: 64),
-            let first = pid_t(String(decoding: text.filter { $0 > 32 }, as: UTF8.self))
-        else { return finishFailedStart(-1) }
-        governor?.start()
+        let first: pid_t
+        if let processFile = specification.processFile {
+            let pacemaker = Pacemaker(before: specification.processes)
+            let start = wait(for: startRuntime())
+            pacemaker.end()
+            if start.isFenced || start.status != 0 && fence?.isClosed == true { return finishFencedStart() }
+            guard start.status == 0, fetcher?.hasFailed != true else { return finishFailedStart(start.status ?? -1) }
+            guard let text = readFile(processFile, limit: 64),
+                let pid = pid_t(String(decoding: text.filter { $0 > 32 }, as: UTF8.self))
+            else { return finishFailedStart(-1) }
+            first = pid
+        } else {
+            first = startRuntime()
+        }
+        governor?.start(runtime: specification.processFile == nil ? first : nil)
         fence?.containerRuns()
         announce(first)
         let end = wait(for: first)

@@ -4,8 +4,9 @@ struct ShimSpecification {
     var command: [String] = []
     /// `PATH` for runc, which finds CRIU there.
     var searchPath = "/usr/sbin:/usr/bin:/sbin:/bin"
-    /// Where runc writes the process number of the container's first process.
-    var processFile = "init.pid"
+    /// Where runc writes the process number of the container's first process; nil when the command itself stands
+    /// for that, as Apptainer does.
+    var processFile: String?
     /// The most one log file may hold, in bytes.
     var logFileBytes = 16 << 20
     /// How many log files are kept.

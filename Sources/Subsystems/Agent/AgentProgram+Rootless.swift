@@ -74,8 +74,14 @@ extension AgentProgram {
         if let found = problem {
             features.engine = .none
             if privileges.namespace == nil, [.auto, .apptainer].contains(programs.runtime) {
-                features.engine = ProcessRunner.find(programs.apptainer).map { .apptainer($0) } ?? .none
-                problem = features.engine == .none ? found + ", and \(programs.apptainer) was not found" : nil
+                problem = found + ", and \(programs.apptainer) was not found"
+                if let program = ProcessRunner.find(programs.apptainer) {
+                    let containers = SystemContainerHost.containersConfiguration(configuration)
+                    problem = await Apptainer.problem(of: program, containers).map {
+                        "\(found), and Apptainer fails: \($0)"
+                    }
+                    if problem == nil { features.engine = .apptainer(program) }
+                }
             }
         }
         let isRunc = features.engine == .runc

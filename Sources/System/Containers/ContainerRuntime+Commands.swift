@@ -25,6 +25,11 @@ package struct ContainerCommand: Sendable {
         while Self.session(folder).map({ Glibc.kill($0, 0) == 0 }) ?? true {
             try await Task.sleep(for: .milliseconds(100))
         }
+        if attended?.isOfApptainer == true {
+            // It ran beside the container, so only its process group tells what it has left.
+            if let session = Self.session(folder) { _ = Glibc.kill(-session, SIGKILL) }
+            return
+        }
         for pid in (try? group.processes()) ?? [] where pid != first { try? ProcessControl.signal(SIGKILL, to: pid) }
     }
 
@@ -59,7 +64,9 @@ extension RuntimeSpecification {
 extension ContainerFolder {
     fileprivate func tellInit(_ signal: Int32, _ value: Int32 = 0) {
         guard let process = readProcess()?.identity, process.isAlive else { return }
-        _ = unsafe sigqueue(process.pid, signal, sigval(sival_int: value))
+        // Apptainer would hand the signal on without its value.
+        guard let first = isOfApptainer ? ProcessTree.children(of: process.pid).first : process.pid else { return }
+        _ = unsafe sigqueue(first, signal, sigval(sival_int: value))
     }
 
     /// Ends an attended container as a shell ends whose terminal is gone, unless it has heard of another end.
@@ -102,11 +109,20 @@ extension ContainerRuntime {
             "\(container.path)/command-\(UInt64.random(in: 0 ... .max))", try JSONEncoder().encode(process)
         )
         let words = ["exec", "--process", folder + "/process.json", "--pid-file", folder + "/pid", id.rawValue]
-        let command = ProgramCommand.tool(runc.path, ["--root", configuration.runcRoot] + words).withOpenUmask
+        var command = ProgramCommand.tool(runc.path, ["--root", configuration.runcRoot] + words).withOpenUmask
         let program = try explaining("starting a program in the container") { () throws(SystemError) in
             try FileSystem.createFolder(folder, mode: 0o700)
             try FileSystem.writePlain(Array(document), to: folder + "/process.json")
-            return try AttachedProgram(command, terminal: terminal)
+            if let apptainer, let layout = ApptainerRoot.layout(of: container) {
+                command = try apptainer.command(
+                    process,
+                    of: specification,
+                    on: layout,
+                    in: container,
+                    pidFile: folder + "/pid"
+                )
+            }
+            return try AttachedProgram(command, terminal: terminal, isRaw: !container.isOfApptainer)
         }
         let attended = arguments.isEmpty ? container : nil
         attended?.tellInit(InitProcess.attachedSignal)

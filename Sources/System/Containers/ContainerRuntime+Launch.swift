@@ -10,7 +10,7 @@ extension ContainerRuntime {
         case restore
     }
 
-    /// Starts the shim and waits for its word.
+    /// Starts the shim and waits for its word; `verb` is runc's command, or all of Apptainer's arguments.
     func launch(
         _ id: ContainerID,
         _ folder: ContainerFolder,
@@ -27,9 +27,9 @@ extension ContainerRuntime {
             [runc.path] + runcArguments(log: folder.runtimeLog, root: FileSystem.exists(stagedRoot) ? stagedRoot : nil)
             + verb
             + ["--pid-file", "init.pid", "--bundle", bundle, id.rawValue]
-        var lines = command.map { "command \($0)" }
+        var lines = (apptainer.map { [$0.program] + verb } ?? command).map { "command \($0)" }
         lines.append("search-path \(searchPath)")
-        lines.append("process-file init.pid")
+        if apptainer == nil { lines.append("process-file init.pid") }
         lines.append("log-file-bytes \(configuration.logFileLimit.rawValue)")
         lines.append("log-file-count \(configuration.logFileCount * (keepsMoreLogs ? 64 : 1))")
         if let events = cgroup.flatMap(memoryEvents) { lines.append("memory-events \(events)") }

@@ -19,7 +19,7 @@ package final class ContainerRuntime: Sendable {
     let shim: String
     /// nil when it is not beside the shim: programs are then the first processes of their containers, and have to
     /// expect that.
-    private let initProgram: String?
+    let initProgram: String?
     let arrivals = Mutex<[ContainerID: PostCopyServer]>([:])
     /// Containers whose restore failed after they may have run.
     let ranInVain = Mutex<Set<ContainerID>>([])
@@ -59,7 +59,7 @@ package final class ContainerRuntime: Sendable {
 
     deinit { for watch in watches.withLock({ Array($0.values) }) { watch.cancel() } }
 
-    private static func findShim(_ configuration: ContainersConfiguration) throws -> String {
+    static func findShim(_ configuration: ContainersConfiguration) throws -> String {
         let beside = FileSystem.linkTarget("/proc/self/exe").map { FileSystem.parent(of: $0) + "/godwit-shim" }
         let candidates = configuration.shim.map { [$0] } ?? [beside, Tool.find("godwit-shim")].compactMap { $0 }
         if let found = candidates.first(where: FileSystem.isExecutable) { return found }
@@ -119,6 +119,18 @@ package final class ContainerRuntime: Sendable {
                 nameServerFile: configuration.nameServerFile,
                 isIsolated: request.isolation != nil
             )
+            let record = ContainerFolder.Record(
+                image: request.image,
+                cgroupPath: group.path,
+                stopSignal: InitProcess.stopSignal(of: specification.process.args) ?? request.setup.stopSignal
+                    ?? request.image.stopSignal,
+                devices: request.devices.isEmpty ? nil : request.devices.map { String($0.number) },
+                network: request.network,
+                isolation: request.isolation
+            )
+            if let apptainer {
+                return try await start(request, specification, with: apptainer, record: record, in: folder)
+            }
             if let initProgram, specification.process.args.first == InitProcess.path {
                 try InitProcess.install(initProgram, in: folder.upper)
             }
@@ -136,15 +148,6 @@ package final class ContainerRuntime: Sendable {
             )
             if !hasNetworkHook { try await makeNetwork(request.network, of: request.id, isHeld: false) }
             try paths.mountRoot(of: request.image, in: folder, mappedBy: map)
-            let record = ContainerFolder.Record(
-                image: request.image,
-                cgroupPath: group.path,
-                stopSignal: InitProcess.stopSignal(of: specification.process.args) ?? request.setup.stopSignal
-                    ?? request.image.stopSignal,
-                devices: request.devices.isEmpty ? nil : request.devices.map { String($0.number) },
-                network: request.network,
-                isolation: request.isolation
-            )
             try folder.write(record, specification, criuOptions: criuOptions(for: specification))
             defer { clearSources(of: request.id) }
             try stage(specification, paths, of: request.id, hasNetworkHook: hasNetworkHook)

@@ -1,6 +1,7 @@
 package import AccessRules
 package import JobModel
 internal import FoundationEssentials
+internal import Glibc
 internal import LinuxSystem
 
 /// The images of this node: each unpacked once, shared read-only by all containers that use it.
@@ -200,6 +201,10 @@ package actor ImageCache {
             var image = try await fill("\(temporary)/rootfs", "\(temporary)/scratch")
             image.rootFolder = "\(folder)/\(key)/rootfs"
             let root = "\(temporary)/rootfs"
+            if geteuid() != 0 {
+                // Without a user namespace, not even their owner could copy or delete some of the files.
+                _ = try await Tool("chmod", package: "coreutils").run(["-R", "u+rwX", root], timeout: timeout)
+            }
             image.size = await onThread { FileSystem.allocatedBytes(of: root) }
             let document = try JSONEncoder().encode(image)
             // All of the image must be on disk before its name is: a power failure must not leave an image with empty

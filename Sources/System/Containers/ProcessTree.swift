@@ -39,7 +39,7 @@ package struct ProcessTree: ProcessGroup {
         ((try? FileSystem.list("/proc/\(pid)/task")) ?? []).compactMap { Int32($0) }
     }
 
-    private static func children(of pid: Int32) -> [Int32] {
+    static func children(of pid: Int32) -> [Int32] {
         threads(of: pid).flatMap { thread in
             ((try? FileSystem.readText("/proc/\(pid)/task/\(thread)/children")) ?? "").split(separator: " ")
                 .compactMap { Int32($0) }

@@ -41,6 +41,8 @@ package struct StartRequest: Sendable {
     package var mounts: [JobSpecification.Mount]
     /// Put in place in this order.
     package var files: [ContainerFile] = []
+    /// The paths and patterns of `output`, which must be writable.
+    package var outputPaths: [String] = []
     /// Whether its log is a result, of which far more is kept than usual.
     package var keepsMoreLogs = false
     /// nil means no limit.
@@ -89,7 +91,7 @@ package struct StartRequest: Sendable {
         environment = specification.environment
         workingDirectory = specification.workingDirectory
         user = specification.user
-        mounts = specification.mounts
+        (mounts, outputPaths) = (specification.mounts, specification.files.output?.paths ?? [])
         memoryLimit = specification.resources.memory
         processLimit = specification.resources.processLimit
         cpuLimit = specification.resources.cpuLimit

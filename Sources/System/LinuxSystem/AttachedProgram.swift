@@ -74,11 +74,12 @@ package final class AttachedProgram: Sendable {
     private let process: Pidfd
     private let ending: Task<ProcessExit?, Never>
 
-    /// Starts it; a terminal passes every key on as it is.
-    package init(_ command: ProgramCommand, terminal size: TerminalSize? = nil) throws(SystemError) {
+    /// Starts it; a raw terminal passes every key on as it is, for a program that makes a terminal of its own.
+    package init(_ command: ProgramCommand, terminal size: TerminalSize? = nil, isRaw: Bool = true) throws(SystemError)
+    {
         let pid: Int32
         if let size {
-            let (own, other) = try Self.terminal(size)
+            let (own, other) = try Self.terminal(size, isRaw: isRaw)
             let peer = other.descriptor.rawValue
             pid = try ProcessRunner.spawn(command, standardInput: peer, standardOutput: peer, standardError: peer)
             withExtendedLifetime(other) {}
@@ -130,7 +131,10 @@ package final class AttachedProgram: Sendable {
         try OwnedDescriptor.pipe().take { (BlockingStream($0), BlockingStream($1)) }
     }
 
-    private static func terminal(_ size: TerminalSize) throws(SystemError) -> (BlockingStream, BlockingStream) {
+    private static func terminal(
+        _ size: TerminalSize,
+        isRaw: Bool
+    ) throws(SystemError) -> (BlockingStream, BlockingStream) {
         // A write that blocks would not end when the other side is closed.
         let own = BlockingStream(try OwnedDescriptor(opening: "/dev/ptmx", O_RDWR | O_NOCTTY | O_NONBLOCK))
         var (isLocked, modes): (Int32, termios) = (0, termios())
@@ -139,7 +143,7 @@ package final class AttachedProgram: Sendable {
             ioctl(own.descriptor.rawValue, requests.openPeer, O_RDWR | O_NOCTTY | O_CLOEXEC)
         }
         unsafe tcgetattr(peer, &modes)
-        unsafe cfmakeraw(&modes)
+        if isRaw { unsafe cfmakeraw(&modes) }
         modes.c_oflag |= tcflag_t(OPOST)
         unsafe tcsetattr(peer, TCSANOW, &modes)
         set(size, of: own)

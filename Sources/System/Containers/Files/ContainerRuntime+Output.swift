@@ -34,6 +34,7 @@ extension ContainerRuntime {
         if let bytes = try? FileSystem.read(saved, limit: 1 << 30) {
             plan = try JSONDecoder().decode(OutputPlan.self, from: Data(bytes))
         } else {
+            ApptainerRoot.strip(folder)
             for secret in try secrets.compactMap(resolve) where FileSystem.status(folder.upper + secret)?.kind == .file
             {
                 try FileSystem.removeAll(folder.upper + secret)

@@ -102,7 +102,7 @@ struct LayerWriter: Sendable {
         try FileSystem.createReadableFolder(place)
         guard let known = FileSystem.status(image + path), known.kind == .folder else { return try give(place) }
         try give(place, to: (known.user, known.group))
-        try FileSystem.setMode(place, known.mode)
+        try FileSystem.setMode(place, known.mode | (geteuid() == 0 ? 0 : 0o700))
     }
 
     private func makeFile(_ path: String, in layer: String, mode: UInt32) throws -> OwnedDescriptor {
@@ -123,6 +123,8 @@ struct LayerWriter: Sendable {
     }
 
     private func give(_ path: String, to owner: (UInt32, UInt32)? = nil) throws(SystemError) {
+        // Under Apptainer everything belongs to the agent's user.
+        guard geteuid() == 0 else { return }
         let (user, group) = owner ?? (specification.process.user.uid, specification.process.user.gid)
         if unsafe lchown(path, user, group) != 0 { throw SystemError.last("change the owner of", path) }
     }

@@ -1,0 +1,177 @@
+internal import JobModel
+internal import Glibc
+internal import LinuxSystem
+
+/// Runs containers with the site's Apptainer, which is setuid where ordinary users get no user namespace.
+///
+/// Apptainer stays in the foreground, hands signals to godwit-init, and ends as that does. Arguments and environment
+/// bypass it in a file: it would evaluate and extend them, and show secrets in the process list.
+package struct Apptainer: Sendable {
+    /// Its absolute path.
+    let program: String
+
+    /// Starts a container with nothing but godwit-init in it; returns why that failed, or nil.
+    package static func problem(of program: String, _ configuration: ContainersConfiguration) async -> String? {
+        let root = "\(configuration.stateFolder)/apptainer-trial-\(ProcessControl.id)"
+        defer { try? FileSystem.removeAll(root) }
+        do {
+            for name in ["proc", "sys", "dev", "etc", "mnt"] {
+                try FileSystem.createFolder("\(root)/\(name)", mode: 0o700)
+            }
+            try FileSystem.writePlain([], to: root + "/etc/resolv.conf")
+            let shim = try ContainerRuntime.findShim(configuration)
+            try InitProcess.install(FileSystem.parent(of: shim) + "/godwit-init", in: root)
+            let mount = ApptainerRoot.Bind(source: root + "/etc", target: "/mnt", isReadOnly: true)
+            let words = options(root: root, mounts: [mount], directory: "/", hostname: "trial") + [InitProcess.path]
+            let result = try await Tool(program).run(words, timeout: .seconds(45))
+            return result.complaint.contains("Usage: godwit-init") ? nil : lastSentence(of: result.complaint)
+        } catch { return "\(error)" }
+    }
+
+    private static func options(
+        root: String,
+        mounts: [ApptainerRoot.Bind],
+        directory: String,
+        hostname: String
+    ) -> [String] {
+        // A mount is a line of CSV.
+        func field(_ name: String, _ path: String) -> String { "\"\(name)=\(path.replacing("\"", with: "\"\""))\"" }
+        return [
+            "--silent", "exec", "--writable", "--contain", "--pid", "--ipc", "--no-init", "--cleanenv", "--no-eval",
+            "--no-mount", "tmp,home,cwd,hostfs,bind-paths", "--pwd", directory, "--hostname", hostname,
+        ]
+            + mounts.flatMap { mount in
+                let fields = ["type=bind", field("source", mount.source), field("destination", mount.target)]
+                return ["--mount", (fields + (mount.isReadOnly ? ["ro"] : [])).joined(separator: ",")]
+            } + [root]
+    }
+
+    /// The arguments that start a container, and the file that disappears when it has started.
+    func start(
+        _ specification: RuntimeSpecification,
+        on layout: ApptainerRoot.Layout,
+        in folder: ContainerFolder,
+        hasOwnProcesses: Bool = true
+    ) throws(SystemError) -> (arguments: [String], file: String) {
+        let (process, name) = (specification.process, "/.godwit-start-\(UInt64.random(in: 0 ... .max))")
+        let words = process.env + [""] + InitProcess.forced(process.args)
+        try FileSystem.create(folder.upper + name, mode: 0o600).write(
+            words.flatMap { Array($0.utf8) + [0] },
+            path: name
+        )
+        var options = Self.options(
+            root: folder.upper,
+            mounts: layout.mounts,
+            directory: process.cwd,
+            hostname: specification.hostname
+        )
+        if !hasOwnProcesses { options.removeAll { $0 == "--pid" || $0 == "--no-init" } }
+        return (options + [InitProcess.path, "--from=" + name], folder.upper + name)
+    }
+
+    /// Runs a further program with a container's files.
+    ///
+    /// An ordinary user cannot enter the container's namespaces, so it stays in the node's PID namespace, from where it
+    /// sees the job's processes.
+    func command(
+        _ process: RuntimeSpecification.Process,
+        of container: RuntimeSpecification,
+        on layout: ApptainerRoot.Layout,
+        in folder: ContainerFolder,
+        pidFile: String
+    ) throws(SystemError) -> ProgramCommand {
+        var specification = container
+        specification.process.env = process.env
+        specification.process.args = [InitProcess.path, "--exec"] + process.args
+        let arguments = try start(specification, on: layout, in: folder, hasOwnProcesses: false).arguments
+        // The leader of a session gets a controlling terminal by opening it.
+        let script = #"echo $$ >"$0" && umask 022; [ ! -t 0 ] || exec <>/proc/self/fd/0; exec "$@""#
+        var command = ProgramCommand.tool(BundledPrograms.shell, ["-c", script, pidFile, program] + arguments)
+        command.startsSession = true
+        return command
+    }
+}
+
+extension ContainerFolder {
+    /// Exists for a container that runs under Apptainer; see ``ApptainerRoot``.
+    var apptainerLayout: String { "\(path)/apptainer.json" }
+
+    /// Whether the process that the shim has announced is Apptainer's, and the parent of the container's first.
+    var isOfApptainer: Bool { FileSystem.exists(apptainerLayout) }
+}
+
+extension ContainerRuntime {
+    /// Nil where runc or nothing runs the containers.
+    var apptainer: Apptainer? {
+        if case .apptainer(let program) = configuration.engine { Apptainer(program: program) } else { nil }
+    }
+
+    /// The rest of ``start(_:)`` under Apptainer, when the container's folder has been made.
+    func start(
+        _ request: StartRequest,
+        _ specification: RuntimeSpecification,
+        with apptainer: Apptainer,
+        record: ContainerFolder.Record,
+        in folder: ContainerFolder
+    ) async throws -> RunningContainer {
+        guard let initProgram, specification.process.rlimits == nil, request.network == nil else {
+            throw ContainerError(
+                .settingInvalid,
+                "This node runs containers with Apptainer, which needs godwit-init and gives no `ulimits` or `network`.",
+                remedy: "Leave these keys out, or name other nodes in `constraints`."
+            )
+        }
+        try InitProcess.install(initProgram, in: folder.upper)
+        // Without an overlay, the job could change a shared file for everybody.
+        let files = request.files.map { file in
+            if case .shared(let source) = file.content {
+                ContainerFile(.copy(of: source), at: file.target)
+            } else {
+                file
+            }
+        }
+        let image = request.image.rootFolder
+        try await LayerWriter(folder: folder, image: image, specification: specification).put(files)
+        let layout = try await tryOnThread {
+            try ApptainerRoot.make(in: folder, image: image, specification: specification, outputs: request.outputPaths)
+        }
+        let tree = ProcessTree(folder: folder)
+        try tree.create()
+        try folder.write(record, specification, criuOptions: "")
+        let start = try apptainer.start(specification, on: layout, in: folder)
+        let running = try await launch(
+            request.id,
+            folder,
+            nil,
+            start.arguments,
+            operation: .start(request),
+            isFenced: request.isFenced,
+            keepsMoreLogs: request.keepsMoreLogs
+        )
+        try await waitUntilTaken(start.file, in: folder)
+        // Only now, since Apptainer itself needs more than a small job may have.
+        try tree.setLimits(weight: request.cpuAllocation, cpu: request.cpuLimit, memory: request.memoryLimit)
+        return running
+    }
+
+    private func waitUntilTaken(_ file: String, in folder: ContainerFolder) async throws {
+        let end = ContinuousClock.now + configuration.startTimeout
+        while true {
+            let exit = folder.readExit()
+            if !FileSystem.exists(file) || exit?.isFenced == true { return }
+            guard exit == nil, ContinuousClock.now < end else {
+                let log = (try? FileSystem.readText(folder.logs + "/0000000001.log")) ?? ""
+                // After the time, the stream and a flag.
+                let said = lastSentence(of: log).split(separator: " ", maxSplits: 3).last ?? ""
+                throw ContainerError(
+                    exit == nil ? .timedOut : .runtimeFailed,
+                    exit == nil
+                        ? "Apptainer did not start the container within \(configuration.startTimeout.text)."
+                        : "Apptainer could not start the container: \(said)",
+                    remedy: "Check the job's mounts, and `godwitd doctor` on this node."
+                )
+            }
+            try await Task.sleep(for: .milliseconds(5))
+        }
+    }
+}

@@ -1,0 +1,198 @@
+internal import JobModel
+internal import FoundationEssentials
+internal import Glibc
+internal import LinuxSystem
+
+/// Turns a container's writable layer into its root file system, for a user who cannot mount an overlay.
+///
+/// The folders that a job writes to are made in the layer, with copies of the image's small files. Everything else of
+/// the image is mounted into them read-only, so the time does not grow with the image.
+struct ApptainerRoot {
+    /// A larger file is mounted instead of copied.
+    private static let copyLimit = ByteCount.mebibytes(1)
+    private static let mountLimit = 1000
+    /// Apptainer mounts these itself.
+    private static let provided = ["/proc", "/sys", "/dev"]
+
+    /// What the root consists of; it is kept in the container's folder.
+    struct Layout: Codable {
+        var mounts: [Bind] = []
+        /// What was put into the layer for the image's sake, with its time of modification, outer entries first.
+        var borrowed: [Entry] = []
+    }
+
+    struct Bind: Codable {
+        var source: String
+        var target: String
+        var isReadOnly: Bool
+    }
+
+    struct Entry: Codable {
+        var path: String
+        var modified: Int64?
+    }
+
+    private let folder: ContainerFolder
+    private let image: String
+    private var layout = Layout()
+
+    /// Completes the layer, which holds the job's files already; `outputs` are the job's paths and patterns.
+    static func make(
+        in folder: ContainerFolder,
+        image: String,
+        specification: RuntimeSpecification,
+        outputs: [String]
+    ) throws -> Layout {
+        var root = ApptainerRoot(folder: folder, image: image)
+        try root.make(specification, outputs)
+        guard root.layout.mounts.count <= mountLimit else {
+            throw ContainerError(
+                .settingInvalid,
+                "Under Apptainer the job would need more than \(mountLimit) mounts, one for each folder of the image "
+                    + "that lies beside its files.",
+                remedy: "Use a new folder, such as /work, for its files, its output and its working directory."
+            )
+        }
+        try FileSystem.writePlain(Array(try JSONEncoder().encode(root.layout)), to: folder.apptainerLayout)
+        return root.layout
+    }
+
+    private init(folder: ContainerFolder, image: String) { (self.folder, self.image) = (folder, image) }
+
+    private mutating func make(_ specification: RuntimeSpecification, _ outputs: [String]) throws {
+        let process = specification.process
+        let home = process.env.first { $0.hasPrefix("HOME=/") }.map { String($0.dropFirst(5)) } ?? "/"
+        for path in Self.provided + ["/etc", "/run", "/tmp", "/var/tmp", home, process.cwd] { try makeFolder(path) }
+        for output in outputs {
+            // Only what the image has: the job may expect to make the rest itself.
+            var names = resolved(
+                "/"
+                    + output.split(separator: "/").prefix { !JobOutput.isPattern(String($0)) }
+                    .joined(separator: "/")
+            ).split(separator: "/")
+            while !names.isEmpty, FileSystem.status(image + Self.path(names))?.kind != .folder { names.removeLast() }
+            try makeFolder(Self.path(names))
+        }
+        let given = specification.nodeMounts(beside: folder).filter { $0.target != "/sys" }
+        let devices = (specification.linux.devices ?? []).map {
+            Bind(source: $0.path, target: $0.path, isReadOnly: false)
+        }
+        var binds = given.map { Bind(source: $0.source, target: resolved($0.target), isReadOnly: $0.isReadOnly) }
+        // Apptainer fails when all of /etc is mounted, as for the node's own software.
+        let hasNodeSettings = binds.contains { $0.source == "/etc" && $0.target == "/etc" }
+        binds.removeAll { hasNodeSettings && $0.target == "/etc" }
+        for bind in binds { try makeMountPoint(for: bind) }
+        for name in ["hosts", "resolv.conf", "hostname"] {
+            let path = resolved("/etc") + "/" + name
+            guard FileSystem.status(folder.upper + path) == nil else { continue }
+            try FileSystem.writePlain(try FileSystem.read(folder.network(name)), to: folder.upper + path)
+            note(path)
+        }
+        let skipped = Set(binds.map(\.target) + Self.provided)
+        if hasNodeSettings { try fill("/etc", from: "", skipping: skipped) }
+        try fill("", from: image, skipping: skipped)
+        layout.mounts += binds + devices
+    }
+
+    private static func path(_ names: some Sequence<Substring>) -> String { names.map { "/" + $0 }.joined() }
+
+    /// Where a path leads through the links of the image; empty for the root.
+    private func resolved(_ path: String) -> String {
+        let files = ContainerFiles(root: image, mounts: [], user: .init(uid: 0, gid: 0))
+        return Self.path((files.place(of: path)?.dropFirst(image.count) ?? "").split(separator: "/"))
+    }
+
+    /// A file or link of the job's that is in the way ends the path: it must not lead out of the layer.
+    @discardableResult
+    private mutating func makeFolder(_ path: String) throws -> Bool {
+        var place = ""
+        for name in resolved(path).split(separator: "/") {
+            place += "/" + name
+            if let known = FileSystem.status(folder.upper + place) {
+                guard known.kind == .folder else { return false }
+            } else {
+                guard [nil, .folder].contains(FileSystem.status(image + place)?.kind) else { return false }
+                try FileSystem.createFolder(folder.upper + place, mode: 0o755)
+                layout.borrowed.append(Entry(path: place))
+            }
+        }
+        return true
+    }
+
+    private mutating func makeMountPoint(for bind: Bind) throws {
+        guard try makeFolder(FileSystem.parent(of: bind.target)), FileSystem.status(folder.upper + bind.target) == nil
+        else { return }
+        if FileSystem.status(bind.source, followingLinks: true)?.kind == .folder {
+            try FileSystem.createFolder(folder.upper + bind.target, mode: 0o755)
+            layout.borrowed.append(Entry(path: bind.target))
+        } else {
+            _ = try FileSystem.create(folder.upper + bind.target, mode: 0o644)
+            note(bind.target)
+        }
+    }
+
+    /// Gives a folder of the layer, and those below it, the entries of the image's folder that it lacks.
+    private mutating func fill(_ path: String, from image: String, skipping skipped: Set<String>) throws {
+        for name in ((try? FileSystem.list(image + path)) ?? []).sorted() {
+            let entry = "\(path)/\(name)"
+            guard let status = FileSystem.status(image + entry), !skipped.contains(entry) else { continue }
+            if let own = FileSystem.status(folder.upper + entry) {
+                if own.kind == .folder, status.kind == .folder { try fill(entry, from: image, skipping: skipped) }
+                continue
+            }
+            switch status.kind {
+            case .symbolicLink:
+                try FileSystem.link(folder.upper + entry, to: FileSystem.linkTarget(image + entry) ?? "")
+                note(entry)
+            case .file where status.size <= Self.copyLimit: try copy(entry, from: image, status)
+            case .folder where (try? FileSystem.list(image + entry))?.isEmpty != false: try makeFolder(entry)
+            case .file, .folder:
+                let bind = Bind(source: image + entry, target: entry, isReadOnly: true)
+                try makeMountPoint(for: bind)
+                layout.mounts.append(bind)
+            case .other: break
+            }
+        }
+    }
+
+    private mutating func copy(_ path: String, from image: String, _ status: FileSystem.Status) throws {
+        // The job could not read it either.
+        guard unsafe access(image + path, R_OK) == 0 else { return }
+        let copy = try FileSystem.create(folder.upper + path, mode: status.mode & 0o755 | 0o600)
+        try OwnedDescriptor(opening: image + path, O_RDONLY).copy(to: copy, path: path)
+        // make and Python's caches compare these.
+        let (seconds, rest) = status.modified.rawValue.quotientAndRemainder(dividingBy: 1_000_000_000)
+        let time = timespec(tv_sec: Int(seconds), tv_nsec: Int(rest))
+        _ = unsafe futimens(copy.rawValue, [time, time])
+        note(path)
+    }
+
+    private mutating func note(_ path: String) {
+        layout.borrowed.append(Entry(path: path, modified: FileSystem.status(folder.upper + path)?.modified.rawValue))
+    }
+
+    /// The layout of a container that runs under Apptainer; nil for any other.
+    static func layout(of folder: ContainerFolder) -> Layout? {
+        guard let bytes = try? FileSystem.read(folder.apptainerLayout, limit: 64 << 20) else { return nil }
+        return try? JSONDecoder().decode(Layout.self, from: Data(bytes))
+    }
+
+    /// Removes from the layer what the job has not written, so that it is not taken for output.
+    static func strip(_ folder: ContainerFolder) {
+        guard let entries = layout(of: folder)?.borrowed, let layer = try? HeldFile(folder.upper).realPath else {
+            return
+        }
+        for entry in entries.reversed() {
+            let path = layer + entry.path
+            // The job may have replaced a folder by a link.
+            guard (try? HeldFile(FileSystem.parent(of: path)).realPath) == FileSystem.parent(of: path),
+                let status = FileSystem.status(path)
+            else { continue }
+            if entry.modified == nil {
+                _ = unsafe rmdir(path)
+            } else if status.modified.rawValue == entry.modified {
+                _ = unsafe unlink(path)
+            }
+        }
+    }
+}
