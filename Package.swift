@@ -195,7 +195,7 @@ let layers: [[Target]] = [
                     "Containers", "ImageStore", "BatchSystem", "GPU", "Copies",
                 ]
             ),
-            module("Cluster", ["Placement", "Gossip", "Secrets", "Jobs"]),
+            module("Cluster", ["Placement", "Storage", "Gossip", "Secrets", "Jobs"]),
             module("Certificates", ["Digests"]),
             module("Users", ["YAML", "OpenID", "Certificates"]),
             module("Ports", ["Containers"]),

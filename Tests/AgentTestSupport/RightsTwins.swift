@@ -25,6 +25,8 @@ struct PlainSigner: Signer {
 
 /// Believes every agent and records nothing, as while a cluster has old agents: for tests of the way that calls take.
 struct OpenDoor: Authenticating {
+    func admit(owned request: RPCRequest) {}
+
     let recordsActs = false
 
     func caller(

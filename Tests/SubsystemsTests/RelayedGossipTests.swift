@@ -15,6 +15,7 @@ struct RelayedGossipTests {
     private final class Recorder: PeerWays, GossipLink {
         typealias Attempt = @Sendable (PeerApproach) async throws -> RPCClient
         let sent = Mutex<[String]>([])
+        let ownedLinks = OwnedLinks()
 
         func send(_ bytes: [UInt8], to destination: MemberEndpoint) {
             sent.withLock { $0.append("udp \(destination.port)") }

@@ -64,11 +64,8 @@ package nonisolated struct WireViewProposeRequest: Sendable {
   // `Message` and `Message+*Additions` files in the SwiftProtobuf library for
   // methods supported on all messages.
 
-  /// JSON; none asks for the lease
+  /// JSON
   package var commands: [Data] = []
-
-  /// as in ProposeRequest
-  package var siteRevision: UInt64 = 0
 
   package var lineage: UInt64 = 0
 
@@ -85,7 +82,7 @@ package nonisolated struct WireViewProposeReply: Sendable {
   /// one for each command
   package var outcomes: [WireViewProposeReply.Outcome] = []
 
-  /// they, or the lease, count once the view has come so far
+  /// they count once the view has come so far
   package var index: UInt64 = 0
 
   package var unknownFields = SwiftProtobuf.UnknownStorage()
@@ -270,7 +267,7 @@ nonisolated extension WireViewFollowReply: SwiftProtobuf.Message, SwiftProtobuf.
 
 nonisolated extension WireViewProposeRequest: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
   package static let protoMessageName: String = _protobuf_package + ".ViewProposeRequest"
-  package static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}commands\0\u{3}site_revision\0\u{1}lineage\0")
+  package static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}commands\0\u{1}lineage\0")
 
   package mutating func decodeMessage<D: SwiftProtobuf.Decoder>(decoder: inout D) throws {
     while let fieldNumber = try decoder.nextFieldNumber() {
@@ -279,8 +276,7 @@ nonisolated extension WireViewProposeRequest: SwiftProtobuf.Message, SwiftProtob
       // enabled. https://github.com/apple/swift-protobuf/issues/1034
       switch fieldNumber {
       case 1: try { try decoder.decodeRepeatedBytesField(value: &self.commands) }()
-      case 2: try { try decoder.decodeSingularUInt64Field(value: &self.siteRevision) }()
-      case 3: try { try decoder.decodeSingularUInt64Field(value: &self.lineage) }()
+      case 2: try { try decoder.decodeSingularUInt64Field(value: &self.lineage) }()
       default: break
       }
     }
@@ -290,18 +286,14 @@ nonisolated extension WireViewProposeRequest: SwiftProtobuf.Message, SwiftProtob
     if !self.commands.isEmpty {
       try visitor.visitRepeatedBytesField(value: self.commands, fieldNumber: 1)
     }
-    if self.siteRevision != 0 {
-      try visitor.visitSingularUInt64Field(value: self.siteRevision, fieldNumber: 2)
-    }
     if self.lineage != 0 {
-      try visitor.visitSingularUInt64Field(value: self.lineage, fieldNumber: 3)
+      try visitor.visitSingularUInt64Field(value: self.lineage, fieldNumber: 2)
     }
     try unknownFields.traverse(visitor: &visitor)
   }
 
   package static func ==(lhs: WireViewProposeRequest, rhs: WireViewProposeRequest) -> Bool {
     if lhs.commands != rhs.commands {return false}
-    if lhs.siteRevision != rhs.siteRevision {return false}
     if lhs.lineage != rhs.lineage {return false}
     if lhs.unknownFields != rhs.unknownFields {return false}
     return true

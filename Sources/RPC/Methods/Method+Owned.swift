@@ -13,6 +13,8 @@ extension WireMethod {
     package var isOpenToOwnedNodes: Bool {
         switch self {
         case .viewFollow, .viewPropose, .viewArchive, .tunnel, .peerPing, .renew, .forward: true
+        // Only without commands, for the lease.
+        case .propose: true
         case .jobEnvironment, .jobSecrets, .checkpointKey, .fileFind, .fileFetch, .imageOffer: true
         case .copyFetch, .migrationFetch, .migrationPages, .migrationFrames: true
         default: false

@@ -23,6 +23,9 @@ package protocol Authenticating: Sendable {
     /// Whether all agents bring every act to the leader first.
     var recordsActs: Bool { get async }
 
+    /// Refuses a request of an owned node whose owner may have none now.
+    func admit(owned request: RPCRequest) async throws
+
     /// Who counts as the caller of a request that `sender` passed on, and why; throws `RPCFailure` when nobody does.
     ///
     /// `isForHolder`: it was sent here to be answered, not because this agent leads.
@@ -57,6 +60,21 @@ package struct Authenticator: Authenticating {
 
     // MARK: Who calls
 
+    package func admit(owned request: RPCRequest) async throws {
+        let caller = try request.callingNode()
+        let refusal: Refusal? =
+            if await replica.isView {
+                caller.owner == node.owner ? nil : Refusal(.conflict, "Node \(node) serves only its owner's nodes.")
+            } else {
+                await replica.state.refusal(
+                    ofOwned: caller,
+                    in: request.peer.cluster,
+                    issued: request.certificate?.issued ?? .epoch
+                )
+            }
+        if let refusal { throw RPCFailure(.forbidden, refusal.message, wasNotBegun: true) }
+    }
+
     package func caller(
         of request: RPCRequest,
         _ method: MethodFacts,
@@ -65,6 +83,16 @@ package struct Authenticator: Authenticating {
     ) async throws -> (PeerIdentity, CallEvidence) {
         let (named, agent) = (request.peer, NodeID(rawValue: sender.commonName))
         if named == sender { return (named, .connection) }
+        if sender.owner != nil {
+            // Its word never counts, and another's signature must be of no use to it.
+            guard named.node == nil, named.mayCall(sender) else {
+                throw RPCFailure(.forbidden, "node \(agent) passes on only its owner's requests", wasNotBegun: true)
+            }
+            do { return (named, .signature(try stamp(of: request), through: agent)) } catch {
+                let message = "node \(agent) passed this on for \(named) without proof: \(error.text)"
+                throw RPCFailure(.forbidden, message, wasNotBegun: true)
+            }
+        }
         if await replica.votes(agent) {
             if method.effect == .view { return (named, .word(of: agent)) }
             if case .handedOn = method.effect, isForHolder { return (named, .recorded) }
@@ -191,6 +219,7 @@ extension PeerIdentity {
     /// Who this is to the security setting `privacy`.
     package var viewer: Viewer {
         if case .user(_, let user, let right) = self { return Viewer(user: user, seesAll: right != .submit) }
+        if let owner { return Viewer(user: owner, seesAll: false) }
         return node == nil ? .anonymous : .agent
     }
 }

@@ -43,6 +43,8 @@ package struct PeerSettings: Sendable {
 
 /// What all connections of an agent share.
 struct PeerContext: Sendable {
+    /// This agent's node.
+    let own: NodeID
     let directory: PeerDirectory
     /// Our Raft log.
     let member: RaftMemberID
@@ -261,28 +263,8 @@ final class PeerConnection: Sendable {
     /// Makes a connection and makes sure whom it leads to.
     @concurrent
     private func connected(_ failureCount: Int) async throws(RPCFailure) -> RPCClient {
-        let addresses = context.directory.addresses(of: node)
-        guard !addresses.isEmpty else {
-            throw RPCFailure(.unavailable, "node \(node) cannot be reached: its address is not known yet")
-        }
-        // Each failure tries the next address that is told of the node.
-        let address = addresses[failureCount % addresses.count]
-        let isBulk = lane != .cluster && lane != .users
-        @Sendable func attempt(_ approach: PeerApproach) async throws -> RPCClient {
-            let client = try await context.connect(to: address, approach, isBulk: isBulk)
-            guard case .node(_, _, node, _) = client.peer else {
-                await client.close()
-                throw RPCFailure(
-                    .unavailable,
-                    "what answers at \(address.text()) is \(client.peer), not node \(node): correct `cluster.advertise` of node \(node), or "
-                        + "look who else uses its address"
-                )
-            }
-            return client
-        }
         do {
-            guard let ways = context.ways else { return try await attempt(.direct(within: nil)) }
-            return try await ways.connect(to: node, isBulk: isBulk, attempt: attempt)
+            return try await context.connect(to: node, turn: failureCount, isBulk: lane != .cluster && lane != .users)
         } catch let failure as RPCFailure {
             if failure.code == .forbidden, failureCount < 2 {
                 context.observe(.certificateRefused(node, failure))
@@ -392,49 +374,6 @@ final class PeerConnection: Sendable {
         case .connecting(let task): task.cancel()
         case .idle, .backingOff, .ended: break
         }
-    }
-}
-
-extension PeerContext {
-    /// Makes a connection to whatever agent of this cluster answers there.
-    func connect(to address: PeerAddress) async throws -> RPCClient {
-        guard let ways else { return try await connect(to: address, .direct(within: nil)) }
-        return try await ways.connect(at: address) { try await connect(to: address, $0) }
-    }
-
-    fileprivate func connect(
-        to address: PeerAddress,
-        _ approach: PeerApproach,
-        isBulk: Bool = false
-    ) async throws -> RPCClient {
-        var configuration = clientConfiguration
-        switch approach {
-        case .direct(let time):
-            if let time { configuration.connectTimeout = TimeAmount(time) }
-            return try await RPCClient.connect(
-                host: address.host,
-                port: address.port ?? PeerAddress.standardPort,
-                tls: tls(),
-                configuration: configuration,
-                group: group
-            )
-        case .over(let channel, let place):
-            if isBulk { configuration.limits.receiveWindowBytes = PeerSettings.relayedWindowBytes }
-            let connected = channel.eventLoop.makeSucceededFuture(channel)
-            return try await RPCClient.connect(over: connected, place: place, tls: tls(), configuration: configuration)
-        }
-    }
-
-    /// How clients of agents behave towards each other.
-    private var clientConfiguration: RPCClientConfiguration {
-        var limits = RPCLimits.client
-        limits.handshakeTimeout = settings.connectTimeout
-        return RPCClientConfiguration(
-            software: software,
-            limits: limits,
-            connectTimeout: settings.connectTimeout,
-            lifeCheckInterval: settings.lifeCheckInterval
-        )
     }
 }
 

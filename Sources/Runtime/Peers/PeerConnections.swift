@@ -115,7 +115,7 @@ final class PeerCounters: Sendable {
 package final class PeerConnections: PeerLink {
     /// This agent's node: it has no connection to itself.
     let node: NodeID
-    private let context: PeerContext
+    let context: PeerContext
 
     private struct Key: Hashable {
         let node: NodeID
@@ -146,6 +146,7 @@ package final class PeerConnections: PeerLink {
         self.node = node
         let chance = Mutex(generator)
         context = PeerContext(
+            own: node,
             directory: directory,
             member: member,
             address: address?.text() ?? "",
@@ -171,7 +172,8 @@ package final class PeerConnections: PeerLink {
             let key = Key(node: node, lane: lane)
             if let connection = connections?[key] { return connection }
             // Names come from users too: only nodes that somebody told of, which are bounded, get a connection.
-            guard connections != nil, !context.directory.addresses(of: node).isEmpty else { return nil }
+            guard connections != nil, context.isBehindLinks(node) || !context.directory.addresses(of: node).isEmpty
+            else { return nil }
             let connection = PeerConnection(node, lane: lane, context)
             connections?[key] = connection
             return connection
@@ -243,7 +245,7 @@ package final class PeerConnections: PeerLink {
         // Whoever answers there: its name is not known yet, its certificate is one of this cluster.
         let client = try await context.connect(to: address)
         do {
-            if case .node(_, _, node, _) = client.peer {
+            if client.peer.node == node {
                 throw RPCFailure(
                     .invalid,
                     "what answers at \(address.text()) is this agent itself: name another agent of the cluster to join"

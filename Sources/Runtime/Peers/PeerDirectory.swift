@@ -34,6 +34,7 @@ package final class PeerDirectory: Sendable {
     private struct State {
         var claims: [NodeID: [Source: Claim]] = [:]
         var lineage: UInt64? = 0
+        var uplinks: [NodeID: NodeID] = [:]
         /// Derived from the claims.
         var nodes: [RaftMemberID: (node: NodeID, source: Source)] = [:]
 
@@ -61,6 +62,12 @@ package final class PeerDirectory: Sendable {
     package var lineage: UInt64? {
         get { state.withLock(\.lineage) }
         set { state.withLock { $0.lineage = newValue } }
+    }
+
+    /// The owned nodes, each with the agent through which it is reached; they have no addresses here.
+    package var uplinks: [NodeID: NodeID] {
+        get { state.withLock(\.uplinks) }
+        set { state.withLock { $0.uplinks = newValue } }
     }
 
     /// Takes in what a source says of a node; what it said before is replaced, nil keeps it.
@@ -132,6 +139,6 @@ package final class PeerDirectory: Sendable {
         }
     }
 
-    /// Every node that somebody told of, by name.
+    /// Every node without an owner that somebody told of, by name.
     package var nodes: [NodeID] { state.withLock { $0.claims.keys.sorted() } }
 }

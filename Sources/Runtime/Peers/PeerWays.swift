@@ -12,6 +12,18 @@ package enum PeerApproach: Sendable {
     case over(any Channel, place: String)
 }
 
+/// An agent's links with owned nodes, or as one.
+package struct OwnedLinks: Sendable {
+    /// Whether this agent's node is owned, and so reaches others only over these links.
+    package var isOwned: Bool
+    /// The agent that an owned node has dialled.
+    package var uplink: NodeID?
+    /// The nodes at the other ends of all these links.
+    package var neighbours: Set<NodeID> = []
+
+    package init(isOwned: Bool = false) { self.isOwned = isOwned }
+}
+
 /// Finds the way to agents that their addresses may not lead to.
 package protocol PeerWays: Sendable {
     /// Connects to a node; `attempt` shakes hands, and throws unless that node answers.
@@ -20,6 +32,9 @@ package protocol PeerWays: Sendable {
         isBulk: Bool,
         attempt: @Sendable (PeerApproach) async throws -> RPCClient
     ) async throws -> RPCClient
+
+    /// Those that stand now; ``connect(to:isBulk:attempt:)`` reaches their other ends.
+    var ownedLinks: OwnedLinks { get }
 
     /// Connects to whatever agent is at an address.
     func connect(

@@ -83,6 +83,14 @@ package struct RouteTable: RPCHandler {
 
     /// Refuses a caller without the right that a method declares.
     func admit(_ request: RPCRequest, to method: MethodFacts) throws {
+        guard request.peer.owner == nil || method.number.isOpenToOwnedNodes else {
+            throw RPCFailure(
+                .forbidden,
+                "\(request.peer) may not use method \(method.number.rawValue): an owned node may ask only for what its "
+                    + "own jobs need",
+                wasNotBegun: true
+            )
+        }
         switch method.right {
         case .node: _ = try request.callingNode()
         case .newcomer:

@@ -18,7 +18,7 @@ package enum KnownLeader: Sendable, Equatable {
 package enum JobHolder: Sendable, Equatable {
     case here
     case at(NodeID)
-    /// The job is known, and no node holds it.
+    /// The job is known, and no node holds it that could answer for it.
     case nobody
     /// This agent does not know the job, or not which one is meant.
     case unknown
@@ -56,6 +56,8 @@ package struct RoutingHandler: RPCHandler {
     private let authenticator: any Authenticating
     private let leaderTimeout: Duration
     private let limiter = RequestLimiter()
+    /// Requests per second of one owned node.
+    private static let ownedRate = 500
 
     /// Calls that this agent answers go to `routes`.
     ///
@@ -89,6 +91,14 @@ package struct RoutingHandler: RPCHandler {
 
     package func handle(_ call: RPCCall) async throws {
         try routes.gate?.admit(call.request)
+        guard call.peer.owner != nil else { return try await handleAdmitted(call) }
+        try await authenticator.admit(owned: call.request)
+        try await limiter.run(for: UserID(rawValue: call.peer.commonName), perSecond: Self.ownedRate) {
+            try await handleAdmitted(call)
+        }
+    }
+
+    private func handleAdmitted(_ call: RPCCall) async throws {
         if call.method == .forward { return try await answerForwarded(call) }
         let method = try routes.route(of: call.method).method
         // Before a stranger can make this agent ask another one.
@@ -142,10 +152,11 @@ package struct RoutingHandler: RPCHandler {
         case .namedNode(let elseHere):
             let name = call.subject.name
             // A name that nobody has is for the handler, which says so.
-            if name.isEmpty || name == node.rawValue || !routes.directory.nodes.contains(NodeID(rawValue: name)) {
+            let named = NodeID(rawValue: name)
+            if named == node || !routes.directory.nodes.contains(named) && routes.directory.uplinks[named] == nil {
                 try await answer(call)
             } else {
-                try await askHolder(call, NodeID(rawValue: name), elseHere: elseHere)
+                try await askHolder(call, named, elseHere: elseHere)
             }
         case .jobsNode(let elseHere):
             let reference = call.subject.name

@@ -99,6 +99,7 @@ extension Replica {
     }
 
     private func archived(_ query: ArchiveQuery, limit: Int = 1) async throws -> [JobRecord] {
+        if let source = followed?.source, case .id(let id) = query { return try await source.records(of: [id]) }
         guard state.lastArchived > 0 else { return [] }
         return try await archive().jobs(query, limit: limit).map {
             try StateCoding.decode(JobRecord.self, from: Array($0.record))

@@ -9,16 +9,18 @@ extension Replica {
     package var isAlone: Bool { node.membership.isOnly(member) }
 
     /// Which history of the cluster this log belongs to; nil while it is empty.
-    package var lineage: UInt64? { node.membership.isEmpty ? nil : state.lineage }
+    package var lineage: UInt64? { membership.isEmpty ? nil : state.lineage }
 
     /// Who leads, as far as this member knows; cheap enough for every request, which ``status`` is not.
-    package var leader: RaftMemberID? { node.leader }
+    package var leader: RaftMemberID? { followed?.leader ?? node.leader }
+
+    var membership: Raft.Membership { followed?.membership ?? node.membership }
 
     /// Whom to ask for the lease.
     ///
     /// A sole voter grants leases even while it cannot lead. A member that cannot write its log forgets the leader with
     /// each failed write, and so asks the last one.
-    package var leaseGrantor: RaftMemberID? { node.leader ?? soleVoter ?? (lastFailure == nil ? nil : lastLeader) }
+    package var leaseGrantor: RaftMemberID? { leader ?? soleVoter ?? (lastFailure == nil ? nil : lastLeader) }
 
     private var soleVoter: RaftMemberID? {
         let membership = node.membership
@@ -43,14 +45,14 @@ extension Replica {
         let node = node
         return ReplicaStatus(
             member: member,
-            term: node.term,
-            leader: node.leader,
-            membership: node.membership,
+            term: followed?.term ?? node.term,
+            leader: leader,
+            membership: membership,
             isAlone: isAlone,
             applied: applied,
             committed: node.commitIndex,
             lastIndex: node.lastIndex,
-            lastLeaderContact: [node.lastLeaderContact, ledUntil].compactMap(\.self).max(),
+            lastLeaderContact: [node.lastLeaderContact, ledUntil, followed?.contact].compactMap(\.self).max(),
             leaderHeardUntil: node.leaderHeardUntil,
             peers: node.peers,
             standstill: standstill
@@ -67,18 +69,18 @@ extension Replica {
 
     /// Takes note that a node has asked for its right to run, which at rest spares it its heartbeats.
     package func wasAsked(by other: NodeID, pause: Duration) {
-        guard node.isResting, let record = state.node(other) else { return }
+        guard node.isResting, let record = state.node(other), record.owner == nil else { return }
         node.wasAsked(by: RaftMemberID(rawValue: record.member), pause: pause, now: clock())
     }
 
     /// Takes note that a member has renewed this node's right to run, and so leads.
     package func wasAnswered(by leader: RaftMemberID, pause: Duration) {
-        node.wasAnswered(by: leader, pause: pause, now: clock())
+        if !isView { node.wasAnswered(by: leader, pause: pause, now: clock()) }
     }
 
     /// Takes note that the connection to a node has ended, as it does when its agent is killed.
     package func lostConnection(to other: NodeID) {
-        guard let record = state.node(other) else { return }
+        guard !isView, let record = state.node(other), record.owner == nil else { return }
         let member = RaftMemberID(rawValue: record.member)
         if node.leader == member {
             electionBackoff.leaderEnded()

@@ -37,6 +37,7 @@ extension Replica {
             try await history.write()
             return []
         }
+        if let source = followed?.source { return try await propose(commands, through: source) }
         // An older member would stand still at an entry that it cannot read, so none gets into the log.
         let objections = commands.map(state.objection(to:))
         let admitted = zip(commands, objections).filter { $0.1 == nil }.map(\.0)
@@ -209,12 +210,12 @@ extension Replica {
     }
 
     /// When a change that was begun then is given up.
-    private func deadline(of began: ContinuousClock.Instant) -> ContinuousClock.Instant {
+    func deadline(of began: ContinuousClock.Instant) -> ContinuousClock.Instant {
         guard let hurried else { return began + proposalTimeout }
         return min(began + proposalTimeout, max(began, hurried) + haste)
     }
 
-    private func waitForLeader(until deadline: ContinuousClock.Instant, else reason: String) async throws {
+    func waitForLeader(until deadline: ContinuousClock.Instant, else reason: String) async throws {
         let now = clock()
         guard now < deadline else {
             throw ReplicationError(

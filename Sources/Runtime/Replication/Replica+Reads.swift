@@ -31,7 +31,7 @@ extension Replica {
         while clock() < deadline, !Task.isCancelled {
             // What the leader has cut off was never committed.
             let known = max(index, node.commitIndex, min(firstLastIndex, node.lastIndex))
-            if node.leader != nil, applied >= known, node.commitIndex > 0 { return true }
+            if leader != nil, applied >= known, isView || node.commitIndex > 0 { return true }
             try? await Task.sleep(for: .milliseconds(10))
         }
         return false

@@ -6,8 +6,8 @@ package import Raft
 extension Replica {
     /// Whether a node has a vote, as far as this member knows.
     package func votes(_ other: NodeID) -> Bool {
-        guard let record = state.node(other) else { return false }
-        return node.membership.isVoter(RaftMemberID(rawValue: record.member))
+        guard let record = state.node(other), record.owner == nil else { return false }
+        return membership.isVoter(RaftMemberID(rawValue: record.member))
     }
 
     /// As the state says; asked for every act, and whoever holds a copy of the state makes the next change copy tables.

@@ -67,7 +67,7 @@ extension Replica {
     func takeSnapshot() {
         wantsSnapshot = false
         let (forgotten, state) = (forgetsThrough, state)
-        guard snapshotting == nil, applied > pace.index || forgotten != nil,
+        guard !isView, snapshotting == nil, applied > pace.index || forgotten != nil,
             let metadata = node.snapshotMetadata(at: applied)
         else { return }
         snapshotting = Task(name: "replica.snapshot") {

@@ -27,6 +27,8 @@ package actor Replica {
     package nonisolated let idleBackoff = IdleBackoff()
 
     var node: RaftNode
+    /// Set on an owned node, whose `node` is in no group.
+    var followed: FollowedGroup?
     let store: any StateStoring
     let link: any RaftLink
     /// Before it is fitted to the lines between sites.
@@ -269,6 +271,12 @@ package actor Replica {
         }
         if logged.proposer == member { proposals.applied(logged.number, outcome) }
         return outcome.acceptance?.usage ?? []
+    }
+
+    /// Changes the state of an owned node.
+    func change(by changes: ViewChanges) {
+        let jobs = state.follow(changes)
+        listener?(jobs)
     }
 
     /// Goes back to what is on disk after a write that failed, which left nothing there; as after a crash, nothing was

@@ -26,6 +26,9 @@ package struct Subsystem: Sendable {
         (self.name, self.routes, self.controllers) = (name, routes, controllers)
         (self.services, self.problems) = (services, problems)
     }
+
+    /// The same on a node where nothing of it runs; its routes still tell where calls belong.
+    package var idle: Subsystem { Subsystem(name, routes: routes) }
 }
 
 extension [Subsystem] {

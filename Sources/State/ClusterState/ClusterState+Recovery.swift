@@ -33,7 +33,9 @@ extension ClusterState {
     package var isSettling: Bool { recovery != nil && nodeTable.all.contains(where: isUnsettled) }
 
     func isUnsettled(_ record: NodeRecord) -> Bool {
-        record.state.isLive && recovery?.formerMembers.contains(record.member) == true
+        guard let recovery, record.state.isLive, recovery.formerMembers.contains(record.member) else { return false }
+        // An owned node has no log to discard, and comes back under its old number.
+        return record.owner == nil || record.since <= recovery.time
     }
 
     /// Begins a new history in which only one node is there, with a new number.

@@ -3,7 +3,7 @@ package import JobModel
 // The part of the state that an owned node gets. It begins empty, so whatever is not named here is withheld.
 extension ClusterState {
     /// What an owned node may know, without any jobs.
-    package func view(for user: UserID) -> ClusterState {
+    func view(for user: UserID) -> ClusterState {
         let owner = owner(user)
         var view = ClusterState()
         (view.version, view.sites, view.recovery) = (version, sites, recovery)
@@ -37,14 +37,75 @@ extension ClusterState {
         return isNamed || isKnown || job.submitter == user && machines[node] == nil
     }
 
-    /// Changes a view as the leader says; `rest` is a newer ``view(for:)``, or nil when that is as before.
-    package mutating func follow(_ rest: ClusterState?, jobs changed: [JobRecord], removing removed: [JobID]) {
-        let limits = (rest ?? self).limits
-        if let rest {
-            let jobs = jobTable
+    /// Changes a view as the leader says, and returns the jobs that changed.
+    package mutating func follow(_ changes: ViewChanges) -> [JobID] {
+        let before = self
+        if let rest = changes.rest {
             self = rest
-            jobTable = jobs
+            jobTable = before.jobTable
         }
-        jobTable.follow(changed, removing: removed, limits: limits)
+        if changes.isWhole { jobTable.replaceJobs(by: []) }
+        jobTable.follow(changes.jobs, removing: changes.removed, limits: (changes.rest ?? before).limits)
+        return changes.isWhole ? changedJobs(since: before) : (changes.jobs.map(\.id) + changes.removed).sorted()
+    }
+
+    /// Without what most commands change, and of which a view has nothing.
+    fileprivate var withoutWork: ClusterState {
+        var state = self
+        (state.jobTable, state.auditLog, state.spentStamps) = (JobTable(limits: limits), AuditLog(), SpentStamps())
+        return state
+    }
+}
+
+/// What an owned node has to change in its view of the state.
+package struct ViewChanges: Sendable, Codable {
+    /// Whether jobs that are not named here go.
+    var isWhole = false
+    /// All but the jobs; nil when that is as before.
+    var rest: ClusterState?
+    var jobs: [JobRecord] = []
+    var removed: [JobID] = []
+
+    /// Whether nothing changes.
+    package var isEmpty: Bool { rest == nil && jobs.isEmpty && removed.isEmpty }
+}
+
+/// Finds what has changed for one owned node, at the cost of what has changed in the state.
+package struct ViewFeed: Sendable {
+    private let node: NodeID
+    private let owner: UserID
+    private var known: Set<JobID>
+    private var last: (state: ClusterState, view: ClusterState)?
+
+    /// `known` are the jobs whose records the node says that it has.
+    package init(for node: NodeID, of owner: UserID, known: [JobID]) {
+        (self.node, self.owner, self.known) = (node, owner, Set(known))
+    }
+
+    /// The whole view at the first call, and then what differs from the last.
+    package mutating func changes(in state: ClusterState) -> ViewChanges {
+        let view = last.flatMap { $0.state.withoutWork == state.withoutWork ? $0.view : nil } ?? state.view(for: owner)
+        var changes = ViewChanges(isWhole: last == nil, rest: view == last?.view ? nil : view)
+        for id in last.map({ state.changedJobs(since: $0.state) }) ?? candidates(in: state) {
+            if let job = state.job(id), state.shows(job, toOwned: node, isKnown: known.contains(id)) {
+                changes.jobs.append(job)
+                known.insert(id)
+            } else if known.remove(id) != nil {
+                changes.removed.append(id)
+            }
+        }
+        last = (state, view)
+        return changes
+    }
+
+    private func candidates(in state: ClusterState) -> [JobID] {
+        var found = known
+        for group in state.machines[node] == nil ? [JobGroup.all] : [.on(node), .checkpointOn(node)] {
+            state.visit(group) { job in
+                if state.shows(job, toOwned: node, isKnown: false) { found.insert(job.id) }
+                return true
+            }
+        }
+        return found.sorted()
     }
 }

@@ -56,7 +56,7 @@ struct MaintenanceService: Service {
                 try? await Task.sleep(for: .seconds(60))
                 if Task.isCancelled { return }
                 // With an archive there may be the output of very many jobs to look through.
-                let isSmall = await replica.state.lastArchived < 1000
+                let isSmall = await replica.isView ? false : replica.state.lastArchived < 1000
                 await pass(sweeps: isSmall || minute.isMultiple(of: 60))
             }
         }
@@ -94,7 +94,7 @@ struct MaintenanceService: Service {
         let (holders, state) = (host.jobsWithImages(), await replica.state)
         let absent = holders.filter { state.job($0) == nil }
         // A job that neither state nor archive has may be one that this replica has yet to hear of.
-        let archived = absent.isEmpty ? [] : Set(absent).subtracting(try await replica.archive().unknown(among: absent))
+        let archived = absent.isEmpty ? [] : Set(absent).subtracting(try await replica.forgotten(among: absent))
         await host.releaseImages(of: holders.filter { state.job($0)?.state.isFinal ?? archived.contains($0) })
     }
 
@@ -121,7 +121,7 @@ struct MaintenanceService: Service {
         let state = await replica.state
         // Those that are still to be fetched are not forgotten.
         guard try await replica.archiveGaps().isEmpty else { return }
-        for job in try await store.archive.unknown(among: kept.filter { state.job($0) == nil }) { await forget(job) }
+        for job in try await replica.forgotten(among: kept.filter { state.job($0) == nil }) { await forget(job) }
     }
 
     private func forget(_ job: JobID) async {

@@ -139,6 +139,7 @@ struct SystemAgent: Sendable {
             limit: configuration.limits.fileCache
         )
         dependencies.systemHost = host
+        dependencies.uplink = { [relay] in relay.ownedLinks.uplink }
         dependencies.proxy = ProxySettings(
             folder: configuration.folders.runtime + "/ingress",
             address: configuration.ingress.address,
@@ -195,7 +196,7 @@ struct SystemAgent: Sendable {
         } else {
             await server.shutdown(grace: .zero)
         }
-        if assembly.departure.reason != nil {
+        if assembly.departure.reason != nil, base.settings.facts.owner == nil {
             await assembly.ingress?.remove()
             await assembly.network.remove()
         }
@@ -243,7 +244,7 @@ struct SystemAgent: Sendable {
         }
         let isMember = try await assembly.departure.begin {
             try await assembly.cluster.enter(within: configuration.cluster.partitionTimeout)
-            await assembly.network.prepare()
+            if base.settings.facts.owner == nil { await assembly.network.prepare() }
             try await assembly.controller.open()
         }
         await assembly.trust?.reconcile()

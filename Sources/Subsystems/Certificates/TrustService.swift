@@ -2,6 +2,7 @@ package import ClusterModel
 import ClusterState
 import ControlMessages
 package import Logging
+package import NIO
 package import Peers
 import Raft
 package import Replication
@@ -275,6 +276,11 @@ package final class LateServer: Sendable {
 
     /// Makes the server known; until then nobody is connected.
     package func connect(_ server: RPCServer) { self.server.withLock { $0 = server } }
+
+    /// Serves a connection that came another way than through a port.
+    package func accept(_ channel: any Channel) -> EventLoopFuture<Void> {
+        server.withLock { $0 }?.accept(channel) ?? channel.close()
+    }
 
     /// Ends the connections whose certificates fulfil the condition, and says how many there were.
     @discardableResult

@@ -25,7 +25,7 @@ extension ClusterNode: PeerDelegate {
 
     package func propose(_ commands: [[UInt8]], of identity: PeerIdentity) async throws -> ProposeAnswer {
         guard case .node(_, let site, let node, let role) = identity else {
-            throw RPCFailure(.forbidden, "only a node can propose commands")
+            throw RPCFailure(.forbidden, "only a member of the cluster can propose commands")
         }
         do throws(Refusal) {
             if let place = try await replica.take(commands, of: node, site: site, role: role) {
@@ -91,7 +91,7 @@ extension ClusterNode: PeerDelegate {
         try await makeMember(request.member)
         await learn()
         let status = await replica.status
-        let records = await replica.state.nodes.filter { $0.state != .left }
+        let records = await replica.state.members.filter { $0.state != .left }
         return JoinAnswer(
             members: records.compactMap { record in
                 guard let address = try? PeerAddress(record.address) else { return nil }

@@ -23,6 +23,8 @@ package final class ClusterNode: CallRouting, Service {
     let peers: any PeerLink
     let gossip: GossipService
     private let offer: NodeOffer
+    /// Nil unless this node is owned.
+    private let follower: ViewFollower?
     private let witnesses: VoterWitnesses
     private let logger: Logger
     let now: @Sendable () -> Timestamp
@@ -66,6 +68,7 @@ package final class ClusterNode: CallRouting, Service {
         peers: any PeerLink,
         gossip: GossipService,
         offer: NodeOffer,
+        follower: ViewFollower? = nil,
         logger: Logger,
         now: @escaping @Sendable () -> Timestamp
     ) {
@@ -78,6 +81,7 @@ package final class ClusterNode: CallRouting, Service {
         self.peers = peers
         self.gossip = gossip
         self.offer = offer
+        self.follower = follower
         self.logger = logger
         self.now = now
         witnesses = VoterWitnesses(replica: replica, directory: directory, peers: peers, logger: logger)
@@ -94,7 +98,7 @@ package final class ClusterNode: CallRouting, Service {
 
     /// Changes the address of a gateway if its workers are on another of its interfaces.
     private func reviewAddress() async {
-        let records = await replica.state.nodes
+        let records = await replica.state.members
         let changed: PeerAddress? = view.withLock { view in
             guard let current = view.address,
                 let better = view.gatewayAddress?.replacement(for: current, at: facts.site, among: records)
@@ -136,7 +140,7 @@ package final class ClusterNode: CallRouting, Service {
             await learn()
             await tell(replica.status)
             if isNewcomer, replica.clock() >= deadline {
-                logger.warning("cluster.catchup.waiting", metadata: ["reason": "\(Self.notCaughtUp)"])
+                logger.warning("cluster.catchup.waiting", metadata: ["reason": "\(obstacle ?? Self.notCaughtUp)"])
                 deadline += .seconds(60)
             }
             try await Task.sleep(for: .milliseconds(20))
@@ -150,7 +154,7 @@ package final class ClusterNode: CallRouting, Service {
     }
 
     /// What keeps this agent from entering its cluster, for people; nil when nothing does.
-    package var obstacle: String? { view.withLock(\.obstacle) }
+    package var obstacle: String? { follower?.problem ?? view.withLock(\.obstacle) }
 
     private static let notCaughtUp =
         "It has not caught up with a leader: a quorum of the voters must answer, and the leader must reach it "
@@ -171,7 +175,7 @@ package final class ClusterNode: CallRouting, Service {
     /// Becomes a member of the cluster whose agents are at the seeds, unless it is one already; tries until it is
     /// cancelled.
     func join() async throws {
-        guard await replica.status.membership.isEmpty else { return }
+        guard follower == nil, await replica.status.membership.isEmpty else { return }
         guard let address = view.withLock(\.address) else { preconditionFailure("an agent joins after it listens") }
         var pause: Duration = .milliseconds(200)
         while true {
@@ -211,6 +215,7 @@ package final class ClusterNode: CallRouting, Service {
 
     /// Takes in what others send; runs from before the join on.
     package func takeIn() async {
+        if let follower { return await follower.follow(into: replica) { await self.learn() } }
         for await messages in inbox {
             guard let sender = messages.first?.from else { continue }
             if await !replica.receive(messages, isVouchedFor: witnesses.vouch(for: sender)) {
@@ -311,9 +316,10 @@ package final class ClusterNode: CallRouting, Service {
         }
         guard isNew else { return }
         let records = known.filter { $0.state != .left || voters.contains(RaftMemberID(rawValue: $0.member)) }
+        directory.uplinks = Dictionary(records.compactMap { record in record.uplink.map { (record.node, $0) } }) { $1 }
         directory.replace(
             with: records.compactMap { record in
-                guard let address = try? PeerAddress(record.address) else { return nil }
+                guard record.owner == nil, let address = try? PeerAddress(record.address) else { return nil }
                 let member = RaftMemberID(rawValue: record.member)
                 return PeerMember(node: record.node, member: member, address: address, isVoter: voters.isVoter(member))
             },
@@ -356,7 +362,7 @@ package final class ClusterNode: CallRouting, Service {
     /// What this node has, when the cluster does not know it so: after a join, a move, or having been declared lost.
     private func dueRegistration() async -> NodeRegistration? {
         await reviewAddress()
-        guard fence.mayRun else { return nil }
+        guard fence.mayRun, follower == nil || follower?.uplink() != nil else { return nil }
         let state = await replica.state
         let wanted = registration(in: state)
         if let record = state.node(facts.node), record.state == .active, record.member == wanted.member,
@@ -409,6 +415,9 @@ package final class ClusterNode: CallRouting, Service {
             time: now()
         )
         registration.gpus = offer.gpus
+        if let user = facts.owner, let uplink = follower?.uplink() {
+            registration = registration.owned(by: NodeOwner(user: user), through: uplink)
+        }
         return registration.reduced(to: state.versionOfFiles)
     }
 
@@ -444,6 +453,8 @@ package final class ClusterNode: CallRouting, Service {
     package func holder(ofJob reference: String, for viewer: Viewer) async -> JobHolder {
         guard let record = try? await replica.state.resolve(reference, for: viewer) else { return .unknown }
         guard record.state.mayHaveContainer, let holder = record.node else { return .nobody }
+        // An owned node lacks the job's history, and may not ask other nodes; the leader asks it for what it has.
+        guard await replica.state.node(holder)?.owner == nil else { return .nobody }
         return holder == facts.node ? .here : .at(holder)
     }
 }

@@ -83,7 +83,7 @@ package final class DepartureService: Service {
     /// - Throws: `RPCFailure` or `Refusal`; the node is a member as before then.
     package func leave(by user: UserID, abandonsCheckpoints: Bool) async throws -> NodeRecord {
         let known = await replica.state
-        let others = known.nodes.filter { $0.state == .active && $0.node != node }
+        let others = known.members.filter { $0.state == .active && $0.node != node }
         guard let record = known.node(node), record.state.isLive, !others.isEmpty else {
             throw RPCFailure(
                 .conflict,

@@ -32,8 +32,9 @@ struct VoterController: LeaderController {
     mutating func steps(_ view: LeaderView) throws -> [LeaderStep] {
         let (status, state, moment) = (view.group, view.state, view.steady)
         guard !status.membership.isJoint, status.applied >= status.committed else { return [] }
-        let gone = Set(state.nodes.filter { $0.state == .left }.map(\.member))
-        let records = Dictionary(state.nodes.filter { $0.state != .left }.map { ($0.member, $0) }) { first, _ in first }
+        let gone = Set(state.members.filter { $0.state == .left }.map(\.member))
+        let records = Dictionary(state.members.filter { $0.state != .left }.map { ($0.member, $0) }) { first, _ in first
+        }
         let peers = Dictionary(uniqueKeysWithValues: status.peers.map { ($0.id, $0) })
         var members: [VoterMember] = []
         for member in status.membership.members {

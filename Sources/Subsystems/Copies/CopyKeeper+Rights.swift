@@ -8,12 +8,18 @@ extension CopyKeeper {
     ///
     /// Sealing is not enough: every node once had the key of checkpoints from before version 8. What is still being
     /// written is under its job's own key, and goes to nodes that nobody has chosen yet.
-    nonisolated func requireNeed(of caller: NodeID, for request: CopyRequest) async throws {
-        guard !request.isGrowing else { return }
+    nonisolated func requireNeed(of caller: NodeID, isOwned: Bool, for request: CopyRequest) async throws {
+        guard !request.isGrowing || isOwned else { return }
         // The caller may have applied the entry that asks it a moment before this node does.
         for _ in 0..<100 {
             let state = await replica.state
             let job = state.job(request.job)
+            if isOwned {
+                guard let job, let record = state.node(caller), record.owner != nil, record.admitsMemory(of: job) else {
+                    break
+                }
+                if request.isGrowing { return }
+            }
             let keepers = job?.checkpoint(request.generation).map { $0.holders + $0.wantedCopies } ?? []
             if !state.attributesCommands || keepers.contains(caller) || job?.isHeld(by: caller) == true { return }
             let clones = state.activeJobs(on: caller).lazy.filter { $0.node == caller }

@@ -3,6 +3,7 @@ import ClusterModel
 import ControlMessages
 import Methods
 import Peers
+import TLS
 import Transport
 
 extension Subsystem {
@@ -12,7 +13,8 @@ extension Subsystem {
             "copies",
             routes: [
                 Route(streaming: .copyFetch) { request, replies in
-                    try await keeper.requireNeed(of: replies.call.request.callingNode(), for: CopyRequest(request))
+                    let (caller, isOwned) = (try replies.call.request.callingNode(), replies.call.peer.owner != nil)
+                    try await keeper.requireNeed(of: caller, isOwned: isOwned, for: CopyRequest(request))
                     try await sender.send(CopyRequest(request)) { try await replies.send($0.wire) }
                 },
                 Route(.copyOffer) { request, call in

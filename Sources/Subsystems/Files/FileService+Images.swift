@@ -104,7 +104,9 @@ extension FileService {
     /// The image of a job from another node; throws `lack`, with what was tried, when none gives it.
     func borrow(for job: JobRecord, pinned: PinnedImage?, _ lack: ContainerError) async throws -> PreparedImage {
         guard let images = host?.images, await replica.state.objection(toVersion: 9) == nil else { throw lack }
-        let all = await neighbours()
+        // A member would unpack as root what an owner has made up.
+        let isOwned = await replica.isView
+        let all = await neighbours(for: job).filter { isOwned || $0.record.owner == nil }
         let trusted = all.filter { $0.votes || Self.mayGiveImage($0.record, to: job.specification) }
         @Sendable func ask(_ step: WireImageOfferRequest.Step, of other: NodeID) async throws -> WireImageOfferReply {
             try await link.call(.imageOffer, .with { ($0.job, $0.step) = (job.id.rawValue, step) }, on: other)

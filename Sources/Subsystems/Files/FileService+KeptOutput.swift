@@ -26,7 +26,13 @@ extension FileService {
             let isOwnOnly = call.peer.right != .admin && viewer.sharedAccounts.isEmpty
             ($0.id, $0.user) = (request.job, isOwnOnly ? call.peer.commonName : "")
         }
-        let others = await replica.state.nodes.filter { $0.node != node }
+        let (state, user) = (await replica.state, UserID(rawValue: call.peer.commonName))
+        let others = state.nodes.filter { other in
+            guard other.node != node else { return false }
+            // An owned node learns nothing of what other users ask, and cannot make up output for them.
+            guard let owner = other.owner, owner.user != user, call.peer.right != .admin else { return true }
+            return owner.account.flatMap(state.shares.account)?.hasMember(user) == true
+        }
         var all = try await carryOut(order, on: node)
         await withTaskGroup(of: WireKeptOutputReply.self) { group in
             for other in others {

@@ -78,7 +78,7 @@ extension FileService {
     ) async throws {
         var order = selection
         order.id = KeptOutputs.id(ofResultOf: job.id)
-        let (others, hasBegun) = (await neighbours(), Shared(false))
+        let (others, hasBegun) = (await neighbours(for: job), Shared(false))
         let holders = others.filter { $0.name == job.node } + others.filter { $0.votes && $0.name != job.node }
         let pass: @Sendable (WireKeptOutputPiece) async throws -> Void = { piece in
             hasBegun.value.withLock { $0 = true }

@@ -115,9 +115,12 @@ extension FileService {
     ) async throws -> FileStore.Entry {
         try await fetch(digest, of: job, progress, tries: tries ?? persistence) {
             let request = WireFileFetchRequest.with { ($0.job, $0.sha256) = (job.id.rawValue, digest) }
-            let (near, site) = await (neighbours(), replica.state.node(node)?.site)
+            let (near, site) = await (neighbours(for: job), replica.state.node(node)?.site)
             // Every voter has it soon, and the nodes of this site save the way to another.
-            let asked = near.filter { $0.record.site == site }.prefix(16).map(\.name) + near.filter(\.votes).map(\.name)
+            // What was uploaded to an owned node is only there at first.
+            let asked =
+                near.filter { $0.record.site == site && $0.record.owner == nil }.prefix(16).map(\.name)
+                + near.filter { $0.votes || $0.record.owner != nil }.map(\.name)
             if let holder = await holders(among: asked, { _ = try await self.link.call(.fileFind, request, on: $0) })
                 .first
             {
@@ -172,12 +175,15 @@ extension FileService {
         var name: NodeID { record.node }
     }
 
-    /// All of them: those of this site first, and of each kind the voters.
-    func neighbours() async -> [Neighbour] {
+    /// Those that may be asked about a job: those of this site first, and of each kind the voters.
+    func neighbours(for job: JobRecord) async -> [Neighbour] {
         let (state, group) = await (replica.state, replica.status.membership)
         let site = state.node(node)?.site
-        let all = state.nodes.filter { $0.node != node && $0.state == .active }.map {
-            Neighbour(record: $0, votes: group.isVoter(.init(rawValue: $0.member)))
+        let all = state.nodes.filter {
+            $0.node != node && $0.state == .active
+                && ($0.owner == nil || $0.admits(job) && ($0.machineRank == nil || $0.node == job.node))
+        }.map {
+            Neighbour(record: $0, votes: $0.owner == nil && group.isVoter(.init(rawValue: $0.member)))
         }
         func rank(_ other: Neighbour) -> Int { (other.record.site == site ? 0 : 2) + (other.votes ? 0 : 1) }
         return all.sorted { rank($0) < rank($1) }

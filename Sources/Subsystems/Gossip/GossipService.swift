@@ -129,7 +129,7 @@ package final class GossipService: Service, GossipStreams {
                     await pools.setFacts(await self.ownFacts())
                 }
                 // Among several sites, gossip itself says when a node must stand in for a gateway.
-                let records = await self.replica.state.nodes
+                let records = await self.replica.state.members
                 let isOneSite = oneSite.value(of: records) { $0.allSatisfy { $0.site == self.facts.site } }
                 try? await self.replica.idleBackoff.wait(.milliseconds(500), minding: isOneSite ? .jobs : nil)
             }
@@ -146,7 +146,7 @@ package final class GossipService: Service, GossipStreams {
     /// Takes part in the pools that the cluster's nodes, as they are now, ask for.
     private func follow(_ pools: GossipPools) async {
         let cluster = await replica.state
-        let records = cluster.nodes
+        let records = cluster.members
         // Its place in the list decides what this node is known by.
         guard relayed == nil || cluster.node(facts.node) != nil else { return }
         // Twice a second, and mostly nothing is new; names that could not be resolved are tried again.
@@ -266,7 +266,7 @@ package final class GossipService: Service, GossipStreams {
         let isCommon = PoolName.opening(request).tag == 0
         var asked = node ?? (isCommon ? relayed?.node(at: endpoint) : nil)
         if asked == nil {
-            for record in await replica.state.nodes where await self.endpoint(of: record) == endpoint {
+            for record in await replica.state.members where await self.endpoint(of: record) == endpoint {
                 if isCommon || record.site == facts.site { asked = record.node }
             }
         }

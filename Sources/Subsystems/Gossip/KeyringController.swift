@@ -20,7 +20,7 @@ struct KeyringController: LeaderController {
 
     func steps(_ view: LeaderView) throws -> [LeaderStep] {
         // Without a keyring no gossip runs, and a single node needs none.
-        guard !view.state.isSingleNode || view.state.keyring != nil,
+        guard view.state.members.count > 1 || view.state.keyring != nil,
             let keyring = try next(view.state.keyring, view.state.revocations, now: view.now, secret: view.secret)
         else { return [] }
         let version = (view.state.keyring?.version ?? 0) + 1

@@ -101,7 +101,7 @@ package struct ClusterEndpoint: Sendable {
         }
         let (state, cluster) = (await replica.state, own.cluster.rawValue)
         var groups = [TargetGroup(targets: [host], labels: ["cluster": cluster, "instance": cluster])]
-        for record in state.nodes where record.state != .left && !state.isMeantToBeAway(record.node) {
+        for record in state.members where record.state != .left && !state.isMeantToBeAway(record.node) {
             let name = record.node.rawValue
             let labels = [
                 "__metrics_path__": "/nodes/\(name)/metrics", "cluster": cluster, "instance": name, "node": name,

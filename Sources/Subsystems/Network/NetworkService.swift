@@ -99,8 +99,8 @@ package actor NetworkService: Service {
 
     /// Goes through all jobs only when nodes or settings have changed.
     private func replan(_ state: ClusterState, changed: [JobID]) {
-        if sources?.table != state.network || sources?.nodes != state.nodes {
-            sources = (state.network, state.nodes)
+        if sources?.table != state.network || sources?.nodes != state.members {
+            sources = (state.network, state.members)
             plan = state.networkPlan(of: context.own.node)
             placed = Dictionary(uniqueKeysWithValues: (plan?.containers ?? []).map { ($0.job, $0) })
         } else if changed.contains(where: { placed[$0] != state.job($0)?.placedAddress }) {

@@ -46,7 +46,7 @@ extension NetworkContext {
         // So that the answer tells how it went, and a job can follow at once.
         for _ in 0..<100 {
             let state = await replica.state
-            let nodes = state.nodes.filter { $0.state == .active }.map(\.node) + [own.node]
+            let nodes = state.members.filter { $0.state == .active }.map(\.node) + [own.node]
             let haveSpoken = nodes.allSatisfy {
                 state.network.attachment(of: $0).map { $0.report.isReady || !$0.report.problems.isEmpty } ?? false
             }

@@ -50,6 +50,10 @@ extension SecretKeeper {
                     $0.runs(on: caller) && state.cloneSource(for: $0)?.job == record.id
                 })
         else { throw Self.refusal(of: caller) }
+        // An older key opens the checkpoints of all jobs, and with any key the owner could forge one.
+        if let owned = state.node(caller), owned.owner != nil, key.isPerJob != true || !owned.admitsMemory(of: record) {
+            throw Self.refusal(of: caller)
+        }
         guard let secret = try secret(key.number, of: record.id, in: state) else {
             throw await failure(toOpen: key.number)
         }

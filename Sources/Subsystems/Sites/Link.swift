@@ -35,7 +35,7 @@ final class Link {
     var doubted: [String: WireSignedAdvert] = [:]
 
     init?(_ channel: any Channel, _ certificate: CertificateSummary, approach: Approach?) {
-        guard let peer = Station(certificate.identity) else { return nil }
+        guard let peer = Station(anyNode: certificate.identity) else { return nil }
         (self.channel, self.peer, self.certificate, self.approach) = (channel, peer, certificate, approach)
         pulse = Pulse(now: channel.eventLoop.uptime)
     }
@@ -105,7 +105,16 @@ final class LinkReader: ChannelInboundHandler {
 }
 
 extension Station {
-    /// Nil for a user.
+    /// Nil for a user; an owned node is a worker.
+    init?(anyNode identity: PeerIdentity) {
+        guard case .owned(_, let site, let node) = identity else {
+            self.init(identity)
+            return
+        }
+        self.init(node, site: site, isGateway: false)
+    }
+
+    /// Nil for a user, and for an owned node.
     init?(_ identity: PeerIdentity) {
         guard case .node(_, let site, let node, let role) = identity else { return nil }
         self.init(node, site: site, isGateway: role == .gateway)

@@ -32,13 +32,13 @@ extension Relay {
     var linked: Set<Station> { Set(links.values.filter(\.isLive).map(\.peer)) }
 
     func dial() {
-        guard host != nil, plan.needsLinks || roster.isSeeking else { return }
+        guard host != nil, owner != nil || plan.needsLinks || roster.isSeeking else { return }
         let (now, ways) = (eventLoop.uptime, ways)
         let due = targets().filter { target in
             guard let attempt = attempts[target] else { return true }
             let hasWay = (target.station ?? attempt.answered).map { ways[$0.node] != nil } ?? !roster.isSeeking
             return attempt.task == nil
-                && now - attempt.at >= DialPlan.pause(afterFailures: attempt.count, hasWay: hasWay)
+                && now - attempt.at >= DialPlan.pause(afterFailures: attempt.count, hasWay: hasWay && owner == nil)
         }
         let room = Self.dialLimit - attempts.values.count { $0.task != nil }
         for target in due.sorted(by: { attempts[$0]?.at ?? .zero < attempts[$1]?.at ?? .zero }).prefix(room) {
@@ -52,6 +52,7 @@ extension Relay {
     }
 
     private func targets() -> Set<Target> {
+        guard owner == nil else { return dialledUplink == nil ? Set(settings.seeds.map { Target(address: $0) }) : [] }
         // A link that has only just fallen silent will more likely come back than a new one answer.
         let recent = links.values.filter { $0.isLive || eventLoop.uptime - $0.pulse.heard < settings.dialTimeout }
         let (ways, linked) = (ways, Set(recent.map(\.peer)))
@@ -85,7 +86,7 @@ extension Relay {
             )
         }
         let certificate = try await secure(channel, as: tls.client, target: target).get()
-        defer { if links[id] == nil { channel.close(promise: nil) } }
+        defer { if links[id] == nil, uplinks[id] == nil { channel.close(promise: nil) } }
         let numeric = isProxied ? nil : channel.remoteAddress?.ipAddress.flatMap { try? PeerAddress($0) }
         let resolved = numeric?.with(port: target.address.port ?? PeerAddress.standardPort) ?? target.address
         let approach = Link.Approach(address: target.address, resolved: resolved, isProxied: isProxied)
@@ -95,7 +96,16 @@ extension Relay {
         if let expected = target.station?.node, expected != peer.node {
             throw DialFailure(description: "\(target.address.text()) is node \(peer.node) here, not \(expected)")
         }
+        guard certificate.identity.owner ?? owner == owner, owner == nil || peer.node != own.node else {
+            throw DialFailure(
+                description: "\(target.address.text()) is \(certificate.identity), which cannot relay for it"
+            )
+        }
         attempts[target]?.answered = peer
+        guard owner == nil else {
+            if dialledUplink == nil { add(link) }
+            return
+        }
         let others = Set(
             links.values.filter { $0.isLive || $0.pulse.roundTrip == nil && $0.approach != nil }.map(\.peer)
         )
@@ -131,9 +141,12 @@ extension Relay {
     }
 
     func tellSeedProblems() {
-        let failures = linked.isEmpty ? settings.seeds.compactMap { attempts[Target(address: $0)]?.failure } : []
+        let failures =
+            linked.isEmpty && dialledUplink == nil
+            ? settings.seeds.compactMap { attempts[Target(address: $0)]?.failure } : []
         let lines = failures.prefix(3).map { "No link through `cluster.join`: \(advice($0, to: nil))" }
-        shared.withLock { $0.seedProblems = lines + [missingGatewayProblem].compactMap(\.self) }
+        let gatewayProblem = owner == nil ? missingGatewayProblem : nil
+        shared.withLock { $0.seedProblems = lines + [gatewayProblem].compactMap(\.self) }
     }
 
     /// Keeps addresses to dial when the state and the seeds lead nowhere.
@@ -190,11 +203,15 @@ extension Relay {
         let reader = LinkReader(cluster: context.identity.cluster, handshake: handshake) { error in
             if let target { self.note(error, at: target) }
         } receive: { message, certificate in
-            if let link = self.links[ObjectIdentifier(channel)] { return self.receive(message, on: link) }
+            let id = ObjectIdentifier(channel)
+            if let link = self.links[id] ?? self.uplinks[id] { return self.receive(message, on: link) }
             guard target == nil, case .hello(let address) = message.kind,
+                self.owner == nil || certificate.identity.owner == self.owner,
                 let link = Link(channel, certificate, approach: nil)
             else { return channel.close(promise: nil) }
-            if link.peer.site != self.own.site { self.dialledAs[link.peer.site] = try? PeerAddress(address) }
+            if link.peer.site != self.own.site, !self.isUplink(link) {
+                self.dialledAs[link.peer.site] = try? PeerAddress(address)
+            }
             self.add(link)
         }
         do {

@@ -16,15 +16,17 @@ extension Relay {
     private static let trickle = 16_000.0
 
     func add(_ link: Link) {
-        guard host != nil, link.channel.isActive, link.peer.node != own.node, links.count < Self.limits.links,
-            links.values.count(where: { $0.peer == link.peer }) < Self.linksPerPeer
+        let others = isUplink(link) ? uplinks : links
+        guard host != nil, link.channel.isActive, link.peer.node != own.node, others.count < Self.limits.links,
+            others.values.count(where: { $0.peer == link.peer }) < Self.linksPerPeer
         else { return link.close() }
         let id = ObjectIdentifier(link.channel)
-        (links[id], strangers[id]) = (link, nil)
+        strangers[id] = nil
+        if isUplink(link) { uplinks[id] = link } else { links[id] = link }
         whenClosed(link.channel) { $0.remove(id) }
         if let approach = link.approach { link.send(.hello(approach.address.text())) }
         sendHeartbeat(on: link)
-        for known in adverts.values { link.send(.advert(known.signed)) }
+        for known in adverts.values where !isUplink(link) { link.send(.advert(known.signed)) }
         guard ticker == nil else { return }
         tickedAt = eventLoop.uptime
         let period = TimeAmount(Pulse.period)
@@ -34,8 +36,8 @@ extension Relay {
     }
 
     private func remove(_ id: ObjectIdentifier) {
-        guard let link = links.removeValue(forKey: id) else { return }
-        if links.isEmpty { ticker.take()?.cancel() }
+        guard let link = links.removeValue(forKey: id) ?? uplinks.removeValue(forKey: id) else { return }
+        if links.isEmpty, uplinks.isEmpty { ticker.take()?.cancel() }
         for leg in link.tickets.compactMap({ legs[$0] }) { end(leg, "the link to \(link.peer.node) has ended") }
         if link.pulse.roundTrip != nil { changed(link, "link.closed") }
     }
@@ -50,6 +52,7 @@ extension Relay {
         link.pulse.hear(at: eventLoop.uptime)
         switch message.kind {
         case .beat(let beat): take(beat, on: link)
+        case .advert where isUplink(link), .datagram where isUplink(link): link.close()
         case .advert(let signed): take(signed, from: link)
         case .open(let request): open(request, on: link)
         case .opened(let answer): opened(answer, on: link)
@@ -85,18 +88,18 @@ extension Relay {
             attempts[target]?.count = 0
             attempts[target]?.failure = nil
         }
-        if let approach = link.approach, link.peer.site != own.site { remember([approach.address]) }
+        if let approach = link.approach, link.peer.site != own.site, owner == nil { remember([approach.address]) }
         tellSeedProblems()
         changed(link, "link.opened")
     }
 
     private func changed(_ link: Link, _ event: Logger.Message) {
         logger.log(
-            level: link.peer.site == own.site && !plan.needsLinks ? .debug : .info,
+            level: link.peer.site == own.site && !plan.needsLinks && owner == nil ? .debug : .info,
             event,
             metadata: ["node": "\(link.peer.node)", "site": "\(link.peer.site)"]
         )
-        settleSoon(advertising: true)
+        if isUplink(link) { publishUplinks() } else { settleSoon(advertising: true) }
     }
 
     private func tick() {
@@ -106,11 +109,12 @@ extension Relay {
         tickedAt = moment
         var queueing: [SiteID: Duration] = [:]
         var sharers: [String: Set<NodeID>] = [:]
-        for link in links.values {
+        for link in everyLink {
             link.pulse.excuse(standstill, now: moment)
             sendHeartbeat(on: link)
             if moment - link.pulse.heard > settings.timeout { link.close() }
-            guard link.isLive else { continue }
+            // An uplink has no other way beside it, so it is used until it is closed.
+            guard link.isLive, !isUplink(link) else { continue }
             if !link.pulse.isLive(at: moment, silenceLimit: settings.silenceLimit) {
                 link.isLive = false
                 changed(link, "link.silent")
@@ -134,9 +138,9 @@ extension Relay {
     /// Closes links that are of no use, or whose certificates no longer hold.
     func tidyLinks() {
         let hasGateway = !own.isGateway && linked.contains { $0.isGateway && $0.site == own.site }
-        for link in links.values {
+        for link in everyLink {
             if link.certificate.notAfter < now() || tls.server.revocations.revokes(link.certificate) { link.close() }
-            guard link.approach != nil, link.isLive else { continue }
+            guard link.approach != nil, link.isLive, !isUplink(link) else { continue }
             let isSecond = link.tickets.isEmpty && self.link(to: link.peer.node) !== link
             let wasOnlySeed = !own.isGateway && (!link.peer.isGateway || hasGateway && link.peer.site != own.site)
             if isSecond || !roster.isSeeking && (wasOnlySeed || !plan.needsLinks) { link.close() }

@@ -20,6 +20,9 @@ extension Relay: PeerWays {
         isBulk: Bool,
         attempt: @Sendable (PeerApproach) async throws -> RPCClient
     ) async throws -> RPCClient {
+        if ownedLinks.neighbours.contains(node) {
+            return try await attempt(.over(stream(toNeighbour: node), place: "node \(node)"))
+        }
         guard let way = ways[node], let site = way.stations.last?.site, site != own.site else {
             return await watch(try await attempt(.direct(within: nil)), isBulk: isBulk)
         }
@@ -95,10 +98,10 @@ extension Relay: PeerWays {
         shared.withLock { $0.receive = receive }
     }
 
-    package func certificates() -> Set<CertificateSummary> { Set(links.values.map(\.certificate)) }
+    package func certificates() -> Set<CertificateSummary> { Set(everyLink.map(\.certificate)) }
 
     package func disconnect(_ certificates: Set<CertificateSummary>) {
         reviewed.at = .zero
-        for link in links.values where certificates.contains(link.certificate) { link.close() }
+        for link in everyLink where certificates.contains(link.certificate) { link.close() }
     }
 }

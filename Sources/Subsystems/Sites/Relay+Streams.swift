@@ -40,13 +40,20 @@ extension Relay {
 
     /// A connection to the server of the last node of a way, on which nothing has been said; throws `RPCFailure`.
     func stream(along way: Way, isBulk: Bool) async throws -> any Channel {
-        let leg = try extend(way.nodes.map(\.rawValue), to: way.nodes[1], isBulk: isBulk)
+        let leg = try extend(way.nodes.map(\.rawValue), to: way.nodes[1], over: link(to: way.nodes[1]), isBulk: isBulk)
         leg.way = way
         return try await leg.opened()
     }
 
-    private func extend(_ way: [String], to next: NodeID, isBulk: Bool) throws -> Leg {
-        guard let link = link(to: next) else { throw RPCFailure(.unavailable, "\(own.node) has no link to \(next)") }
+    /// The same with the node at the other end of an uplink.
+    func stream(toNeighbour node: NodeID) async throws -> any Channel {
+        // After a restart of that node its old link may still be there.
+        let link = uplinks.values.filter { $0.isLive && $0.peer.node == node }.max { $0.pulse.heard < $1.pulse.heard }
+        return try await extend([own.node.rawValue, node.rawValue], to: node, over: link, isBulk: false).opened()
+    }
+
+    private func extend(_ way: [String], to next: NodeID, over link: Link?, isBulk: Bool) throws -> Leg {
+        guard let link else { throw RPCFailure(.unavailable, "\(own.node) has no link to \(next)") }
         let leg = try begin(SecureRandom.bytes(Greeting.ticketByteCount), on: link, isBulk: isBulk)
         link.send(.open(.with { ($0.ticket, $0.way, $0.isBulk) = (Data(leg.ticket), way, isBulk) }))
         return leg
@@ -60,7 +67,7 @@ extension Relay {
             let place = way.firstIndex(of: own.node.rawValue), place > 0, way[place - 1] == link.peer.node.rawValue
         else { throw RPCFailure(.invalid, "that is not a route from \(link.peer.node) through \(own.node)") }
         let isLast = place == way.count - 1
-        guard isLast || own.isGateway, place == 1 || link.peer.isGateway else {
+        guard isLast || own.isGateway && !isUplink(link), place == 1 || link.peer.isGateway else {
             throw RPCFailure(.forbidden, "only gateways relay")
         }
         return isLast ? nil : NodeID(rawValue: way[place + 1])
@@ -74,7 +81,7 @@ extension Relay {
                 made.append(try begin(Array(request.ticket), on: link, isBulk: request.isBulk))
                 made[0].onward.succeed()
                 if let next {
-                    made.append(try extend(request.way, to: next, isBulk: request.isBulk))
+                    made.append(try extend(request.way, to: next, over: self.link(to: next), isBulk: request.isBulk))
                     try await Splice.join(made[1].opened(), made[0].opened())
                 } else {
                     let channel = try await made[0].opened()
@@ -102,7 +109,7 @@ extension Relay {
             throw RPCFailure(.invalid, "the ticket is malformed or in use")
         }
         guard host != nil, link.channel.isActive, link.tickets.count < Self.legLimits.link,
-            legs.count < Self.legLimits.all
+            legs.count < Self.legLimits.all / (isUplink(link) ? 2 : 1)
         else { throw RPCFailure(.unavailable, "\(own.node) takes no more streams with \(link.peer.node)") }
         let leg = Leg(ticket, on: link, isBulk: isBulk)
         legs[ticket] = leg

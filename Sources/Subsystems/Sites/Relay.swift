@@ -5,6 +5,7 @@ import ControlMessages
 package import Logging
 package import NIO
 import Overlay
+import Peers
 import Synchronization
 package import TLS
 package import Transport
@@ -58,6 +59,7 @@ package actor Relay {
     /// What other threads read.
     struct Shared {
         var ways: [NodeID: Way] = [:]
+        var owned = OwnedLinks()
         var receive: (@Sendable ([UInt8], NodeID) -> Void)?
         var seedProblems: [String] = []
         var attachments: [NodeID: Attachment] = [:]
@@ -65,6 +67,8 @@ package actor Relay {
     }
 
     nonisolated let own: Station
+    /// Nil unless this agent's node is owned.
+    nonisolated let owner: UserID?
     nonisolated let dialler: Dialler
     nonisolated let shared = Mutex(Shared())
     let tls: (server: TLSContext, client: TLSContext)
@@ -95,6 +99,8 @@ package actor Relay {
     var attempts: [Target: Attempt] = [:]
     var strangers: [ObjectIdentifier: any Channel] = [:]
     var links: [ObjectIdentifier: Link] = [:]
+    /// Those of which one end or both are owned; no advert names them, and no way passes them.
+    var uplinks: [ObjectIdentifier: Link] = [:]
     var ticker: RepeatedTask?
     var tickedAt = Duration.zero
     var tidiedAt = Duration.zero
@@ -119,10 +125,12 @@ package actor Relay {
         logger: Logger,
         now: @escaping @Sendable () -> Timestamp
     ) {
-        guard let own = Station(tls.server.identity) else { preconditionFailure("only a node has links") }
+        guard let own = Station(anyNode: tls.server.identity) else { preconditionFailure("only a node has links") }
         (self.own, self.eventLoop, self.tls, self.logger, self.now) = (own, eventLoop, tls, logger, now)
+        owner = tls.server.identity.owner
         executor = eventLoop.executor
         dialler = Dialler(settings: settings, eventLoop: eventLoop)
+        shared.withLock { $0.owned.isOwned = tls.server.identity.owner != nil }
     }
 
     /// Begins to take links; streams that end here go to `server`, and `found` is told of each node that got a way.
@@ -160,7 +168,7 @@ package actor Relay {
         }
         reviewAttachments()
         dial()
-        return plan.needsLinks || new.isSeeking || !links.isEmpty
+        return owner != nil || plan.needsLinks || new.isSeeking || !links.isEmpty
     }
 
     /// Mbit/s.

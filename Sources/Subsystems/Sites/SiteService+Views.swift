@@ -16,7 +16,7 @@ extension SiteService {
     private static let peerTimeout = Duration.seconds(1)
 
     private func stations() async -> [Station] {
-        let members = await replica.state.nodes.filter { $0.state != .left }.map(Station.init)
+        let members = await replica.state.members.filter { $0.state != .left }.map(Station.init)
         // A full disk can keep a single node from registering.
         return members.isEmpty ? [own] : members
     }

@@ -36,7 +36,7 @@ package struct SiteService: Sendable {
         await relay.remember(saved)
         var (roster, records) = (Roster(), [NodeRecord]())
         while !Task.isCancelled {
-            let (status, nodes) = await (replica.status, replica.state.nodes)
+            let (status, nodes) = await (replica.status, replica.state.members)
             if nodes != records {
                 records = nodes
                 let members = nodes.filter { $0.state != .left }

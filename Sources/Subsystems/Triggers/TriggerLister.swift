@@ -86,7 +86,7 @@ package final class TriggerLister: TriggerSource {
         guard !state.isSingleNode else { return [node] }
         let specification = function.specification
         let allowed = state.nodes.filter { record in
-            record.state == .active && specification.terms.queue.map(record.serves) != false
+            record.state == .active && record.admits(function) && specification.terms.queue.map(record.serves) != false
                 && UnschedulableReason.constraint(
                     of: specification.constraints,
                     on: record.node,
@@ -98,7 +98,8 @@ package final class TriggerLister: TriggerSource {
         // While all its machines are off, only a listing can make autoscaling start one.
         if allowed.isEmpty, !state.machines.classes.isEmpty { return [node] }
         func rank(_ record: NodeRecord) -> Int {
-            (record.takesJobs ? 0 : 4) + (record.machineRank == nil ? 0 : 2) + (record.node == node ? 0 : 1)
+            (record.owner == nil ? 0 : 8) + (record.takesJobs ? 0 : 4) + (record.machineRank == nil ? 0 : 2)
+                + (record.node == node ? 0 : 1)
         }
         return allowed.sorted { (rank($0), $0.node) < (rank($1), $1.node) }.map(\.node)
     }

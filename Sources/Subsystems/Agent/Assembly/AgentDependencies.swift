@@ -64,6 +64,8 @@ struct AgentDependencies: Sendable {
     var systemHost: SystemContainerHost?
     /// Where and on which ports HAProxy runs; nil in memory.
     var proxy: ProxySettings?
+    /// The agent to which an owned node has its link.
+    var uplink: @Sendable () -> NodeID? = { nil }
     /// The links between sites; nil on a network in memory.
     var relay: Relay?
 }

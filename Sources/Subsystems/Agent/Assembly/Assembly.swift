@@ -49,6 +49,8 @@ struct Assembly: Sendable {
     /// other agents first.
     init(_ base: AgentBase, _ dependencies: AgentDependencies) async throws {
         let (parts, settings) = (Parts(base, dependencies), base.settings)
+        let follower = await parts.follower()
+        func onMembers(_ subsystem: Subsystem) -> Subsystem { follower == nil ? subsystem : subsystem.idle }
         let endpoint = MigrationEndpoint(
             bytesPerSecond: settings.rates.migrations.rawValue,
             facts: dependencies.migrationFacts
@@ -62,7 +64,7 @@ struct Assembly: Sendable {
         let gossip = parts.gossip(controller)
         let leadership = parts.leadership(gossip)
         let serviceLoads = ServiceLoads(replica: base.replica, leadership: leadership, now: base.now)
-        cluster = parts.cluster(leadership, fence, gossip, keeper)
+        cluster = parts.cluster(leadership, fence, gossip, keeper, follower)
         departure = parts.departure()
         sites = parts.sites()
         let networking = parts.network(cluster)
@@ -96,31 +98,41 @@ struct Assembly: Sendable {
         )
         let listed: [Subsystem?] = [
             // Before placement, which then finds a woken instance in the same pass.
-            .services(loads: serviceLoads, reporter: serviceReporter),
+            onMembers(.services(loads: serviceLoads, reporter: serviceReporter)),
             .jobs(controller: controller),
             .migrations(endpoint: endpoint),
-            .secrets(parts.secrets, store: base.store, logger: base.logger, now: base.now),
+            onMembers(.secrets(parts.secrets, store: base.store, logger: base.logger, now: base.now)),
             .files(files),
-            .functions(functions),
+            onMembers(.functions(functions)),
             .triggers(triggers),
             .copies(keeper: keeper, sender: parts.sender()),
             .siteSettings(cluster),
             .cluster(cluster, departure: departure, voters: settings.voters, keys: base.keys, refusals: base.refusals),
-            .gossip(gossip),
-            .sites(sites),
-            .archive(
-                ArchiveService(replica: base.replica, store: base.store, link: dependencies.link, logger: base.logger),
-                limits: settings.limits
-            ),
-            .records(replica: base.replica, link: dependencies.link, logger: base.logger, now: base.now),
-            .notifications(
-                NotificationService(
-                    replica: base.replica,
-                    notifier: Notifier(settings.notify, sendmail: settings.sendmail),
-                    unsealed: { [secrets = parts.secrets] in try await secrets.specification(of: $0) },
-                    now: base.now
+            onMembers(.gossip(gossip)),
+            onMembers(.sites(sites)),
+            onMembers(
+                .archive(
+                    ArchiveService(
+                        replica: base.replica,
+                        store: base.store,
+                        link: dependencies.link,
+                        logger: base.logger
+                    ),
+                    limits: settings.limits
                 )
             ),
+            onMembers(.records(replica: base.replica, link: dependencies.link, logger: base.logger, now: base.now)),
+            onMembers(
+                .notifications(
+                    NotificationService(
+                        replica: base.replica,
+                        notifier: Notifier(settings.notify, sendmail: settings.sendmail),
+                        unsealed: { [secrets = parts.secrets] in try await secrets.specification(of: $0) },
+                        now: base.now
+                    )
+                )
+            ),
+            parts.owners(),
             parts.upkeep(),
             trust.map(parts.certificates),
             .enrolment(parts.certifier),
@@ -141,7 +153,7 @@ struct Assembly: Sendable {
         var serviceSources = ServiceSources()
         serviceSources.load = { await serviceLoads.current }
         serviceSources.pin = { try await files.pinned($0, for: $1, of: $2) }
-        let others = listed.compactMap(\.self) + networking.subsystems
+        let others = listed.compactMap(\.self) + networking.subsystems.map(onMembers)
         problems = AgentProblems(node: settings.facts, replica: base.replica, controller: controller) {
             await others.problems()
         }
@@ -156,7 +168,7 @@ struct Assembly: Sendable {
             serviceSources,
             functionSources
         )
-        subsystems = others + control + [parts.users(trust, jobs: control.flatMap(\.routes))]
+        subsystems = others + control + [onMembers(parts.users(trust, jobs: control.flatMap(\.routes)))]
 
         leader = LeaderLoop(
             subsystems.flatMap(\.controllers),

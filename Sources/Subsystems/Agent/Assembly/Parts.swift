@@ -129,7 +129,8 @@ struct Parts: Sendable {
         _ leadership: Leadership,
         _ fence: LeaderFence,
         _ gossip: GossipService,
-        _ keeper: CopyKeeper
+        _ keeper: CopyKeeper,
+        _ follower: ViewFollower?
     ) -> ClusterNode {
         let node = settings.controller
         let missing = NodeFeature.labels(missing: NodeFeature.missing(in: settings.facts.capabilities))
@@ -164,6 +165,7 @@ struct Parts: Sendable {
             peers: dependencies.link,
             gossip: gossip,
             offer: offer,
+            follower: follower,
             logger: base.logger,
             now: base.now
         )
@@ -211,7 +213,7 @@ struct Parts: Sendable {
     }
 
     func ingress() -> IngressService? {
-        guard let proxy = dependencies.proxy else { return nil }
+        guard let proxy = dependencies.proxy, settings.facts.owner == nil else { return nil }
         return IngressService(
             node: base.node,
             settings: proxy,
@@ -230,6 +232,23 @@ struct Parts: Sendable {
             replica: base.replica,
             peers: dependencies.link,
             fencing: settings.fencing
+        )
+    }
+
+    /// Makes the replica of an owned node a view; nil on a member.
+    func follower() async -> ViewFollower? {
+        guard settings.facts.owner != nil else { return nil }
+        let follower = ViewFollower(link: dependencies.link, uplink: dependencies.uplink, logger: base.logger)
+        await base.replica.becomeView(of: follower)
+        return follower
+    }
+
+    /// Serves owned nodes: their views, and the tunnels to and from them.
+    func owners() -> Subsystem {
+        let tunnel = dependencies.tls.map { tls in tls.peers.tunnelRoute(serve: tls.server.accept) } ?? .withoutTunnels
+        return Subsystem(
+            "owners",
+            routes: ViewServer(replica: base.replica, hub: base.hub, now: base.now).routes + [tunnel]
         )
     }
 
@@ -268,7 +287,8 @@ struct Parts: Sendable {
             tls: tls.context,
             server: tls.server,
             peers: tls.peers,
-            sources: TrustSources(seeds: settings.seeds, directory: base.directory, link: dependencies.link),
+            sources: settings.facts.owner != nil
+                ? nil : TrustSources(seeds: settings.seeds, directory: base.directory, link: dependencies.link),
             hub: base.hub,
             logger: base.logger,
             now: base.now

@@ -29,7 +29,7 @@ struct MembersHandler: Sendable {
         var reply = WireClusterMembersReply()
         reply.ageSeconds = age
         reply.answeredBy = node.node.rawValue
-        for record in state.nodes {
+        for record in state.members {
             let member = RaftMemberID(rawValue: record.member)
             var wire = WireClusterMember()
             wire.node = record.node.rawValue

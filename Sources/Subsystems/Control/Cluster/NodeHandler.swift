@@ -32,7 +32,10 @@ struct NodeHandler: Sendable {
         let own = await wireNode()
         let state = await replica.state
         let told = await toldFacts()
-        let records = state.nodes.filter { $0.state != .left }
+        let viewer = await replica.visibility
+        let records = state.nodes.filter { record in
+            record.state != .left && record.owner.map { viewer.includes(owner: $0.user, account: $0.account) } != false
+        }
         let asked = records.filter { $0.state == .active && $0.node != node.node }.map(\.node).prefix(OtherNodes.limit)
         let reports = await others?.asked(by: call)?.reports(of: Array(asked))
         reply.nodes =

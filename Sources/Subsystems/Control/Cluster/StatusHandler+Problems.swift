@@ -64,7 +64,7 @@ extension StatusHandler {
 
     /// The jobs that keep draining nodes from becoming empty.
     func drainProblems(_ state: ClusterState) -> [Problem] {
-        let draining = state.nodes.filter { $0.state.isLive && $0.isDraining }
+        let draining = state.members.filter { $0.state.isLive && $0.isDraining }
         guard !draining.isEmpty else { return [] }
         let nodes = NodeView.all(of: state, suspects: [], now: now())
         return draining.flatMap { record in

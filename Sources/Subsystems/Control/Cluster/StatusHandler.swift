@@ -44,7 +44,7 @@ struct StatusHandler: Sendable {
         reply.agentVersion = productVersion
         reply.leader = replica.name(of: group.leader, on: node, state) ?? ""
         reply.term = group.term.rawValue
-        reply.nodeCount = UInt32(max(1, state.nodes.count { $0.state != .left }))
+        reply.nodeCount = UInt32(max(1, state.members.count { $0.state != .left }))
         let held = await liveness.held(jobs)
         reply.jobsRunning = UInt32(held.count)
         reply.jobsUnknown = UInt32(jobs.count(where: \.state.mayHaveContainer) - held.count)
@@ -52,7 +52,7 @@ struct StatusHandler: Sendable {
         reply.jobsSuspended = UInt32(jobs.count { $0.state == .suspended })
         reply.jobsEnded = UInt32(state.count(of: .ended))
         reply.jobsAtRisk = UInt32(jobs.count { !$0.state.isFinal && statuses[$0.id]?.condition == "atrisk" })
-        let live = state.nodes.filter(\.state.isLive)
+        let live = state.members.filter(\.state.isLive)
         reply.capacityVcpus =
             live.isEmpty ? controller.settings.capacity.rawValue : live.reduce(0) { $0 + $1.vcpus.rawValue }
         reply.allocatedVcpus = held.allocatedVCPUs(statuses)

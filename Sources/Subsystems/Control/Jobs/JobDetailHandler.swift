@@ -55,7 +55,7 @@ struct JobDetailHandler: Sendable {
     func show(_ request: WireJobShowRequest, _ call: RPCCall) async throws -> WireJobShowReply {
         let age = await replica.age(on: node)
         let record = try await replica.resolve(request.job.nameOrID)
-        let status = await controller.standing(of: record.id)
+        let status = await summaries.status(of: record)
         var reply = WireJobShowReply()
         reply.ageSeconds = age
         reply.job = await summaries.summary(record)

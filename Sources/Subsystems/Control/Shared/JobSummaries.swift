@@ -40,7 +40,7 @@ package struct JobSummaries: Sendable {
     private static let explainedArrayLimit = 64
 
     func summary(_ record: JobRecord) async -> WireJobSummary {
-        let status = await controller.standing(of: record.id)
+        let status = await status(of: record)
         var summary = await summaries([record], status.map { [record.id: $0] } ?? [:])[0]
         // Only the first of a long line have it in their records.
         if summary.hasEstimate, record.onlyWaits, !record.isParent,
@@ -51,6 +51,16 @@ package struct JobSummaries: Sendable {
             if !wait.isReported(in: record) { summary.waitsFor = wait.message }
         }
         return summary
+    }
+
+    /// What this node knows of a job beyond its record, or what an owned node tells that runs it.
+    func status(of record: JobRecord) async -> JobRuntimeStatus? {
+        if let own = await controller.standing(of: record.id) { return own }
+        guard node.owner == nil, record.state.mayHaveContainer, let holder = record.node,
+            await replica.state.node(holder)?.owner != nil
+        else { return nil }
+        let report = await others?.reports(of: [holder])[holder]
+        return report?.jobs.first { $0.id == record.id.rawValue }.map(JobRuntimeStatus.init)
     }
 
     /// What lists and watches show of jobs, in their order.
@@ -82,7 +92,11 @@ package struct JobSummaries: Sendable {
         let elsewhere = records.thoseWithContainers.filter { $0.node != nil && $0.node != node.node }
         guard let others = others?.asked(by: call), !elsewhere.isEmpty else { return own }
         let reports = await others.reports(of: Set(elsewhere.compactMap(\.node)).sorted())
-        let told = Dictionary(reports.values.flatMap(\.jobs).map { ($0.id, $0) }) { first, _ in first }
+        let state = await replica.state
+        let believed = reports.flatMap { name, report in
+            report.jobs.filter { state.node(name)?.owner == nil || state.job(JobID(rawValue: $0.id))?.node == name }
+        }
+        let told = Dictionary(believed.map { ($0.id, $0) }) { first, _ in first }
         return elsewhere.reduce(into: own) { $0[$1.id] = told[$1.id.rawValue].map(JobRuntimeStatus.init) }
     }
 

@@ -132,7 +132,7 @@ struct ShareHandler: Sendable {
 
     private func rooms(_ state: ClusterState) -> [NodeID: NodeRoom] {
         var rooms: [NodeID: NodeRoom] = [:]
-        for record in state.nodes where record.state != .left {
+        for record in state.members where record.state != .left {
             rooms[record.node] = NodeRoom(record.vcpus, record.memory, record.deviceCount, record.allLabels)
         }
         return rooms

@@ -41,7 +41,12 @@ struct PathCheck: Sendable {
     func lack(of job: JobSpecification, on place: NodeID?) async -> Lack? {
         guard !job.pathsOnNode.isEmpty else { return nil }
         let state = await replica.state
-        let others = state.nodes.filter { $0.state != .left && $0.node != node }
+        // Owned nodes are not told which paths jobs use, and one of them may have these.
+        let mayBeOnOwnedNode = state.nodes.contains {
+            $0.state != .left && $0.owner?.admits(job, of: Viewer.present.user) == true
+        }
+        guard !mayBeOnOwnedNode else { return nil }
+        let others = state.members.filter { $0.state != .left && $0.node != node }
         guard place != nil || !Self.mayGetAbsentNode(job, state) else { return nil }
         let (mounts, active) = (job.mounts.map(\.source), others.filter { $0.state == .active }.map(\.node))
         // A node gets an image from any other. Usually one of the first two has it, and the rest need not be asked.
@@ -55,9 +60,11 @@ struct PathCheck: Sendable {
     /// Whether a job may end up on a node that cannot be asked now.
     private static func mayGetAbsentNode(_ job: JobSpecification, _ state: ClusterState) -> Bool {
         guard !state.isStandalone else { return false }
-        let allowed = state.nodes.filter { $0.state != .left && UnschedulableReason.constraint(of: job, on: $0) == nil }
+        let allowed = state.members.filter {
+            $0.state != .left && UnschedulableReason.constraint(of: job, on: $0) == nil
+        }
         return !state.machines.classes.isEmpty || allowed.isEmpty
-            || state.nodes.contains { [.joining, .lost].contains($0.state) }
+            || state.members.contains { [.joining, .lost].contains($0.state) }
     }
 
     /// Asks one group of nodes after the other, and stops at the first doubt that all lack the same path.

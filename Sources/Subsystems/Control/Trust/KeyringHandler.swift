@@ -17,7 +17,7 @@ struct KeyringHandler: Sendable {
     func keyringList(_ request: WireKeyringListRequest, _ call: RPCCall) async throws -> WireKeyringListReply {
         let state = await replica.state
         var reply = WireKeyringListReply()
-        reply.nodeCount = UInt32(state.nodes.count(where: \.state.isLive))
+        reply.nodeCount = UInt32(state.members.count(where: \.state.isLive))
         if let stored = state.keyring {
             let keyring = try GossipKeyring.decode(stored.secret.bytes.span)
             reply.keys = keyring.keyNumbers.sorted(by: >).map { number in

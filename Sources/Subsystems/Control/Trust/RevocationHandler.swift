@@ -61,7 +61,7 @@ struct RevocationHandler: Sendable {
         guard let node, let member = state.node(node).map({ RaftMemberID(rawValue: $0.member) }),
             group.membership.isVoter(member)
         else { return [] }
-        let remaining = state.nodes.filter {
+        let remaining = state.members.filter {
             $0.node != node && $0.state == .active && state.access.mayVote($0.node)
                 && $0.mayBecomeVoter(in: group.membership)
         }

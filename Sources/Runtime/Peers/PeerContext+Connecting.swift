@@ -1,0 +1,87 @@
+import AgentConfiguration
+import ClusterModel
+import NIO
+import TLS
+import Transport
+
+extension PeerContext {
+    /// Whether a node is reached over links, and needs no address.
+    func isBehindLinks(_ node: NodeID) -> Bool { directory.uplinks[node] != nil || ways?.ownedLinks.isOwned == true }
+
+    /// Makes a connection to a node; each `turn` tries the next address that is told of it.
+    func connect(to node: NodeID, turn: Int = 0, isBulk: Bool = false) async throws -> RPCClient {
+        let addresses = isBehindLinks(node) ? [] : directory.addresses(of: node)
+        let address = addresses.isEmpty ? nil : addresses[turn % addresses.count]
+        guard address != nil || isBehindLinks(node) else {
+            throw RPCFailure(.unavailable, "its address is not known yet")
+        }
+        @Sendable func attempt(_ approach: PeerApproach) async throws -> RPCClient {
+            let client = try await connect(to: address, approach, isBulk: isBulk)
+            guard client.peer.node == node, client.peer.owner == nil || isBehindLinks(node) else {
+                await client.close()
+                throw RPCFailure(
+                    .unavailable,
+                    "what answers at \(address?.text() ?? "its link") is \(client.peer), not node \(node): correct "
+                        + "`cluster.advertise` of node \(node), or look who else uses its address"
+                )
+            }
+            return client
+        }
+        guard let ways else { return try await attempt(.direct(within: nil)) }
+        guard case let next = try nextHop(to: node), next != node else {
+            return try await ways.connect(to: node, isBulk: isBulk, attempt: attempt)
+        }
+        return try await attempt(.over(tunnel(to: node, through: next), place: "node \(node) behind \(next)"))
+    }
+
+    /// Makes a connection to whatever agent of this cluster answers there.
+    func connect(to address: PeerAddress) async throws -> RPCClient {
+        @Sendable func attempt(_ approach: PeerApproach) async throws -> RPCClient {
+            let client = try await connect(to: address, approach)
+            guard client.peer.owner != nil else { return client }
+            await client.close()
+            throw RPCFailure(
+                .forbidden,
+                "\(address.text()) is \(client.peer), whose word does not count: name another agent"
+            )
+        }
+        guard let ways else { return try await attempt(.direct(within: nil)) }
+        return try await ways.connect(at: address, attempt: attempt)
+    }
+
+    private func connect(
+        to address: PeerAddress?,
+        _ approach: PeerApproach,
+        isBulk: Bool = false
+    ) async throws -> RPCClient {
+        var configuration = clientConfiguration
+        switch approach {
+        case .direct(let time):
+            guard let address else { throw RPCFailure(.unavailable, "no link leads to it") }
+            if let time { configuration.connectTimeout = TimeAmount(time) }
+            return try await RPCClient.connect(
+                host: address.host,
+                port: address.port ?? PeerAddress.standardPort,
+                tls: tls(),
+                configuration: configuration,
+                group: group
+            )
+        case .over(let channel, let place):
+            if isBulk { configuration.limits.receiveWindowBytes = PeerSettings.relayedWindowBytes }
+            let connected = channel.eventLoop.makeSucceededFuture(channel)
+            return try await RPCClient.connect(over: connected, place: place, tls: tls(), configuration: configuration)
+        }
+    }
+
+    /// How clients of agents behave towards each other.
+    private var clientConfiguration: RPCClientConfiguration {
+        var limits = RPCLimits.client
+        limits.handshakeTimeout = settings.connectTimeout
+        return RPCClientConfiguration(
+            software: software,
+            limits: limits,
+            connectTimeout: settings.connectTimeout,
+            lifeCheckInterval: settings.lifeCheckInterval
+        )
+    }
+}

@@ -1,0 +1,164 @@
+import ClusterModel
+import ControlMessages
+import FoundationEssentials
+import Glibc
+package import Methods
+package import NIO
+import SwiftProtobuf
+import TLS
+import Transport
+
+// An owned node has one link, to its uplink, and is reached only through that. A tunnel carries a TLS connection
+// between two agents over those in between, which cannot read it.
+
+extension Method<WireTunnelPiece, WireTunnelPiece> {
+    /// Carries the bytes of a connection to a node's server; the first reply says that it stands.
+    static let tunnel = Self(
+        .tunnel,
+        place: .here,
+        right: .node,
+        on: .content,
+        flow: .bothWays,
+        isEndless: { _ in true }
+    )
+}
+
+extension PeerContext {
+    /// Agents that a tunnel passes at most; a pilot reaches another site's pilot over four.
+    fileprivate static let hopLimit = 6
+    private static let openingTimeout = TimeAmount.seconds(15)
+
+    /// The agent to which this one connects in order to reach a node, which is that node if nobody need relay.
+    func nextHop(to node: NodeID) throws -> NodeID {
+        let (links, uplinks) = (ways?.ownedLinks ?? OwnedLinks(), directory.uplinks)
+        var hop = node
+        for _ in 0..<Self.hopLimit {
+            // A member's name counts as a member's, whoever else has a link under it.
+            if links.neighbours.contains(hop), links.isOwned || uplinks[hop] != nil { return hop }
+            guard let above = uplinks[hop] else { break }
+            guard above != own else { throw RPCFailure(.unavailable, "node \(hop) has no link to node \(own) now") }
+            hop = above
+        }
+        guard links.isOwned else {
+            guard uplinks[hop] == nil else { throw RPCFailure(.unavailable, "its uplinks lead in a circle") }
+            return hop
+        }
+        guard let uplink = links.uplink else {
+            throw RPCFailure(.unavailable, "node \(own) has no link to any agent of `cluster.join`")
+        }
+        return uplink
+    }
+
+    /// A connection to the server of a node, on which nothing has been said.
+    func tunnel(to node: NodeID, through hop: NodeID) async throws -> any Channel {
+        // A connection for each tunnel, so that a checkpoint in one holds up no lease in another.
+        let client = try await connect(to: hop)
+        let loop = group.next()
+        let (channel, socket) = try await socketPair(on: loop) { $0.eventLoop.makeSucceededVoidFuture() }
+        let opened = loop.makePromise(of: Void.self)
+        let request = ByteBuffer(message: WireTunnelPiece.with { $0.node = node.rawValue })
+        let carrying = Task(name: "tunnel.carry") {
+            let exchange = RPCExchange<WireTunnelPiece, WireTunnelPiece>(
+                bytes: client.exchange(.tunnel, payload: request, timeout: nil)
+            )
+            do {
+                try await socket.carry { data in
+                    guard let data else { throw TunnelEnd() }
+                    try await exchange.send(.with { $0.data = data })
+                } receive: {
+                    for try await piece in exchange.replies {
+                        opened.succeed()
+                        if !piece.data.isEmpty { try await socket.write(piece.data) }
+                    }
+                    await socket.finish()
+                }
+            } catch let failure as RPCFailure { opened.fail(failure) } catch {}
+            opened.fail(RPCFailure(.unavailable, "node \(hop) did not open a tunnel to it"))
+            await client.close()
+        }
+        let limit = loop.scheduleTask(in: Self.openingTimeout) { carrying.cancel() }
+        defer { limit.cancel() }
+        do { try await opened.futureResult.get() } catch {
+            channel.close(promise: nil)
+            throw error
+        }
+        return channel
+    }
+}
+
+extension PeerConnections {
+    /// Passes tunnels on, and hands those that end here to `serve`, on the event loop of their channel.
+    package func tunnelRoute(serve: @escaping @Sendable (any Channel) -> EventLoopFuture<Void>) -> Route {
+        Route(exchanging: .tunnel) { [context, node] request, further, replies in
+            guard request.node != node.rawValue else {
+                let (_, socket) = try await socketPair(on: context.group.next(), initializer: serve)
+                return try await Self.carry(socket, further, replies)
+            }
+            let (target, call) = (NodeID(rawValue: request.node), replies.call)
+            let isForeign = call.peer.owner.map { context.directory.uplinks[target] != nil && target.owner != $0 }
+            guard isLabel(request.node), isForeign != true, request.hopCount < PeerContext.hopLimit else {
+                throw RPCFailure(.forbidden, "node \(node) opens no tunnel to \(quoted(request.node))")
+            }
+            let client = try await context.connect(to: context.nextHop(to: target))
+            let onward = WireTunnelPiece.with { ($0.node, $0.hopCount) = (request.node, request.hopCount + 1) }
+            do {
+                try await client.exchange(.tunnel, payload: ByteBuffer(message: onward), timeout: nil)
+                    .relay(call.incoming, to: call.sink)
+            } catch {
+                await client.close()
+                throw error
+            }
+            await client.close()
+        }
+    }
+
+    private static func carry(
+        _ socket: CarriedSocket,
+        _ further: AsyncThrowingMapSequence<RPCIncoming, WireTunnelPiece>,
+        _ replies: Replies<WireTunnelPiece>
+    ) async throws {
+        do {
+            try await socket.carry { data in
+                guard let data else { throw TunnelEnd() }
+                try await replies.send(.with { $0.data = data })
+            } receive: {
+                try await replies.send(WireTunnelPiece())
+                for try await piece in further { try await socket.write(piece.data) }
+                await socket.finish()
+            }
+        } catch is TunnelEnd {}
+    }
+}
+
+extension Route {
+    /// That of an agent without connections of its own, which declares the method and refuses it.
+    package static var withoutTunnels: Route {
+        Route(exchanging: .tunnel) { _, _, _ in throw RPCFailure(.unimplemented, "this agent opens no tunnels") }
+    }
+}
+
+/// The connection that a tunnel carries has ended, which ends both directions.
+private struct TunnelEnd: Error {}
+
+/// Two connected sockets: one for a client or the server, and one whose bytes a call carries.
+private func socketPair(
+    on loop: any EventLoop,
+    initializer: @escaping @Sendable (any Channel) -> EventLoopFuture<Void>
+) async throws -> (any Channel, CarriedSocket) {
+    var ends: [Int32] = [-1, -1]
+    guard unsafe socketpair(AF_UNIX, Int32(SOCK_STREAM.rawValue | SOCK_CLOEXEC.rawValue), 0, &ends) == 0 else {
+        throw RPCFailure(.exhausted, "no socket is left for a tunnel (errno \(errno)); raise the limit of open files")
+    }
+    let channel: any Channel
+    do {
+        channel = try await ClientBootstrap(group: loop).channelInitializer(initializer).withConnectedSocket(ends[0])
+            .get()
+    } catch {
+        close(ends[1])
+        throw error
+    }
+    return (
+        channel,
+        try await ClientBootstrap(group: loop).withConnectedSocket(ends[1], channelInitializer: CarriedSocket.wrap)
+    )
+}

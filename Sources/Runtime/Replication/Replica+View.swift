@@ -1,0 +1,103 @@
+package import JobModel
+package import ClusterState
+package import Raft
+import Storage
+
+/// What the leader sends to an owned node, which has no log.
+package struct ViewUpdate: Sendable, Codable {
+    /// The entry of the log after which the state was so.
+    var index: UInt64
+    var term: UInt64
+    var leader: UInt64
+    var voters: [UInt64]
+    var changes: ViewChanges
+
+    /// `group` is how the leader sees it.
+    package init(_ changes: ViewChanges, at index: LogIndex, of group: ReplicaStatus) {
+        (self.changes, self.index, term, leader) = (changes, index, group.term.rawValue, group.member.rawValue)
+        voters = (group.membership.voters + group.membership.outgoingVoters).map(\.rawValue)
+    }
+}
+
+/// How the replica of an owned node asks the leader.
+package protocol ViewSource: Sendable {
+    /// Has commands carried out; their outcomes hold once the view has come as far as the index.
+    func propose(
+        _ commands: [Command],
+        timeout: Duration
+    ) async throws(ForwardingError) -> (outcomes: [Outcome], index: LogIndex)
+
+    /// The records of those of at most 100 jobs that the cluster has not forgotten.
+    func records(of jobs: [JobID]) async throws -> [JobRecord]
+}
+
+/// What an owned node knows of the Raft group.
+struct FollowedGroup {
+    let source: any ViewSource
+    var membership = Raft.Membership()
+    var term = Term(rawValue: 0)
+    /// Nil while no updates come.
+    var leader: RaftMemberID?
+    var contact: ContinuousClock.Instant?
+}
+
+// The replica of an owned node. It is no member of the Raft group, and its state is a view that the leader sends.
+extension Replica {
+    /// Whether its state is a view.
+    package var isView: Bool { followed != nil }
+
+    /// Makes it the replica of an owned node; before anything else uses it.
+    package func becomeView(of source: any ViewSource) { followed = FollowedGroup(source: source) }
+
+    /// Takes in what the leader has sent.
+    package func follow(_ update: ViewUpdate) {
+        guard !isClosed else { return }
+        let voters = update.voters.map { RaftMemberID(rawValue: $0) }
+        followed?.membership = Raft.Membership(voters: voters, learners: [member])
+        followed?.term = Term(rawValue: update.term)
+        followed?.leader = RaftMemberID(rawValue: update.leader)
+        followed?.contact = clock()
+        applied = update.index
+        if !update.changes.isEmpty { change(by: update.changes) }
+        for waiter in exchange(&leaderWaiters, with: [:]).values { waiter.resume() }
+    }
+
+    /// Takes note that no more updates come.
+    package func loseLeader() { followed?.leader = nil }
+
+    /// Those of some jobs, which the state lacks, that the archive lacks too.
+    package func forgotten(among jobs: [JobID]) async throws -> [JobID] {
+        guard let source = followed?.source else { return try await archive().unknown(among: jobs) }
+        var known: Set<JobID> = []
+        for start in stride(from: 0, to: jobs.count, by: 100) {
+            known.formUnion(try await source.records(of: Array(jobs[start...].prefix(100))).map(\.id))
+        }
+        return jobs.filter { !known.contains($0) }
+    }
+
+    func propose(_ commands: [Command], through source: any ViewSource) async throws -> [Outcome] {
+        scheduleHistory()
+        let began = clock()
+        while true {
+            guard !isClosed else {
+                throw ReplicationError(isUnknown: false, description: "This agent has stopped; ask another one.")
+            }
+            let timeout = clock().duration(to: deadline(of: began))
+            // A task of its own: like any proposal, it goes on when its proposer is cancelled.
+            let asking = Task(name: "replica.forward") { try await source.propose(commands, timeout: timeout) }
+            do {
+                let (outcomes, index) = try await asking.value
+                while applied < index { try await waitForLeader(until: deadline(of: began), else: "") }
+                return outcomes
+            } catch ForwardingError.notTaken(let reason) {
+                try await waitForLeader(until: deadline(of: began), else: reason)
+            } catch {
+                let why = if case ForwardingError.unknown(let why) = error { why } else { "the leader fell silent" }
+                throw ReplicationError(
+                    isUnknown: true,
+                    description: "It is not known whether the change was made: \(why)."
+                )
+            }
+        }
+    }
+}

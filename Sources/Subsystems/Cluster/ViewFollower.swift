@@ -1,0 +1,117 @@
+package import JobModel
+package import ClusterState
+import ControlMessages
+import FoundationEssentials
+package import Logging
+import Methods
+package import Peers
+package import Raft
+package import Replication
+import Storage
+import SwiftProtobuf
+import Synchronization
+import Transport
+
+/// An owned node's part: keeps its replica in step with the view that the leader sends, and hands commands over.
+package final class ViewFollower: ViewSource {
+    private struct State {
+        /// The node that sends the view now.
+        var leader: NodeID?
+        /// Why none does.
+        var problem: String?
+        /// What has come of the next update.
+        var parts: [UInt8] = []
+    }
+
+    private let link: any PeerLink
+    /// The agent to which this one has its link.
+    let uplink: @Sendable () -> NodeID?
+    private let logger: Logger
+    private let state = Mutex(State())
+
+    package init(link: any PeerLink, uplink: @escaping @Sendable () -> NodeID?, logger: Logger) {
+        (self.link, self.uplink, self.logger) = (link, uplink, logger)
+    }
+
+    /// Why no view comes; nil when one does.
+    var problem: String? { state.withLock(\.problem) }
+
+    /// Follows whoever leads until it is cancelled; `learn` is called after each update.
+    func follow(into replica: Replica, learn: @escaping @Sendable () async -> Void) async {
+        var pause = Duration.milliseconds(20)
+        while !Task.isCancelled {
+            var failure: RPCFailure?
+            do {
+                guard let uplink = uplink() else {
+                    throw RPCFailure(.unavailable, "no agent of `cluster.join` answers")
+                }
+                guard let leader = try await link.ping(uplink, timeout: .seconds(5)).leader else {
+                    throw RPCFailure(.unavailable, "node \(uplink) knows no leader")
+                }
+                try await follow(leader, into: replica, learn)
+            } catch { failure = error as? RPCFailure ?? RPCFailure(.unavailable, "\(error)") }
+            await replica.loseLeader()
+            let problem = "It gets no word from the leader: \(failure?.message ?? "the stream has ended")"
+            let before = state.withLock { exchange(&$0, with: State(problem: problem)) }
+            // At its start the link takes a moment.
+            if before.problem != problem, before.problem != nil || before.leader != nil, !Task.isCancelled {
+                logger.warning("view.missing", metadata: ["reason": "\(problem)"])
+            }
+            pause = before.leader != nil ? .milliseconds(20) : min(pause * 1.5, .seconds(1))
+            try? await Task.sleep(for: pause)
+        }
+    }
+
+    private func follow(
+        _ leader: NodeID,
+        into replica: Replica,
+        _ learn: @escaping @Sendable () async -> Void
+    ) async throws {
+        var request = WireViewFollowRequest.with { $0.stateVersion = UInt32(ClusterState.newestVersion) }
+        request.knownJobs = await replica.state.jobs.suffix(10_000).map(\.id.rawValue)
+        try await link.stream(.viewFollow, request, from: leader, connectingWithin: .seconds(20)) { [self] reply in
+            let bytes = state.withLock { state in
+                state.parts += reply.part
+                return reply.isLast ? exchange(&state.parts, with: []) : nil
+            }
+            guard let bytes else { return }
+            await replica.follow(try StateCoding.decode(ViewUpdate.self, from: bytes))
+            await learn()
+            let before = state.withLock { exchange(&$0, with: State(leader: leader)) }
+            if before.leader == nil { logger.notice("view.following", metadata: ["leader": "\(leader)"]) }
+        }
+    }
+
+    private func leader() throws -> NodeID {
+        let (leader, problem) = state.withLock { ($0.leader, $0.problem) }
+        guard let leader else { throw RPCFailure(.unavailable, problem ?? "no leader is known", wasNotBegun: true) }
+        return leader
+    }
+
+    package func propose(
+        _ commands: [Command],
+        timeout: Duration
+    ) async throws(ForwardingError) -> (outcomes: [Outcome], index: LogIndex) {
+        let reply: WireViewProposeReply
+        do {
+            let request = try WireViewProposeRequest.with {
+                $0.commands = try commands.map { Data(try StateCoding.encode($0)) }
+            }
+            reply = try await link.call(.viewPropose, request, on: leader(), timeout: timeout)
+        } catch {
+            throw (error as? RPCFailure)?.wasNotBegun == true ? .notTaken("\(error)") : .unknown("\(error)")
+        }
+        guard reply.outcomes.count == commands.count else { throw .unknown("the leader's answer does not fit") }
+        let outcomes = reply.outcomes.map { outcome -> Outcome in
+            outcome.refusalCode.isEmpty
+                ? .accepted(Acceptance())
+                : .refused(Refusal(Refusal.Code(rawValue: outcome.refusalCode) ?? .conflict, outcome.refusal))
+        }
+        return (outcomes, reply.index)
+    }
+
+    package func records(of jobs: [JobID]) async throws -> [JobRecord] {
+        let reply = try await link.call(.viewArchive, .with { $0.jobs = jobs.map(\.rawValue) }, on: leader())
+        return try reply.records.map { try StateCoding.decode(JobRecord.self, from: Array($0)) }
+    }
+}

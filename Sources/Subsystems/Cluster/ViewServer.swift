@@ -1,0 +1,202 @@
+package import JobModel
+import ClusterState
+import ControlMessages
+import FoundationEssentials
+package import Methods
+import Peers
+import Raft
+package import Replication
+import Storage
+import SwiftProtobuf
+import Synchronization
+import TLS
+import Transport
+
+/// The leader's part for owned nodes: sends each its view of the state, and takes its commands.
+package final class ViewServer: Sendable {
+    /// The stream to one node.
+    private struct Feed {
+        let subscription: ChangeHub.Subscription
+        let began: ContinuousClock.Instant
+        /// The index for which a proposer on that node waits.
+        var awaited: LogIndex = 0
+    }
+
+    /// Between two updates that change nothing; they tell that there is a leader, and how far the log is.
+    private static let heartbeat = Duration.milliseconds(500)
+    private static let partBytes = 512 << 10
+    private static let commandBytes = 256 << 10
+
+    private let replica: Replica
+    private let hub: ChangeHub
+    private let now: @Sendable () -> Timestamp
+    private let feeds = Mutex<[NodeID: Feed]>([:])
+
+    package init(replica: Replica, hub: ChangeHub, now: @escaping @Sendable () -> Timestamp) {
+        (self.replica, self.hub, self.now) = (replica, hub, now)
+    }
+
+    /// The methods that it answers.
+    package var routes: [Route] {
+        [Route(streaming: .viewFollow, follow), Route(.viewPropose, propose), Route(.viewArchive, archive)]
+    }
+
+    private static let notLeading = RPCFailure(.unavailable, "this agent does not lead; try again", wasNotBegun: true)
+
+    /// The owned node that calls, once this agent is sure that it leads.
+    private func caller(of call: RPCCall) async throws -> (node: NodeID, site: SiteID, owner: UserID) {
+        guard case .owned(_, let site, let node) = call.peer, let owner = node.owner else {
+            throw RPCFailure(.forbidden, "\(call.peer) is no owned node, and has the log instead of a view")
+        }
+        guard await replica.isUpToDate() else { throw Self.notLeading }
+        return (node, site, owner)
+    }
+
+    // MARK: The view
+
+    private func follow(_ request: WireViewFollowRequest, _ replies: Replies<WireViewFollowReply>) async throws {
+        let (node, _, owner) = try await caller(of: replies.call)
+        let (term, subscription) = (await replica.leadingTerm, try await subscribe(node))
+        let ticker = Task(name: "view.heartbeat") {
+            repeat { subscription.wake() } while (try? await Task.sleep(for: Self.heartbeat)) != nil
+        }
+        defer {
+            ticker.cancel()
+            subscription.end()
+        }
+        var feed = ViewFeed(for: node, of: owner, known: request.knownJobs.map { JobID(rawValue: $0) })
+        var sent = (index: LogIndex(0), at: ContinuousClock.now)
+        for await _ in subscription.changes {
+            _ = subscription.take()
+            guard let term, await replica.leadingTerm == term else { throw Self.notLeading }
+            let ((state, index), began) = (await replica.indexedState, ContinuousClock.now)
+            let issued = replies.call.request.certificate?.issued ?? .epoch
+            if let refusal = state.refusal(ofOwned: node, in: replies.call.peer.cluster, issued: issued) {
+                throw RPCFailure(.forbidden, refusal.message)
+            }
+            guard state.version <= request.stateVersion else {
+                throw RPCFailure(.conflict, "the cluster is newer than node \(node): install a newer godwitd there")
+            }
+            let (changes, isAwaited) = (feed.changes(in: state), feeds.withLock { $0[node]?.awaited ?? 0 } > sent.index)
+            var work = began.duration(to: .now)
+            if !changes.isEmpty || isAwaited || sent.at.duration(to: began) > Self.heartbeat / 2 {
+                let bytes = try StateCoding.encode(ViewUpdate(changes, at: index, of: await replica.status))
+                work = began.duration(to: .now)
+                try await send(bytes, replies)
+                sent = (index, began)
+            }
+            // One node takes a fifth of a processor at most, however fast its jobs change.
+            try await Task.sleep(for: min(work * 4, .seconds(1)))
+        }
+    }
+
+    /// Ends an earlier stream to the node; one that begins anew again and again does so once a second.
+    private func subscribe(_ node: NodeID) async throws -> ChangeHub.Subscription {
+        let subscription = hub.subscribe(toAll: true)
+        let began = feeds.withLock { feeds in
+            let earlier = feeds[node]
+            earlier?.subscription.end()
+            if feeds.count > 4096 { feeds = feeds.filter { $0.value.began > .now - .seconds(86400) } }
+            let began = min(max(.now, earlier.map { $0.began + .seconds(1) } ?? .now), .now + .seconds(1))
+            feeds[node] = Feed(subscription: subscription, began: began)
+            return began
+        }
+        do { try await Task.sleep(until: began) } catch {
+            subscription.end()
+            throw error
+        }
+        return subscription
+    }
+
+    private func send(_ bytes: [UInt8], _ replies: Replies<WireViewFollowReply>) async throws {
+        for start in stride(from: 0, to: bytes.count, by: Self.partBytes) {
+            let end = min(start + Self.partBytes, bytes.count)
+            try await replies.send(.with { ($0.part, $0.isLast) = (Data(bytes[start..<end]), end == bytes.count) })
+        }
+    }
+
+    private func archive(_ request: WireViewArchiveRequest, _ call: RPCCall) async throws -> WireViewArchiveReply {
+        let node = try await caller(of: call).node
+        guard request.jobs.count <= 100 else { throw RPCFailure(.invalid, "ask for at most 100 jobs") }
+        var reply = WireViewArchiveReply()
+        for id in request.jobs {
+            guard let job = try await replica.job(JobID(rawValue: id)),
+                await replica.state.shows(job, toOwned: node, isKnown: true)
+            else { continue }
+            reply.records.append(Data(try StateCoding.encode(job)))
+        }
+        return reply
+    }
+
+    // MARK: Commands
+
+    private func propose(_ request: WireViewProposeRequest, _ call: RPCCall) async throws -> WireViewProposeReply {
+        let (node, site, _) = try await caller(of: call)
+        var (admitted, refusals) = ([Command](), [Refusal?]())
+        for bytes in request.commands {
+            do throws(Refusal) {
+                admitted.append(try await command(bytes, of: node, at: site))
+                refusals.append(nil)
+            } catch { refusals.append(error) }
+        }
+        var outcomes = admitted.isEmpty ? [] : try await replica.propose(admitted)[...]
+        var reply = WireViewProposeReply()
+        reply.outcomes = refusals.map { refusal in
+            guard let refusal = refusal ?? outcomes.removeFirst().refusal else { return .init() }
+            return .with { ($0.refusalCode, $0.refusal) = (refusal.code.rawValue, refusal.message) }
+        }
+        reply.index = await replica.indexedState.index
+        feeds.withLock { feeds in
+            feeds[node]?.awaited = reply.index
+            feeds[node]?.subscription.wake()
+        }
+        return reply
+    }
+
+    /// What may enter the log of a node's command.
+    private func command(_ bytes: Data, of node: NodeID, at site: SiteID) async throws(Refusal) -> Command {
+        guard bytes.count <= Self.commandBytes, let command = try? StateCoding.decode(Command.self, from: Array(bytes))
+        else { throw Refusal(.invalid, "The leader cannot read what node \(node) proposes; upgrade the older one.") }
+        var state = await replica.state
+        if let refusal = command.refusal(fromOwned: node, at: site, now: now()) ?? state.objection(to: command) {
+            throw refusal
+        }
+        if case .node(.registerNode) = command {
+            // It is repeated every second for as long as it is refused.
+            if let refusal = state.apply(command).refusal { throw refusal }
+        } else if state.node(node).map({ $0.owner != nil && $0.state != .left }) != true {
+            throw Refusal(.stale, "Node \(node) is not registered.")
+        }
+        return .attributed(.ofNode(node: node, command: command))
+    }
+}
+
+extension Method<WireViewFollowRequest, WireViewFollowReply> {
+    /// What an owned node may know of the state, and its changes.
+    static let viewFollow = Self(
+        .viewFollow,
+        place: .here,
+        right: .node,
+        on: .caller,
+        flow: .replies,
+        lane: .cluster,
+        isEndless: { _ in true }
+    )
+}
+
+extension Method<WireViewProposeRequest, WireViewProposeReply> {
+    /// Hands an owned node's commands to the leader.
+    static let viewPropose = Self(
+        .viewPropose,
+        place: .here,
+        right: .node,
+        on: .heldJob,
+        lane: .cluster,
+        lineage: .field(\.lineage)
+    )
+}
+
+extension Method<WireViewArchiveRequest, WireViewArchiveReply> {
+    /// Records that have left an owned node's view.
+    static let viewArchive = Self(.viewArchive, place: .here, right: .node, on: .heldJob, lane: .cluster)
+}
