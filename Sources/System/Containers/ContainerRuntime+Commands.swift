@@ -86,7 +86,7 @@ extension ContainerRuntime {
         let container = try existingFolder(of: id)
         let specification = try container.readSpecification()
         var process = specification.process
-        (process.args, process.terminal) = (SIFLauncher.prefix(after: process.args) + arguments, terminal != nil)
+        (process.args, process.terminal) = (SIFLauncher.prefix(in: process.env) + arguments, terminal != nil)
         if arguments.isEmpty {
             guard let own = specification.attendedProgram,
                 (try? FileSystem.create(container.attendedMark, mode: 0o600)) != nil

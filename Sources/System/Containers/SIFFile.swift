@@ -106,8 +106,10 @@ enum SIFLauncher {
         return "\(list)=\(plain.joined(separator: " "))"
     }
 
-    /// What precedes a further program in a container whose first one had these arguments.
-    static func prefix(after arguments: [String]) -> [String] { arguments.prefix(5).contains(path) ? [path] : [] }
+    /// What precedes a further program in a container with this environment.
+    static func prefix(in environment: [String]) -> [String] {
+        environment.contains { $0.hasPrefix(list + "=") } ? [path] : []
+    }
 }
 
 extension ImageCache {

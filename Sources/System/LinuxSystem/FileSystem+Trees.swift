@@ -35,6 +35,9 @@ extension FileSystem {
     /// Empties a folder through descriptors: a job can write names that are not UTF-8, and paths beyond `PATH_MAX`.
     static func removeContent(of root: String) throws(SystemError) {
         let flags = O_RDONLY | O_DIRECTORY | O_NOFOLLOW | O_CLOEXEC
+        // Unlike root, an ordinary user cannot empty a folder that a job has made read-only.
+        let needsRights = geteuid() != 0
+        if needsRights { _ = unsafe chmod(root, 0o700) }
         var folder = try OwnedDescriptor(opening: root, flags)
         var left = try rawNames(in: folder.rawValue, below: root)
         // No descriptors are kept for the folders above, since there may be more of them than a process can open.
@@ -52,6 +55,7 @@ extension FileSystem {
                 guard errno == EISDIR else { throw failure(name, errno) }
                 if unsafe unlinkat(number, name, AT_REMOVEDIR) == 0 || errno == ENOENT { continue }
                 _ = unsafe fstat(number, &status)
+                if needsRights { _ = unsafe fchmodat(number, name, 0o700, 0) }
                 number = unsafe openat(number, name, flags)
                 guard number >= 0 else { throw failure(name, errno) }
                 folder = OwnedDescriptor(owning: number)
