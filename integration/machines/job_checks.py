@@ -1,5 +1,8 @@
 """Jobs on one machine."""
 
+import json
+import shlex
+
 from check import Setting
 from expectations import each, eventually, expect, expect_equal
 from node import ROOTFS
@@ -71,6 +74,46 @@ def unix_user(setting: Setting) -> None:
     job.checkpoint_and_restore()
     expect_user()
     job.expect_limits()
+
+
+def without_root(setting: Setting) -> None:
+    """An ordinary user's agent under `systemd-run --user` puts jobs into delegated cgroups, and checkpoints them."""
+    node = setting.cluster()
+    node.run("id eve || useradd --create-home eve; loginctl enable-linger eve")
+    setting.afterwards(node, "loginctl disable-linger eve; loginctl terminate-user eve; rm -rf /home/eve/.[cl]*")
+
+    def as_eve(script: str) -> str:
+        return node.run(f"runuser -l eve -c {shlex.quote('export XDG_RUNTIME_DIR=/run/user/$(id -u); ' + script)}")
+
+    def start_agent() -> None:
+        eventually(lambda: as_eve("systemd-run --user --collect --unit godwitd godwitd run"))
+        eventually(lambda: as_eve("godwit status"), 120)
+
+    def expect_limited() -> None:
+        process = node.run("pgrep --oldest --full '^sh /workload eve '")
+        path = node.run(f"cut -d: -f3 /proc/{process}/cgroup")
+        expect(".service/godwit/" in path, f"the job is in the cgroup {path}")
+        limits = node.run(f"cd /sys/fs/cgroup{path}; cat cpu.max memory.max").split()
+        expect_equal("its limits", limits, ["50000", "100000", str(64 << 20)])
+        expect(json.loads(as_eve("godwit job show eve -o json"))["job"].get("consumedCpuSeconds"), "no CPU time")
+
+    as_eve("godwitd init --name eve --port 7520")
+    start_agent()
+    document = {
+        "name": "eve",
+        "image": {"rootfs": ROOTFS},
+        "command": ["sh", "/workload", "eve", "count"],
+        "resources": {"cpus": 0.5, "cpuLimit": 0.5, "memory": "64MiB"},
+        "checkpoint": {"portable": True, "interval": "6h"},
+    }
+    as_eve(f"echo {shlex.quote(json.dumps(document))} | godwit job submit -")
+    eventually(expect_limited)
+    token = as_eve("godwit job exec eve -- head -1 /tmp/count").split()[0]
+    as_eve("systemctl --user stop godwitd")
+    start_agent()
+    as_eve("godwit job checkpoint eve --stop && godwit job restore eve")
+    eventually(expect_limited)
+    expect_equal("the job's token", as_eve("godwit job exec eve -- sh -c 'sleep 2; tail -1 /tmp/count'").split()[0], token)
 
 
 def isolated(setting: Setting) -> None:

@@ -46,6 +46,8 @@ extension AgentProgram {
         settings.gossip = configuration.gossip.profile
         (settings.notify, settings.sendmail) = (configuration.notify, configuration.programs.sendmail)
         settings.platform = platform
+        settings.controller.missingFeatures = NodeFeature.missing(in: facts.capabilities)
+        if facts.owner != nil { settings.controller.missingFeatures.insert(.checkpoints) }
         settings.issuerFolder = configuration.identity.issuer.isEmpty ? nil : configuration.identity.issuer
         return settings
     }

@@ -42,6 +42,7 @@ extension NodeController {
     private func isWorthSaving(_ status: ContainerStatus, _ state: ClusterState) -> Bool {
         guard host.checkpoints != nil, status.exit == nil, let record = state.job(status.key.job) else { return false }
         return record.specification.checkpoint.recovery == .restore && record.state != .stopping
+            && !settings.missingFeatures.contains(record.specification.checkpointFeature)
     }
 
     /// Whether a job's newest checkpoint is on this node alone, although another node could have a copy.

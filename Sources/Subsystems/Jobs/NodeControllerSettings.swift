@@ -43,6 +43,8 @@ package struct NodeControllerSettings: Sendable {
     package var checkpointLimit = 2
     /// Whether jobs that give no interval get one by what checkpoints cost.
     package var intervalByCost = false
+    /// What this node's agent cannot do.
+    package var missingFeatures: Set<NodeFeature> = []
     var checkpointLimits = CheckpointLimits()
     var restoreLimits = RestoreLimits()
     /// Waits before a failed write is tried again: at first, and doubled up to the second.

@@ -133,7 +133,7 @@ struct Parts: Sendable {
         _ follower: ViewFollower?
     ) -> ClusterNode {
         let node = settings.controller
-        let missing = NodeFeature.labels(missing: NodeFeature.missing(in: settings.facts.capabilities))
+        let missing = NodeFeature.labels(missing: node.missingFeatures)
         var offer = NodeOffer(
             vcpus: node.capacity,
             memory: node.memory,

@@ -107,6 +107,11 @@ struct JobDetailHandler: Sendable {
         if let interval = record.specification.checkpoint.interval {
             return "Checkpoints are taken every \(interval.text), as the job says."
         }
+        if let node = record.node,
+            await replica.state.node(node)?.missingFeatures.contains(record.specification.checkpointFeature) == true
+        {
+            return "No checkpoints are taken on node \(node). \(record.specification.checkpointFeature.cost)"
+        }
         guard controller.settings.intervalByCost else { return "" }
         let memory = await controller.standing(of: record.id)?.memory
         return record.costInterval(memory: memory, now: now())?.reason ?? ""

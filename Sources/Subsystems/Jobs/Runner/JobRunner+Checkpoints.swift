@@ -35,7 +35,9 @@ extension JobRunner {
             let due = checkpointDue(record, moment), due <= moment
         else { return false }
         // Only a job that asked for checkpoints is warned that the host has none.
-        guard host.checkpoints != nil || record.specification.checkpoint.interval != nil else { return false }
+        let isAble =
+            host.checkpoints != nil && !settings.missingFeatures.contains(record.specification.checkpointFeature)
+        guard isAble || record.specification.checkpoint.interval != nil else { return false }
         checkpoint(record, container.key)
         return true
     }
