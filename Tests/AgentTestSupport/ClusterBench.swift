@@ -230,7 +230,7 @@ final class ClusterAgent: Sendable {
         var configuration = AgentConfiguration(role: .worker)
         configuration.folders.runtime = FileSystem.parent(of: leaseFile)
         configuration.folders.state = configuration.folders.runtime
-        let dependencies = AgentDependencies(
+        var dependencies = AgentDependencies(
             host: host,
             output: output,
             images: images,
@@ -242,6 +242,7 @@ final class ClusterAgent: Sendable {
             group: MultiThreadedEventLoopGroup.singleton,
             network: (InMemoryNetwork(), configuration)
         )
+        dependencies.uplink = { seeds.first.map { NodeID(rawValue: $0.host) } }
         assembly = try await Assembly(base, dependencies)
         try await start()
     }
@@ -252,7 +253,7 @@ final class ClusterAgent: Sendable {
         _ seeds: [PeerAddress],
         _ disk: DiskTrouble
     ) -> AssemblySettings {
-        let facts = OwnNode(
+        var facts = OwnNode(
             cluster: ClusterID(rawValue: "flock"),
             site: PeersInMemoryNetwork.site(of: node),
             node: node,
@@ -261,6 +262,7 @@ final class ClusterAgent: Sendable {
             capabilities: [],
             startedAt: bench.clock.now
         )
+        facts.owner = node.owner
         var settings = AssemblySettings(
             facts: facts,
             seeds: seeds,

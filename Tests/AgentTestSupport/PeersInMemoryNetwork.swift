@@ -67,8 +67,10 @@ final class PeersInMemoryNetwork: Sendable {
         SiteID(rawValue: String(node.rawValue.split(separator: "-at-").dropFirst().first ?? "coast"))
     }
 
+    /// A node with a name such as `bo--x` is owned.
     static func identity(_ node: NodeID) -> PeerIdentity {
-        .node(cluster: cluster, site: site(of: node), node: node, role: .worker)
+        if node.owner != nil { return .owned(cluster: cluster, site: site(of: node), node: node) }
+        return .node(cluster: cluster, site: site(of: node), node: node, role: .worker)
     }
 
     private func handler(of node: NodeID, for caller: NodeID) -> (any RPCHandler)? {

@@ -161,6 +161,27 @@ class World:
         eventually("the node home", lambda: self.ask("node", "list", user="admin").get("nodes"))
         return agent
 
+    def start_login(self, *settings: str) -> Daemon:
+        """Starts ada's own node `ada--login` as the account; a later call restarts it with other settings."""
+        folder, before = self.user_home / "login", self.daemons.get("login")
+        if before is None:
+            self.godwit("access", "owners", "add", "ada", user="admin")
+            token = self.ask("node", "invite", "--owned")["token"]
+            self.login.run("godwitd", "join", "-", "--name", "login", "--folder", folder, text=token)
+        elif before.process.poll() is None:
+            before.kill(signal.SIGTERM)
+        log = self.folder / "login.log"
+        starts = log.read_text().count("agent.ready") if before else 0
+        words = [word for setting in settings for word in ("--set", setting)]
+        agent = self.login.start("login", "godwitd", "run", "--config", folder / "agent.yaml", *words)
+        eventually("the login node's agent", lambda: log.read_text().count("agent.ready") > starts)
+        eventually("the node ada--login", lambda: self.node("ada--login").get("state") == "alive")
+        return agent
+
+    def node(self, name: str) -> dict[str, Any]:
+        """A row of `node list`; empty if there is none."""
+        return next((node for node in self.ask("node", "list", user="admin")["nodes"] if node["name"] == name), {})
+
     def godwit(self, *words: object, user: str = "ada", text: str = "", status: int | None = 0) -> str:
         """Asks the node `home`: ada does so as the ordinary account on the login node, the others as root at home."""
         variables = {"GODWIT_AGENT": f"{HOME}:7420", "GODWIT_IDENTITY": f"{self.folder}/{user}.pem"}

@@ -2,6 +2,9 @@
 ///
 /// That user has the node's key and can change its programs, so the cluster does not trust the node.
 package struct NodeOwner: Sendable, Codable, Hashable {
+    /// The label that an owned node gets, with its owner's name, so that jobs can ask for such nodes.
+    package static let labelKey = "godwit-owner"
+
     package var user: UserID
     /// An account whose jobs it takes as well; only an administrator allows that.
     package var account: AccountID?

@@ -16,7 +16,7 @@ extension JobSpecification {
         case .cgroups: false
         // With the node's own programs `user` names the submitter, who runs the agent of such a node.
         case .userIDs: !runsOnNodeFiles && !isPortable && !["0", "root"].contains(user?.prefix { $0 != ":" } ?? "0")
-        case .isolation: isIsolated
+        case .isolation: isIsolated && !constraints.labels.contains { $0.key == NodeOwner.labelKey }
         case .checkpoints: !isPortable && checkpoint.interval != nil
         case .portableCheckpoints: isPortable
         }

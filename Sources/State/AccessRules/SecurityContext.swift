@@ -18,6 +18,12 @@ package struct SecurityContext: Sendable, Hashable {
 
     /// Refuses a job that names a path which is not allowed, or wants to be another than the account.
     package func check(_ job: JobSpecification) throws(AccessDenial) {
+        guard account != .forOwnNodes else {
+            throw AccessDenial(
+                "The job may use paths only on the nodes of \(user).",
+                remedy: "Keep it there with the constraint `labels: {\(NodeOwner.labelKey): \(user)}`."
+            )
+        }
         guard !isOutdated else {
             let groups = account.groups.map { " --group \($0)" }.joined() + (account.isRoot ? " --allow-root" : "")
             throw AccessDenial(
@@ -101,6 +107,11 @@ package struct AccessDenial: Error, Equatable, CustomStringConvertible {
 }
 
 extension JobSpecification {
+    /// Whether its constraints keep it on the nodes that a user owns.
+    package func isForNodes(of user: UserID) -> Bool {
+        constraints.labels.contains(Label(key: NodeOwner.labelKey, value: user.rawValue))
+    }
+
     /// Whether files of the node show in its container, rather than a copy that was unpacked.
     fileprivate var seesNode: Bool {
         if case .rootFolder = image { true } else { !mounts.isEmpty }
@@ -123,6 +134,7 @@ extension AccessPolicy {
         }
         let first = job.pathsOnNode.first ?? job.outputFolder ?? job.files.trigger?.folder
         guard let path = job.runsOnNodeFiles ? "the node's own programs" : first else { return nil }
+        if !job.runsOnNodeFiles, owner(user) != nil, job.isMirrored || job.isForNodes(of: user) { return .forOwnNodes }
         guard let account = account(of: user) else {
             throw AccessDenial(
                 "The job uses \(path), and \(user) has no Unix user on the nodes.",
@@ -144,6 +156,7 @@ extension AccessPolicy {
 
     /// What holds now for a job that was bound to an account.
     package func securityContext(of user: UserID, boundTo account: Account) -> SecurityContext {
+        guard account != .forOwnNodes else { return SecurityContext(user: user, account: account, paths: []) }
         guard isClosed(.paths) else {
             return SecurityContext(user: user, account: account, paths: [AllowedPath("/", isWritable: true)])
         }

@@ -30,9 +30,11 @@ extension ClusterState {
     mutating func bind(_ node: NodeID, to supposed: ClassSettings? = nil) -> Bool {
         let settings = supposed ?? machines.settings(of: node)
         let ofClass = settings.map { $0.labels + [.init(key: MachineTable.classLabel, value: $0.name)] } ?? []
-        let given = shares.labels(of: node) + ofClass
+        let user = nodeTable[node]?.owner?.user ?? supposed?.owner
+        let ofOwner = user.map { [Label(key: NodeOwner.labelKey, value: $0.rawValue)] } ?? []
+        let given = shares.labels(of: node) + ofClass + ofOwner
         let all = given + (nodeTable[node]?.labels ?? [])
-        let hasNewOwner = (nodeTable[node]?.owner?.user ?? supposed?.owner).map { nodeTable.bind(node, to: owner($0)) }
+        let hasNewOwner = user.map { nodeTable.bind(node, to: owner($0)) }
         let isNews = nodeTable.bind(
             node,
             labels: given,

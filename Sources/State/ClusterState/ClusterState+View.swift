@@ -88,7 +88,7 @@ package struct ViewFeed: Sendable {
         var changes = ViewChanges(isWhole: last == nil, rest: view == last?.view ? nil : view)
         for id in last.map({ state.changedJobs(since: $0.state) }) ?? candidates(in: state) {
             if let job = state.job(id), state.shows(job, toOwned: node, isKnown: known.contains(id)) {
-                changes.jobs.append(job)
+                changes.jobs.append(job.onNodes(of: owner))
                 known.insert(id)
             } else if known.remove(id) != nil {
                 changes.removed.append(id)

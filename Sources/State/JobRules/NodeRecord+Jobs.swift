@@ -1,3 +1,4 @@
+import AccessRules
 package import JobModel
 package import NodeRules
 
@@ -19,4 +20,18 @@ extension NodeRecord {
     ///
     /// A member restores other checkpoints than portable ones as root, so an owner who forged one would be root there.
     package func admitsMemory(of job: JobRecord) -> Bool { owner == nil || admits(job) && job.specification.isPortable }
+}
+
+extension JobRecord {
+    /// The record as the nodes of a user get it: the cluster's rules for paths and isolation do not protect those.
+    package func onNodes(of owner: UserID) -> JobRecord {
+        var record = self
+        guard submitter == owner else { return record }
+        if !specification.runsOnNodeFiles { record.account = nil }
+        // It stays isolated in the state, for what members do on its behalf.
+        if specification.isIsolated, specification.isForNodes(of: owner) {
+            record.specification.container.isIsolated = nil
+        }
+        return record
+    }
 }

@@ -116,14 +116,14 @@ package final class ViewServer: Sendable {
     }
 
     private func archive(_ request: WireViewArchiveRequest, _ call: RPCCall) async throws -> WireViewArchiveReply {
-        let node = try await caller(of: call).node
+        let (node, _, owner) = try await caller(of: call)
         guard request.jobs.count <= 100 else { throw RPCFailure(.invalid, "ask for at most 100 jobs") }
         var reply = WireViewArchiveReply()
         for id in request.jobs {
             guard let job = try await replica.job(JobID(rawValue: id)),
                 await replica.state.shows(job, toOwned: node, isKnown: true)
             else { continue }
-            reply.records.append(Data(try StateCoding.encode(job)))
+            reply.records.append(Data(try StateCoding.encode(job.onNodes(of: owner))))
         }
         return reply
     }

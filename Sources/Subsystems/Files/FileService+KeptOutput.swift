@@ -261,7 +261,10 @@ extension FileService {
         case .deliver:
             let account = order.account.isEmpty ? nil : try JSONDecoder().decode(Account.self, from: order.account)
             let access = await replica.state.access
-            let securityContext = account.map { access.securityContext(of: UserID(rawValue: order.user), boundTo: $0) }
+            let isOwn = await replica.state.node(node)?.owner?.user.rawValue == order.user
+            let securityContext = (isOwn ? nil : account).map {
+                access.securityContext(of: UserID(rawValue: order.user), boundTo: $0)
+            }
             try await host.deliverKept(order.id, to: order.folder, below: order.subfolders, under: securityContext)
         case .discard: try await host.keptOutputs.discard(order.id)
         case .UNRECOGNIZED: throw RPCFailure(.unimplemented, "node \(node) does not know this step; upgrade it")

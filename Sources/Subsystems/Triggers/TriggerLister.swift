@@ -106,7 +106,8 @@ package final class TriggerLister: TriggerSource {
 
     private func list(_ order: ListingOrder, _ login: [UInt8]) async throws -> SourceListing {
         let state = await replica.state
-        let context = order.account.map { state.access.securityContext(of: order.owner, boundTo: $0) }
+        let account = state.node(node)?.owner?.user == order.owner ? nil : order.account
+        let context = account.map { state.access.securityContext(of: order.owner, boundTo: $0) }
         let refusal = state.connectionRefusal(for: order.isolatedAccount, on: node)
         do { return try await local.list(order, login: login, under: context, refusing: refusal) } catch {
             try Task.checkCancellation()
