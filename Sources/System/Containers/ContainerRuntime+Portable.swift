@@ -63,7 +63,7 @@ extension ContainerRuntime {
         arguments += ["--ghost-limit", "\(configuration.deletedFileLimit.rawValue)"]
         if options.tcpEstablished { arguments.append("--tcp-close") }
         let cgroup = try group(of: id) as? Cgroup
-        // CRIU runs in the cgroup, so signals hold the job instead of the freezer; `thaw(_:)` takes them back. The
+        // CRIU runs in the cgroup, so signals hold the job instead of the freezer meanwhile. The
         // images count as memory of the cgroup until they have been copied.
         let limit = try? cgroup?.memoryLimit()
         if let limit { try cgroup?.setMemoryLimit(limit + limit + .mebibytes(256)) }
@@ -83,6 +83,7 @@ extension ContainerRuntime {
             failure
         )
         try await cgroup?.freeze()
+        try cgroup?.signalAll(SIGCONT)
         try await tryOnThread {
             for name in try FileSystem.list(written) where name.hasSuffix(".img") {
                 try Self.take("\(written)/\(name)", to: "\(images)/\(name)", isCopied: cgroup != nil)
