@@ -112,12 +112,10 @@ extension JobRunner {
             commands.append(
                 .job(.exited(job: job, incarnation: key.incarnation, exit: end.exit, consumed: nil, time: time))
             )
-            let outcomes = await report(commands)
-            // Without its folder, a job that the state still has here would be submitted again.
-            guard !outcomes.isEmpty, await controller.mirroredJob(key) == nil else {
-                try? await Task.sleep(for: settings.stopRetry)
-                return
-            }
+            // This agent stops, and the next one needs the folder.
+            guard await !report(commands).isEmpty else { return }
+            // Without its folder, a job that this node's state still has here would be submitted again.
+            while await controller.mirroredJob(key) != nil { try? await Task.sleep(for: .milliseconds(200)) }
         }
         for hook in controller.hooks.reversed() { await hook.cleanup(key, in: self) }
         await (host as? SystemContainerHost)?.removeMirrored(key)
