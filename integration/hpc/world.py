@@ -104,6 +104,7 @@ class World:
 
     def __init__(self, programs: Path, folder: Path) -> None:
         self.folder, self.programs, self.user_home = folder, folder / "bin", folder / "user"
+        self.built = programs
         self.daemons: dict[str, Daemon] = {}
         # What undoes a check; `reset` calls these, the last first.
         self.cleanups: list[Callable[[], object]] = []
