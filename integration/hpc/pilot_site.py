@@ -17,9 +17,12 @@ USUAL |= {"boot": "5s", "pause": "2s", "option": "partition=main", "day-budget":
 
 
 class PilotSite:
-    """Programs in the account's folder `shims` replace Slurm's; `provider` adds to the provider's file."""
+    """Programs in the account's folder `shims` replace Slurm's.
 
-    def __init__(self, world: World, interval: int = 1, **provider: object) -> None:
+    `login` adds to the settings of the login node's agent, and `provider` to the provider's file.
+    """
+
+    def __init__(self, world: World, interval: int = 1, login: tuple[str, ...] = (), **provider: object) -> None:
         partitions = "PartitionName=short Nodes=ALL MaxTime=1\nPartitionName=graceful Nodes=ALL GraceTime=60"
         self.world, self.slurm, self._numbers = world, Slurm(world, settings=partitions), itertools.count(1)
         self.root = world.folder / "counter"
@@ -35,7 +38,7 @@ class PilotSite:
         providers = world.write("providers/slurm.yaml", json.dumps(file)).parent
         world.start_home()
         self.agent = world.start_login(
-            f"machines.providers={providers}", f"batch.interval={interval}s", "programs.runtime=none"
+            f"machines.providers={providers}", f"batch.interval={interval}s", "programs.runtime=none", *login
         )
 
     def set_class(self, **options: object) -> None:

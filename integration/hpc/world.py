@@ -20,7 +20,7 @@ from expectations import Failure, Late, eventually, note
 
 USER = "godwit-test"
 HOME, LOGIN, COMPUTE = "10.50.0.1", "10.60.0.1", "10.60.0.2"
-PROGRAMS = ("godwit", "godwitd", "godwit-shim", "godwit-init")
+PROGRAMS = ("godwit", "godwitd", "godwit-shim", "godwit-init", "godwit-web")
 # The exit codes of `godwit` for an agent that does not answer, and for a timeout.
 LATE = (5, 7)
 

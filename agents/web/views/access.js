@@ -25,7 +25,7 @@ const showSecret = (label, text, expiry) =>
 
 /** @param {"user" | "node"} kind */
 export function inviteButton(kind) {
-  const roles = kind === "user" ? ["submit", "read", "admin"] : ["worker", "gateway"];
+  const roles = kind === "user" ? ["submit", "read", "admin"] : isAdmin() ? ["worker", "gateway", "owned"] : ["owned"];
   /** @type {Field[]} */
   const fields = [
     kind === "user"
@@ -34,7 +34,10 @@ export function inviteButton(kind) {
     {name: "role", label: "Role", options: roles.map((role) => [role, role])},
   ];
   const title = `Invite a ${kind}`;
-  const text = `You get a command to run ${kind === "user" ? "as that person" : "on the new machine, as root"}.`;
+  const text =
+    kind === "user"
+      ? "You get a command to run as that person."
+      : "You get a command to run on the new machine. An owned node runs only your jobs, and needs no root.";
   return askButton(title, {title, text, fields, verb: "Invite"}, async (values) => {
     /** @type {Wire.InviteReply} */
     const {token, invitation} = await send("POST", "invitations", values);

@@ -9,7 +9,7 @@ import {button, menu} from "../parts.js";
 import {address} from "../route.js";
 import {download} from "../table.js";
 import {tarOf} from "../tar.js";
-import {hasEnded} from "./job-parts.js";
+import {hasEnded, isMirrored} from "./job-parts.js";
 import {editAsNew} from "./submit.js";
 
 const outputLimit = 64 << 10;
@@ -163,8 +163,9 @@ export function listActions(listed) {
   return jobs.length > 1 && menu(buttons, "All listed");
 }
 
-/** @param {Wire.JobShowReply} reply */
-export function jobActions({job = {}, specificationJson = "", checkpoints}) {
+/** @param {Wire.JobShowReply} shown */
+export function jobActions(shown) {
+  const {job = {}, specificationJson = "", checkpoints} = shown;
   const {name, state, halt, counts} = job;
   /**
    * @param {string} verb
@@ -177,7 +178,7 @@ export function jobActions({job = {}, specificationJson = "", checkpoints}) {
    */
   const steer = (label, result) =>
     actButton(label, async () => steered(await post(label.toLowerCase()), `${name} is ${result}.`));
-  const [isLive, hasContainer] = [!hasEnded(job), state === "running" && !counts];
+  const [isLive, hasContainer] = [!hasEnded(job), state === "running" && !counts && !isMirrored(shown)];
   const copy = !job.parentId && button("Edit as a new job", () => editAsNew(specificationJson));
 
   /** @type {Field[]} */
@@ -262,12 +263,12 @@ export function jobActions({job = {}, specificationJson = "", checkpoints}) {
     hasContainer && [checkpoint, migrate],
     state === "suspended" && restore,
     menu([
-      !halt && state === "running" && steer("Pause", "being paused"),
+      !halt && state === "running" && !isMirrored(shown) && steer("Pause", "being paused"),
       hasContainer && [resize, commandButton(job), filesButton(job), uploadButton(job)],
       hasContainer && checkpoints && restore,
       counts?.failed && !counts.nextTurnUnixSeconds && restart,
       changeButton(job),
-      !counts && importButton(job.id),
+      !counts && !isMirrored(shown) && importButton(job.id),
       copy,
     ]),
     cancel,

@@ -8,6 +8,12 @@ import {badge, gauge, link} from "../parts.js";
 export const hasEnded = ({state = ""}) => ["completed", "failed", "cancelled"].includes(state);
 
 /**
+ * Whether a batch system runs the job, which then has no container.
+ * @param {Wire.JobShowReply} reply
+ */
+export const isMirrored = ({specificationJson}) => "batchScript" in JSON.parse(specificationJson || "{}");
+
+/**
  * The state, or `held`, `paused` or `scheduled`.
  * @param {Wire.JobSummary} job
  */

@@ -32,12 +32,31 @@ import {
   decisionColumns,
   expectedStart,
   hasEnded,
+  isMirrored,
   progress,
   runTime,
   sectionOf,
   stateBadge,
 } from "./job-parts.js";
 import {jobList} from "./jobs.js";
+
+/**
+ * What the batch system says about a mirrored job.
+ * @param {Wire.JobSummary} job
+ */
+function batchJob({stateReason: {code, names = {}, numbers = {}} = {}}) {
+  const {cores, estimatedStartUnixSeconds: start} = numbers;
+  return (
+    code === "mirrored" &&
+    notice(
+      "notice",
+      `Batch job ${names.batchJob} is ${names.batchState}`,
+      names.batchReason && `Reason: ${names.batchReason}`,
+      start && ["Estimated start: ", moment(start)],
+      !!cores && count(cores, "core"),
+    )
+  );
+}
 
 /**
  * Why the job waits, what went wrong, or where it is going.
@@ -56,6 +75,7 @@ function situation({job = {}, migration, exit}) {
     !job.startedUnixSeconds && ` for ${duration(Math.max(1, Math.round(now() - (job.submittedUnixSeconds ?? 0))))}`;
   return [
     waits && notice("notice", ["Waiting", since], message(capitalized(waitsFor || job.message)), outlook, overtaken),
+    batchJob(job),
     job.state === "failed" &&
       notice(
         "bad",
@@ -322,7 +342,7 @@ function part(reply, tab, freshness) {
       const measured = job.counts ? undefined : history().data;
       const steps = read(path`jobs/${job.id}/graph`, {}, {topics: ["jobs"]}).data;
       return [
-        figures(reply),
+        (job.counts || !isMirrored(reply)) && figures(reply),
         measured && charts(measured),
         steps && dependencies(steps),
         tableCard("Failed tasks", failureColumns, reply.failedTasks),
@@ -352,7 +372,13 @@ export function job({name, query: {tab = ""}}) {
   };
   const parts = summary?.counts
     ? {"": "Summary", children: "Children", history: "History", file: "Job file"}
-    : {"": "Summary", log: "Log", history: "History", checkpoints: "Checkpoints", file: "Job file"};
+    : {
+        "": "Summary",
+        log: "Log",
+        history: "History",
+        ...(!isMirrored(shown.data ?? {}) && {checkpoints: "Checkpoints"}),
+        file: "Job file",
+      };
   return {
     title: summary?.name ?? name,
     status: summary && stateBadge(summary),

@@ -1,14 +1,17 @@
 // Autoscaling: classes of machines, their cost, and the decisions.
 
-import {isAdmin, path, send} from "../api.js";
+import {mayChange, path, send} from "../api.js";
 import {actButton, askButton} from "../dialog.js";
-import {bytes, capitalized, count, dateTime, message, moment, money, none, number} from "../format.js";
+import {bytes, capitalized, count, dateTime, duration, message, moment, money, none, number} from "../format.js";
 import {read} from "../live.js";
 import {badge, card, empty, gauge, link, loaded, notice, tile, tiles} from "../parts.js";
 import {tableCard} from "../table.js";
 
 /** @param {Wire.Machine} machine */
 const isPaidFor = ({power = ""}) => !["off", "suspended"].includes(power);
+
+/** A user's own class of pilots is named `USER--NAME`. */
+const mayChangeClass = (name = "") => mayChange({user: name.slice(0, Math.max(0, name.lastIndexOf("--")))});
 
 /**
  * Adds amounts of several currencies.
@@ -76,6 +79,9 @@ function machineAction(machine) {
   );
 }
 
+/** @type {Column<Wire.Machine>} */
+const endColumn = {title: "Allocation ends", cell: (one) => moment(one.allocationEndUnixSeconds)};
+
 /** @param {Wire.ScaleReply} reply */
 function content({classes, machines = [], problems, events = []}) {
   if (!classes)
@@ -99,19 +105,21 @@ function content({classes, machines = [], problems, events = []}) {
       cell: (one) => [
         `${count(one.vcpus, "vCPU")},  ${bytes(one.memoryBytes)}`,
         !!one.gpus && `, ${count(one.gpus, "GPU")}`,
+        !!one.timeLimitSeconds && `, for ${duration(one.timeLimitSeconds)}`,
       ],
     },
     {title: "On", kind: "number", cell: (one) => `${runningOf(one)} of ${one.maximum ?? 0}`},
     {title: "Per hour", kind: "number", minor: true, cell: (one) => spending(one, one.price, 0)},
     {title: "Today", cell: (one) => spending(one, one.spentToday, one.dayBudget)},
     {title: "This month", minor: true, cell: (one) => spending(one, one.spentThisMonth, one.monthBudget)},
-    {title: "Actions", kind: "actions", cell: (one) => isAdmin() && classActions(one)},
+    {title: "Actions", kind: "actions", cell: (one) => mayChangeClass(one.name) && classActions(one)},
   ];
   /** @type {Column<Wire.Machine>[]} */
   const machineColumns = [
     {title: "Machine", cell: (one) => (one.power === "on" ? link("nodes", one.name) : one.name)},
     {title: "Power", cell: (one) => badge(one.power)},
     {title: "Since", minor: true, cell: (one) => moment(one.sinceUnixSeconds)},
+    ...(machines.some((one) => one.allocationEndUnixSeconds) ? [endColumn] : []),
     {title: "Class", minor: true, cell: (one) => one.className},
     {title: "Jobs", kind: "number", cell: (one) => one.jobCount ?? 0},
     {
@@ -120,7 +128,7 @@ function content({classes, machines = [], problems, events = []}) {
       minor: true,
       cell: (one) => message(capitalized(one.reason ?? (one.byHand && `${one.byHand} by hand`))),
     },
-    {title: "Actions", kind: "actions", cell: (one) => isAdmin() && machineAction(one)},
+    {title: "Actions", kind: "actions", cell: (one) => mayChangeClass(one.className) && machineAction(one)},
   ];
   /** @type {Column<Wire.ScaleEvent>[]} */
   const eventColumns = [
@@ -160,6 +168,6 @@ function content({classes, machines = [], problems, events = []}) {
 /** @returns {View} */
 export const machines = () => ({
   title: "Machines",
-  note: "Machines that autoscaling starts and stops, and what they cost.",
+  note: "Machines and pilots that autoscaling starts and stops, and what they cost.",
   body: loaded(read("machines", {eventLimit: 50}, {topics: ["machines", "nodes"], seconds: 15}), content),
 });

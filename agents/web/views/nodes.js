@@ -1,6 +1,6 @@
 // Nodes, and one node.
 
-import {isAdmin, path, queryText, send} from "../api.js";
+import {isAdmin, maySubmit, path, queryText, send} from "../api.js";
 import {actButton, askButton} from "../dialog.js";
 import {h} from "../dom.js";
 import {
@@ -35,12 +35,15 @@ const cpuShares = ({usedVcpus = 0, allocatedVcpus = 0, capacityVcpus = 0}) => [
 /** @param {{memoryBytes?: string, memoryUsedBytes?: string}} owner */
 const memoryShare = (owner) => Number(owner.memoryUsedBytes) / Number(owner.memoryBytes) || 0;
 
+/** @param {Wire.Node} node */
+const roleOf = ({role, owner}) => (owner ? `Owned by ${owner}` : capitalized(role));
+
 /** @type {Column<Wire.Node>[]} */
 export const nodeColumns = [
   {title: "Name", cell: (node) => link("nodes", node.name)},
   {title: "State", cell: (node) => badge(node.state)},
   {title: "Site", minor: true, cell: (node) => link("sites", node.site)},
-  {title: "Role", minor: true, cell: (node) => capitalized(node.role)},
+  {title: "Role", minor: true, cell: roleOf},
   {
     title: "CPU",
     cell: (node) =>
@@ -74,7 +77,7 @@ export function nodes({query: {find = "", state}}) {
   return {
     title: "Nodes",
     note: "The machines that run an agent. The pale part of a bar is allocated, but not used.",
-    actions: isAdmin() && inviteButton("node"),
+    actions: maySubmit() && inviteButton("node"),
     body: [
       filters([
         {name: "find", label: "Name, site or label"},
@@ -185,6 +188,13 @@ const featureColumns = [
   },
 ];
 
+/** @type {Column<Wire.Capability>[]} */
+const lackColumns = [
+  {title: "Feature", cell: (one) => one.name?.replace("feature.", "")},
+  {title: "Effect", kind: "text", cell: (one) => message(one.cost)},
+  {title: "Remedy", kind: "text", minor: true, cell: (one) => message(one.remedy)},
+];
+
 /** @param {Wire.NodeShowReply} reply */
 function summary({node = {}, jobs}) {
   const [used, allocated] = cpuShares(node);
@@ -215,11 +225,17 @@ function summary({node = {}, jobs}) {
       empty("No job runs here"),
     ),
     tableCard("GPUs", gpuColumns, node.gpus),
+    tableCard(
+      "What this node lacks",
+      lackColumns,
+      node.capabilities?.filter(({name, isPresent}) => name?.startsWith("feature.") && !isPresent),
+    ),
     card(
       "Details",
       facts({
         Site: link("sites", node.site),
-        Role: capitalized(node.role),
+        Role: roleOf(node),
+        "Also runs jobs of": node.ownerAccount && `account ${node.ownerAccount}`,
         Address: node.address,
         Version: node.version,
         Kernel: node.kernel,
