@@ -1,3 +1,4 @@
+import ControlAPI
 import ControlMessages
 import FoundationEssentials
 import HTTPServer
