@@ -17,7 +17,7 @@ import Transport
 /// An assembled agent answers every method as its declaration says.
 @Suite(.timeLimit(.minutes(5)))
 struct MethodsTests {
-    private static let ofAgents = 100..<140
+    private static let ofAgents = Set(100..<140).union(297...300)
     /// A forward is the router's own, and a network in memory has no certificates to renew.
     private static let routed = WireMethod.allCases.filter {
         ![.unspecified, .forward, .renew, .trustFetch].contains($0)
@@ -54,7 +54,8 @@ struct MethodsTests {
         .checkpointExport, .checkpointImport, .checkpointRemove, .portOpen, .portConnect, .jobRestart, .jobTrigger,
         .jobExec, .serviceApply, .servicePlan, .serviceChange, .functionApply, .functionChange, .functionCall,
         .secretSet, .secretList, .secretRemove, .fileUpload, .imageFind,
-        .keptList, .keptFetch, .keptRetry, .keptDiscard, .functionResultList, .functionResultFetch,
+        .invite, .invitationList, .invitationRevoke, .nodeCordon, .nodeDrain, .nodeUndrain, .nodeRemove,
+        .scaleSet, .scaleAct, .keptList, .keptFetch, .keptRetry, .keptDiscard, .functionResultList, .functionResultFetch,
     ])
 
     @Test(arguments: UserRight.allCases)
@@ -77,8 +78,18 @@ struct MethodsTests {
         try await expect(Self.forNewcomers, for: PeerIdentity(uri: uri, organizationalUnit: "invitee"))
     }
 
+    @Test func `An owned node may ask for what its jobs need and nothing else`() async throws {
+        let open: Set<WireMethod> = [
+            .viewFollow, .viewPropose, .viewArchive, .tunnel, .peerPing, .propose, .jobEnvironment, .jobSecrets,
+            .checkpointKey, .fileFind, .fileFetch, .imageOffer, .copyFetch, .migrationFetch, .migrationPages,
+            .migrationFrames,
+        ]
+        try await expect(open, for: PeersInMemoryNetwork.identity(NodeID(rawValue: "bo--x")))
+    }
+
     private func expect(_ open: Set<WireMethod>, for peer: PeerIdentity) async throws {
         try await ClusterBench.with(["a"]) { _, agents in
+            if peer.owner != nil { _ = try await agents[0].ask(.accessOwner, .init()) }
             for number in Self.routed {
                 // No message begins so: a call that is let in ends when it is read.
                 let request = RPCRequest(method: number, payload: ByteBuffer(bytes: [0xFF]), peer: peer)

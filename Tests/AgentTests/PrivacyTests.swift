@@ -33,16 +33,16 @@ struct PrivacyTests {
     }
 
     /// Requests for any message type: a text in one of the first fields, alone or as a `JobReference`.
-    private static func requests(naming text: String) -> [[UInt8]] {
+    static func requests(naming text: String) -> [[UInt8]] {
         func field(_ number: UInt8, _ bytes: [UInt8]) -> [UInt8] { [number << 3 | 2, UInt8(bytes.count)] + bytes }
         return (1...5).map { field($0, Array(text.utf8)) } + [field(1, field(1, Array(text.utf8)))]
     }
 
     /// Requests that name no work: nothing, a node, each flag or limit, and a page with the ended jobs.
-    private static let plainRequests: [[UInt8]] =
+    static let plainRequests: [[UInt8]] =
         [[], [0x08, 1, 0xA0, 1, 1], [0x08, 1, 0xA0, 1, 100]] + (1...5).map { [$0 << 3, 100] } + requests(naming: "a")
 
-    private func answer(
+    func answer(
         _ method: WireMethod,
         _ bytes: [UInt8],
         _ agent: ClusterAgent,

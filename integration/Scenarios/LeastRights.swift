@@ -94,7 +94,9 @@ struct LeastRights: Scenario {
             let refusal = try await refusal(client, method, ByteBuffer(bytes: [0xFF]))
             try expect((refusal == nil) == who.contains(caller), "\(method) for \(caller): \(refusal ?? "let in")")
             guard let refusal else { continue }
-            let remedies = ["nodes": "node certificate", "newcomers": "new machines do"]
+            let remedies = [
+                "nodes": "node certificate", "nodes, owned nodes": "node certificate", "newcomers": "new machines do",
+            ]
             try expect(
                 refusal.contains(remedies[String(who)] ?? "godwit ca issue --role"),
                 "\(method) for \(caller) gives no remedy: \(refusal)"

@@ -205,7 +205,7 @@ struct NodeRemove: GodwitCommand {
         discussion: """
             Use this for a machine that is broken or permanently stopped. A reachable node must be drained first, and \
             is better removed with 'node leave'. Without --revoke its certificate stays valid, so the machine can join \
-            again. Requires the admin role. JSON: NodeRemoveReply.
+            again. Requires the admin role, except for your own nodes. JSON: NodeRemoveReply.
             """
     )
 
