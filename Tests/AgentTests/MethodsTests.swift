@@ -55,7 +55,8 @@ struct MethodsTests {
         .jobExec, .serviceApply, .servicePlan, .serviceChange, .functionApply, .functionChange, .functionCall,
         .secretSet, .secretList, .secretRemove, .fileUpload, .imageFind,
         .invite, .invitationList, .invitationRevoke, .nodeCordon, .nodeDrain, .nodeUndrain, .nodeRemove,
-        .scaleSet, .scaleAct, .keptList, .keptFetch, .keptRetry, .keptDiscard, .functionResultList, .functionResultFetch,
+        .scaleSet, .scaleAct, .keptList, .keptFetch, .keptRetry, .keptDiscard, .functionResultList,
+        .functionResultFetch,
     ])
 
     @Test(arguments: UserRight.allCases)

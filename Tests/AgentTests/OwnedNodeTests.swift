@@ -159,8 +159,10 @@ struct OwnedNodeTests {
         try await Scene.with { scene in
             let (ada, bo, now) = (UserID(rawValue: "ada"), UserID(rawValue: "bo"), WallClock.now())
             switch how {
-            case "rule": _ = try await scene.member.ask(.accessOwner, .with { ($0.rule.user, $0.remove) = ("bo", true) })
-            case "disabled": _ = try await scene.member.ask(.userDisable, .init(textFormatString: "name: 'bo' force: true"))
+            case "rule":
+                _ = try await scene.member.ask(.accessOwner, .with { ($0.rule.user, $0.remove) = ("bo", true) })
+            case "disabled":
+                _ = try await scene.member.ask(.userDisable, .init(textFormatString: "name: 'bo' force: true"))
             default:
                 let subject = ClusterState::Revocation.Subject.identity("spiffe://flock/user/\(bo)")
                 try await scene.member.replica.propose(.trust(.revoke(.init(subject, by: ada, time: now))))
