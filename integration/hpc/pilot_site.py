@@ -66,7 +66,7 @@ class PilotSite:
             "image": {"rootfs": str(self.root)},
             "command": ["/counter", *map(str, arguments or (0, 0, 8))],
             "resources": {"cpus": 2, "memory": "64MiB"},
-            "constraints": {"labels": {"godwit-class": CLASS}},
+            "constraints": {"labels": {"godwit-owner": "ada"}},
         }
         return self.world.submit(document | ({} if arguments else {"checkpoint": {"portable": True}}) | keys)
 
