@@ -19,6 +19,9 @@ extension FileService: JobSupplier {
         do { access.rule = try policy.imageRule(for: job.specification) } catch { access.denial = error }
         let files = job.specification.files
         (access.user, access.pull) = (job.submitter, files.pull ?? .newer)
+        if job.specification.isPortable, await !replica.isView {
+            access.doubtsPin = await replica.state.nodes.contains { $0.owner != nil } || !policy.ownerRules.isEmpty
+        }
         await connect(&access, for: job.isolatedAccount)
         if job.specification.isIsolated { access.requireRoom = roomCheck(of: job.submitter) }
         if let name = files.registryLogin { access.login = (name, { try await self.secret(name, of: job) }) }

@@ -27,10 +27,14 @@ struct OutputFetch: Sendable {
         try await withThrowingTaskGroup { group in
             group.addTask(name: "scale.output") {
                 if await means.replica.state.version >= NodeRecord.keptOutputMovesSince {
-                    try await output.kept.takeAll(from: record.name, through: means.link)
+                    try await output.kept.takeAll(from: record.name, through: means.link) {
+                        try await check($0, on: record)
+                    }
                 }
                 try await output.keep(from: record.name) { take in
-                    try await means.link.stream(.outputFetch, request, from: record.name) { try take($0) }
+                    try await means.link.stream(.outputFetch, request, from: record.name) { piece in
+                        if try await mayHaveOutput(record, of: JobID(rawValue: piece.job)) { try take(piece) }
+                    }
                 }
             }
             group.addTask(name: "scale.output.limit") {
@@ -40,6 +44,23 @@ struct OutputFetch: Sendable {
             defer { group.cancelAll() }
             try await group.next()
         }
+    }
+
+    /// The owner of a machine could make up output of other users' jobs.
+    private func mayHaveOutput(_ machine: MachineRecord, of id: JobID, user: String? = nil) async throws -> Bool {
+        let state = await means.replica.state
+        guard let owner = state.machines.settings(of: machine.name)?.owner.map(state.owner) else { return true }
+        guard let job = try await means.replica.job(id) else { return false }
+        return owner.admits(job.specification, of: job.submitter)
+            && user ?? job.submitter.rawValue == job.submitter.rawValue
+    }
+
+    private func check(_ kept: WireKeptOutput, on machine: MachineRecord) async throws {
+        guard await means.replica.state.machines.settings(of: machine.name)?.owner != nil else { return }
+        let job = JobID(rawValue: kept.job)
+        guard [KeptOutputs.id(ofResultOf: job), "\(job)-\(kept.incarnation)"].contains(kept.id),
+            try await mayHaveOutput(machine, of: job, user: kept.user)
+        else { throw RPCFailure(.forbidden, "it keeps output of a job that is not its owner's") }
     }
 
     func answer(_ request: WireOutputFetchRequest, _ replies: Replies<WireOutputFetchReply>) async throws {

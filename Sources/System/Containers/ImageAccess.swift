@@ -36,6 +36,9 @@ package struct ImageAccess: Sendable {
     /// Has no means beside the node's.
     package init() {}
 
+    /// Whether a checkpoint's word on its image may be forged, and so must not select another user's from the cache.
+    package var doubtsPin = false
+
     /// Whether the image must be signed, so that only what this node has checked itself will do.
     package var needsSignature: Bool { rule?.key != nil }
 

@@ -84,9 +84,9 @@ package actor ImageCache {
         _ securityContext: SecurityContext?,
         _ access: ImageAccess
     ) async throws -> PreparedImage {
-        if case .registry(let reference) = source, access.needsSignature {
+        if case .registry(let reference) = source, access.needsSignature || access.doubtsPin {
             if let pinned, let image = copy(of: reference, access), image.key == pinned.key.origin { return image }
-        } else if let pinned, let image = stored(pinned.key) ?? stored(pinned.key.origin) {
+        } else if let pinned, !access.doubtsPin, let image = stored(pinned.key) ?? stored(pinned.key.origin) {
             // An agent before this one did not keep the digest with the image.
             return image.registryDigest == nil ? noting(pinned.registryDigest, of: image) : image
         }

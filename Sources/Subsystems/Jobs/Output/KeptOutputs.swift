@@ -137,11 +137,20 @@ package struct KeptOutputs: Sendable {
     }
 
     /// Moves all that a node keeps to this one.
-    package func takeAll(from node: NodeID, through link: any PeerLink) async throws {
+    ///
+    /// `check` throws for one that the node must not have.
+    package func takeAll(
+        from node: NodeID,
+        through link: any PeerLink,
+        check: (WireKeptOutput) async throws -> Void
+    ) async throws {
         let order = WireKeptOutputOrder.with { $0.withResults = true }
         // A reply holds only the oldest.
         while case let outputs = try await link.call(.keptOrder, order, on: node).outputs, !outputs.isEmpty {
-            for kept in outputs { try await take(kept, from: node, through: link) }
+            for kept in outputs {
+                try await check(kept)
+                try await take(kept, from: node, through: link)
+            }
         }
     }
 
