@@ -44,6 +44,7 @@ struct Shim {
             if fetcher == nil { return finishFailedStart(-1) }
         }
         let first: pid_t
+        var runtime: pid_t?
         if let processFile = specification.processFile {
             let pacemaker = Pacemaker(before: specification.processes)
             let start = wait(for: startRuntime())
@@ -56,8 +57,9 @@ struct Shim {
             first = pid
         } else {
             first = startRuntime()
+            runtime = first
         }
-        governor?.start(runtime: specification.processFile == nil ? first : nil)
+        governor?.start(runtime: runtime)
         fence?.containerRuns()
         announce(first)
         let end = wait(for: first)
