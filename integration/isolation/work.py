@@ -73,7 +73,10 @@ def departed_user(cluster: Cluster) -> None:
     apply(cluster, "function", "held", command=["/tenant", "print", "1"], callers=["administrator"])
     cluster.godwit("user", "disable", "ada")
     try:
-        expect("paused" in (said := cluster.attempt("function", "call", "ada/held", __file__).stderr), f"it is not held: {said}")
+        expect(
+            "paused" in (said := cluster.attempt("function", "call", "ada/held", __file__).stderr),
+            f"it is not held: {said}",
+        )
     finally:
         cluster.godwit("user", "enable", "ada")
     eventually("a call", lambda: cluster.attempt("function", "call", "held", __file__, user="ada").returncode == 0)
@@ -90,7 +93,11 @@ def connections(cluster: Cluster) -> None:
         "output": ("job", document(cluster, "put", "/tenant", "print", 1, output={"to": "s3://bucket/out"} | bucket)),
         "service's image": ("service", json.dumps({"service": "pull", "port": PORT} | pulled)),
     }
-    function = {"image": {"rootfsArchive": image(cluster)}, "command": ["/tenant"], "output": {"to": "s3://out"} | bucket}
+    function = {
+        "image": {"rootfsArchive": image(cluster)},
+        "command": ["/tenant"],
+        "output": {"to": "s3://out"} | bucket,
+    }
     for name, trigger in (("bucket", {"s3": "s3://bucket/in"} | bucket), ("dicom", {"dicom": f"http://{address}"})):
         attempts[name] = ("function", json.dumps({"function": name, "trigger": trigger} | function))
 
