@@ -30,7 +30,7 @@ let scenarios: [any Scenario.Type] = [
     ServiceUpdates.self, ServiceFailures.self, ServiceFeatures.self, ServiceScaling.self,
     ServiceLatency.self, ServiceAutoscaling.self, ServiceBenchmark.self,
     FunctionCalls.self, FunctionModel.self, FunctionBenchmark.self, PageCostBenchmark.self, PageScaleBenchmark.self,
-    Isolation.self, IsolatedNetworks.self, IsolationBenchmark.self,
+    Isolation.self, IsolatedNetworks.self, IsolatedWork.self, SharedDisk.self, IsolationBenchmark.self,
     SingleSignOn.self, SingleSignOnPage.self, LoginBenchmark.self,
     WebPage.self, WebViews.self, WebButtons.self, WebRequests.self, WebSchema.self,
 ]
