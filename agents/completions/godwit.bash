@@ -3089,7 +3089,7 @@ _godwit_node_undrain() {
 
 _godwit_node_invite() {
     repeating_flags=()
-    non_repeating_flags=(--raw --version -h --help)
+    non_repeating_flags=(--owned --raw --version -h --help)
     repeating_options=(--address --agent)
     non_repeating_options=(--site --role --uses --for --identity --timeout -o --output --color)
     __godwit_offer_flags_options 0
@@ -4847,7 +4847,7 @@ _godwit_scale_set() {
     repeating_flags=()
     non_repeating_flags=(--suspend --no-suspend --raw --version -h --help)
     repeating_options=(--via --option --remove-option --label --remove-label --agent)
-    non_repeating_options=(--provider --cpus --memory --gpus --gpu-model --gpu-memory --site --nodes --join --minimum --maximum --spare --spare-cpus --idle --boot --price --currency --day-budget --month-budget --boot-limit --shutdown-limit --pause --certificate-life --identity --timeout -o --output --color)
+    non_repeating_options=(--provider --cpus --memory --gpus --gpu-model --gpu-memory --site --nodes --join --minimum --maximum --spare --spare-cpus --idle --boot --price --currency --day-budget --month-budget --time-limit --drain-time --boot-limit --shutdown-limit --pause --certificate-life --identity --timeout -o --output --color)
     __godwit_offer_flags_options 1
 
     # Offer option value completions
@@ -4922,6 +4922,12 @@ _godwit_scale_set() {
         return
         ;;
     '--month-budget')
+        return
+        ;;
+    '--time-limit')
+        return
+        ;;
+    '--drain-time')
         return
         ;;
     '--boot-limit')
@@ -6090,13 +6096,13 @@ _godwit_access() {
     unset 'unparsed_words[0]'
     unparsed_words=("${unparsed_words[@]}")
     case "${subcommand}" in
-    show|enforce|relax|paths|unix-users|addresses|hosts|ports|scripts|images|rate|voters|login)
+    show|enforce|relax|paths|unix-users|addresses|hosts|ports|scripts|images|rate|owners|voters|login)
         # Offer subcommand argument completions
         "_godwit_access_${subcommand}"
         ;;
     *)
         # Offer subcommand completions
-        COMPREPLY+=($(compgen -W 'show enforce relax paths unix-users addresses hosts ports scripts images rate voters login' -- "${cur}"))
+        COMPREPLY+=($(compgen -W 'show enforce relax paths unix-users addresses hosts ports scripts images rate owners voters login' -- "${cur}"))
         ;;
     esac
 }
@@ -6775,6 +6781,95 @@ _godwit_access_images_remove() {
 _godwit_access_rate() {
     repeating_flags=()
     non_repeating_flags=(--raw --version -h --help)
+    repeating_options=(--agent)
+    non_repeating_options=(--identity --timeout -o --output --color)
+    __godwit_offer_flags_options 1
+
+    # Offer option value completions
+    case "${prev}" in
+    '--agent')
+        return
+        ;;
+    '--identity')
+        __godwit_add_completions -f
+        return
+        ;;
+    '--timeout')
+        return
+        ;;
+    '-o'|'--output')
+        __godwit_add_completions -W 'table'$'\n''json'
+        return
+        ;;
+    '--color')
+        __godwit_add_completions -W 'auto'$'\n''always'$'\n''never'
+        return
+        ;;
+    esac
+}
+
+_godwit_access_owners() {
+    repeating_flags=()
+    non_repeating_flags=(--version -h --help)
+    repeating_options=()
+    non_repeating_options=()
+    __godwit_offer_flags_options 0
+
+    # Offer subcommand / subcommand argument completions
+    local -r subcommand="${unparsed_words[0]}"
+    unset 'unparsed_words[0]'
+    unparsed_words=("${unparsed_words[@]}")
+    case "${subcommand}" in
+    add|remove)
+        # Offer subcommand argument completions
+        "_godwit_access_owners_${subcommand}"
+        ;;
+    *)
+        # Offer subcommand completions
+        COMPREPLY+=($(compgen -W 'add remove' -- "${cur}"))
+        ;;
+    esac
+}
+
+_godwit_access_owners_add() {
+    repeating_flags=()
+    non_repeating_flags=(--everyone --raw --version -h --help)
+    repeating_options=(--agent)
+    non_repeating_options=(--account --limit --identity --timeout -o --output --color)
+    __godwit_offer_flags_options 1
+
+    # Offer option value completions
+    case "${prev}" in
+    '--account')
+        return
+        ;;
+    '--limit')
+        return
+        ;;
+    '--agent')
+        return
+        ;;
+    '--identity')
+        __godwit_add_completions -f
+        return
+        ;;
+    '--timeout')
+        return
+        ;;
+    '-o'|'--output')
+        __godwit_add_completions -W 'table'$'\n''json'
+        return
+        ;;
+    '--color')
+        __godwit_add_completions -W 'auto'$'\n''always'$'\n''never'
+        return
+        ;;
+    esac
+}
+
+_godwit_access_owners_remove() {
+    repeating_flags=()
+    non_repeating_flags=(--everyone --raw --version -h --help)
     repeating_options=(--agent)
     non_repeating_options=(--identity --timeout -o --output --color)
     __godwit_offer_flags_options 1
