@@ -24,6 +24,7 @@ struct PilotTests {
         let job = cloud.submit { ($0.terms.longestRun, $0.checkpoint.recovery) = (seconds.map { .seconds($0) }, .fail) }
         cloud.run(100, fits ? "a-1 on" : "")
         #expect((cloud.state.job(job)?.state == .running) == fits)
+        #expect(cloud.state.job(job)?.message.contains("may end before the job") == !fits)
     }
 
     @Test mutating func aJobThatNoLongerFitsGetsTheNextPilot() {

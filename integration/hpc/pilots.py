@@ -37,6 +37,8 @@ def only_what_fits(world: World) -> None:
     long = site.submit(0.1, 1, timeLimit="10m")
     eventually("the reason", lambda: "end before the job" in world.godwit("job", "explain", long))
     expect(site.status()["machines"][0]["allocationEndUnixSeconds"] > 0, "the allocation's end is not shown")
+    world.godwit("access", "unix-users", "set", "bob", "65534:65534", user="admin")
+    world.godwit("access", "paths", "add", site.root, user="admin")
     document = {"image": {"rootfs": str(site.root)}, "command": ["/counter"], "timeLimit": "1m"}
     foreign = world.submit(document | {"name": "foreign", "constraints": {"labels": {"godwit-class": CLASS}}}, "bob")
     for words in (("set", CLASS, "--maximum", 9), ("stop", f"{CLASS}-1"), ("pause",), ("remove", CLASS)):
@@ -68,6 +70,8 @@ def home(world: World) -> None:
     site.set_class(time_limit="24s", maximum=1)
     world.godwit("node", "cordon", "home", user="admin")
     world.cleanups.append(lambda: world.godwit("node", "undrain", "home", user="admin", status=None))
+    world.godwit("access", "unix-users", "set", "ada", "0:0", user="admin")
+    world.godwit("access", "paths", "add", site.root, user="admin")
     job = site.submit(constraints={})
     site.await_running(job)
     world.godwit("node", "undrain", "home", user="admin")

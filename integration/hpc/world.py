@@ -204,9 +204,9 @@ class World:
                 with contextlib.suppress(Failure):
                     said = self.godwit(*words, "--timeout", "5s", user="admin", status=None)
                     note("\n    ".join([f"$ godwit {' '.join(words)}", *said.splitlines()[-30:]]))
-        for name, daemon in self.daemons.items():
-            if not name.startswith(("slurm", "munge")):
-                note("\n    ".join([f"{name}.log:", *daemon.log.read_text(errors="replace").splitlines()[-12:]]))
+        logs = [daemon.log for name, daemon in self.daemons.items() if not name.startswith(("slurm", "munge"))]
+        for log in [*logs, *self.user_home.glob("godwit-batch/pilots/*.log")]:
+            note("\n    ".join([f"{log.name}:", *log.read_text(errors="replace").splitlines()[-12:]]))
 
     def reset(self) -> None:
         """Undoes what a check has left, so that the next one is not disturbed."""

@@ -63,7 +63,9 @@ package struct NodeObstacles: Sendable {
             ? ""
             : obstacles.allSatisfy { $0 == .bridge }
                 ? " Run `godwit network enable`, or set network.bridge on a node."
-                : " Waiting will not help: change the job's constraints, undrain a node or add one."
+                : obstacles.contains(.allocationEnds)
+                    ? " Set `checkpoint.portable: true`, or a `timeLimit` that fits into an allocation."
+                    : " Waiting will not help: change the job's constraints, undrain a node or add one."
         let common = obstacles.first.flatMap { first in obstacles.allSatisfy { $0.isLike(first) } ? first : nil }
         let which = common.map { "all \(found.count) are \($0.summary)" } ?? "of \(found.count), \(count(obstacles))"
         return "\(which).\(remedy)\(hint ?? "")"

@@ -156,7 +156,7 @@ package enum UnschedulableReason: Sendable, Equatable {
         case .fullDisk: "with a full or missing disk"
         case .checkpoint: "without its checkpoint"
         case .platform(let obstacle): obstacle.summary
-        case .allocationEnds: "pilots that may end before the job (see `timeLimit` and `checkpoint.portable`)"
+        case .allocationEnds: "in an allocation that may end before the job"
         case .vcpus: "without vCPUs for jobs"
         case .pinned(_, let wanted), .tooSmall(_, let wanted): "without \(wanted) vCPUs"
         case .memory(_, _, let wanted): "without \(wanted) of free memory"

@@ -28,6 +28,14 @@ struct AbsentMachines: Sendable {
         return .machine(classes: classes, status: Array(classes.compactMap { status[$0] }.prefix(3)))
     }
 
+    /// A pilot that is not running and would take the job if its allocation were longer; none if a present one is such.
+    func pilots(tooShortFor job: PlacementCandidate, beside present: [NodeView]) -> [NodeView] {
+        let isTooShort = { (view: NodeView) in
+            view.means.isPilot && UnschedulableReason.first(to: job, on: view) == .allocationEnds
+        }
+        return present.contains(where: isTooShort) ? [] : Array(machines.lazy.map(\.view).filter(isTooShort).prefix(1))
+    }
+
     /// Adds to a lack of capacity why autoscaling does not end it, if every class that suits the job is blocked.
     func explaining(_ wait: WaitReason, of job: PlacementCandidate) -> WaitReason {
         let classes = classes(for: job)

@@ -215,8 +215,10 @@ extension Scheduler {
         let views = roster.present.map { roster.views[$0] }.filter { own?.nodes.contains($0.record.node) ?? true }
         guard views.contains(where: { UnschedulableReason.first(to: job, on: $0) == nil }) else {
             if let nodes = IncompatibleNodes(for: job, of: record, among: views) { return .incompatibleNodes(nodes) }
-            return (own == nil ? machines().reason(for: job, beside: views) : nil)
-                ?? .obstacles(NodeObstacles(to: job, among: views))
+            guard own == nil else { return .obstacles(NodeObstacles(to: job, among: views)) }
+            let absent = machines()
+            return absent.reason(for: job, beside: views)
+                ?? .obstacles(NodeObstacles(to: job, among: views + absent.pilots(tooShortFor: job, beside: views)))
         }
         let fit = roster.present.filter { UnschedulableReason.first(to: job, on: roster.views[$0]) == nil }
         if fit.allSatisfy({ isInTheWayOfPromises(job, on: $0, booked) }) { return .guaranteedVCPUs }
