@@ -7,7 +7,7 @@ from pathlib import Path
 from typing import Any
 
 from expectations import eventually, expect
-from world import LOGIN, World
+from world import HOME, LOGIN, World
 
 OWN = {"labels": {"godwit-owner": "ada"}}
 FAR = "ada--far"
@@ -30,7 +30,7 @@ def prepare(world: World) -> None:
     subprocess.run(["cc", "-O1", "-static", "-pthread", "-o", root / "counter", counter], check=True)
     subprocess.run(["cc", "-static", "-o", root / "show", "-x", "c", "-"], input=PROGRAM, text=True, check=True)
     subprocess.run(["tar", "-cf", world.folder / "root.tar", "-C", root, "."], check=True)
-    world.start_home()
+    world.start_home("cluster.voterAfter=1s")
     said = world.godwit("node", "invite", "--owned", status=None)
     expect("godwit access owners add ada" in said, said)
     world.start_login()
@@ -110,7 +110,7 @@ def others_stay_out(world: World) -> None:
     """bob's job is not placed there, and he neither sees nor manages the nodes."""
     document = {"name": "bobs", "image": "docker://nothing:1", "command": ["x"], "constraints": {"node": FAR}}
     said = world.godwit("job", "plan", "-", text=json.dumps(document), user="bob", status=None)
-    expect("only its owner's jobs" in said, said)
+    expect("takes only its owner's jobs" in said, said)
     expect([node["name"] for node in world.ask("node", "list", user="bob")["nodes"]] == ["home"], "bob sees them")
     expect("admin" in world.godwit("node", "drain", FAR, user="bob", status=None), "bob has drained it")
     expect(world.ask("status", user="admin")["voters"] == ["home"], "an owned node votes")
@@ -135,6 +135,41 @@ def migration_and_restarts(world: World) -> None:
     expect_counting(world, job)
 
 
+def leader_changes(world: World) -> None:
+    """With three voters, the login node dials one that does not lead; its jobs outlive that one and the leader."""
+    for name, port in (("second", 7430), ("third", 7440)):
+        token, folder = world.ask("node", "invite", user="admin")["token"], world.folder / name
+        settings = [f"listen.address={HOME}", f"listen.port={port}", f"cgroup.parent=/{world.folder.name}-{name}"]
+        words = [word for setting in (*settings, "cluster.voterAfter=1s") for word in ("--set", setting)]
+        world.home.run("godwitd", "join", "-", "--name", name, "--folder", folder, *words, text=token, root=True)
+        world.home.start(name, "godwitd", "run", "--config", folder / "agent.yaml", root=True)
+    eventually("three voters", lambda: len(world.ask("status", user="admin")["voters"]) == 3)
+    world.start_login(f"cluster.join={HOME}:7430")
+    eventually("the new uplink", lambda: world.node("ada--login")["address"] == "via second")
+    eventually("the far node", lambda: world.node(FAR).get("state") == "alive")
+    job = submit(world, FAR, "/counter", 0, 0, 1)
+    incarnation = await_state(world, job, "running")["incarnation"]
+    world.start_login(f"cluster.join={HOME}:7430,{HOME}:7440")
+    for role in ("uplink", "leader"):
+        uplink = world.node("ada--login")["address"].removeprefix("via ")
+        name = uplink if role == "uplink" else world.ask("status", user="admin")["leader"]
+        world.daemons[name].kill()
+        if name == "home":
+            eventually("another leader", lambda: "leader=second" in far_log(world) or "leader=third" in far_log(world))
+            world.daemons[name].start()
+        eventually("exec", lambda: world.godwit("job", "exec", job, "--", "/show"))
+        eventually("the output", lambda: counts(world, job))
+        expect_counting(world, job)
+        expect(await_state(world, job, "running")["incarnation"] == incarnation, f"the {role} took the job with it")
+        if name != "home":
+            world.daemons[name].start()
+        eventually("all voters", lambda: world.ask("status", user="admin")["health"]["votersAnswering"] == 3)
+
+
+def far_log(world: World) -> str:
+    return world.daemons["far"].log.read_text()
+
+
 def owner_is_shut_out(world: World) -> None:
     """Disabling ada ends her nodes' part until she is enabled, without a problem in `status`; she removes one."""
     world.godwit("user", "disable", "ada", user="admin")
@@ -143,10 +178,10 @@ def owner_is_shut_out(world: World) -> None:
     expect("ada--" not in world.godwit("status", user="admin"), "status tells of owned nodes")
     world.godwit("user", "enable", "ada", user="admin")
     eventually("the far node", lambda: world.node(FAR).get("state") == "alive")
-    world.godwit("node", "remove", FAR, "--abandon-checkpoints")
+    world.godwit("node", "remove", FAR)
     expect(world.daemons["far"].process.wait(60) == 0, "the removed agent has failed")
     world.daemons["login"].kill(signal.SIGTERM)
 
 
 CHECKS = [jobs_get_their_secrets_and_files, exec_and_own_agent, others_stay_out, migration_and_restarts]
-CHECKS += [owner_is_shut_out]
+CHECKS += [leader_changes, owner_is_shut_out]

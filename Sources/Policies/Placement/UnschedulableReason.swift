@@ -255,7 +255,10 @@ package enum UnschedulableReason: Sendable, Equatable {
     static func first(to job: PlacementCandidate, on node: NodeView) -> UnschedulableReason? {
         let record = node.record
         guard record.state == .active || record.state == .lost else { return .absent(record.state) }
-        if record.owner?.admits(job.specification, of: job.submitter) == false { return .owned }
+        if record.owner?.admits(job.specification, of: job.submitter) == false {
+            let named = job.specification.constraints.nodes
+            return named.isEmpty || named.contains(record.node) ? .owned : .name
+        }
         if let obstacle = constraint(of: job.specification, on: record) { return obstacle }
         // Also for a job that names the node.
         if isDiskFull(record) { return .fullDisk }

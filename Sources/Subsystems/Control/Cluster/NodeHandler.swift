@@ -38,6 +38,11 @@ struct NodeHandler: Sendable {
         }
         let asked = records.filter { $0.state == .active && $0.node != node.node }.map(\.node).prefix(OtherNodes.limit)
         let reports = await others?.asked(by: call)?.reports(of: Array(asked))
+        // An owned node that is refused still answers, but gets no lease.
+        var refused: Set<NodeID> = []
+        for record in records where record.owner != nil && record.state == .active {
+            if await liveness.leader?.isAsking(record.node) == false { refused.insert(record.node) }
+        }
         reply.nodes =
             records.isEmpty
             ? [own]
@@ -45,7 +50,7 @@ struct NodeHandler: Sendable {
                 if record.node == node.node { return own }
                 var wire = record.wire(state, told[record.node], now: now())
                 guard let reports, asked.contains(record.node) else { return wire }
-                guard let report = reports[record.node]?.node else {
+                guard let report = reports[record.node]?.node, !refused.contains(record.node) else {
                     wire.fallSilent()
                     return wire
                 }
