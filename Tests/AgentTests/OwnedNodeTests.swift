@@ -117,6 +117,7 @@ struct OwnedNodeTests {
             let refused: [Command] = [
                 .job(.exited(job: theirs, incarnation: first, exit: .lost, consumed: nil, time: now)),
                 .job(.exited(job: own, incarnation: first, exit: .lost, consumed: nil, time: now + .seconds(86400))),
+                .job(.exited(job: own, incarnation: first, exit: .lost, consumed: .seconds(Int64.max), time: now)),
                 .job(.requestCancel(job: theirs, grace: nil, by: UserID(rawValue: "bo"), time: now)),
                 .job(.assign(job: theirs, node: Scene.name, reason: "", time: now)),
                 .node(.nodeLeft(NodeDeparture(node: scene.member.node, time: now))),

@@ -157,6 +157,9 @@ package final class ViewServer: Sendable {
     private func command(_ bytes: Data, of node: NodeID, at site: SiteID) async throws(Refusal) -> Command {
         guard bytes.count <= Self.commandBytes, let command = try? StateCoding.decode(Command.self, from: Array(bytes))
         else { throw Refusal(.invalid, "The leader cannot read what node \(node) proposes; upgrade the older one.") }
+        guard command.hasPlausibleNumbers else {
+            throw Refusal(.invalid, "Node \(node) reports a number that cannot be.")
+        }
         var state = await replica.state
         if let refusal = command.refusal(fromOwned: node, at: site, now: now()) ?? state.objection(to: command) {
             throw refusal

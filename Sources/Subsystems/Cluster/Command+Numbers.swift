@@ -1,0 +1,31 @@
+import ClusterState
+import JobModel
+
+extension Command {
+    /// Whether all its numbers are such as a machine can measure.
+    ///
+    /// Every member adds up and converts what a command says, and an overflow would stop them all at the same entry. This
+    /// goes by the types, so that it covers new commands too.
+    var hasPlausibleNumbers: Bool {
+        if case .node(.registerNode(let told)) = self {
+            // These are texts of labels.
+            let record = NodeRecord(told)
+            guard (0...1_000_000).contains(record.containerLimit), (0...1 << 55).contains(record.disk?.rawValue ?? 0)
+            else { return false }
+        }
+        return Self.isPlausible(self)
+    }
+
+    private static func isPlausible(_ value: Any) -> Bool {
+        switch value {
+        case let time as Timestamp: (0...1 << 62).contains(time.rawValue)
+        case let length as Duration: (.seconds(-4e9) ... .seconds(4e9)).contains(length)
+        case let size as ByteCount: (0...1 << 45).contains(size.rawValue)
+        case let vcpus as VCPUCount: (0...65_536).contains(vcpus.rawValue)
+        case let number as Double: abs(number) <= 1e15
+        case let number as Int: number.magnitude <= 1 << 45
+        case let number as Int64: number.magnitude <= 1 << 45
+        default: Mirror(reflecting: value).children.allSatisfy { isPlausible($0.value) }
+        }
+    }
+}
