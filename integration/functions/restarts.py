@@ -65,16 +65,16 @@ def warm(cluster: Cluster) -> None:
     """The input of a warm call is not posted again, nor its result stored again."""
     await_voters(cluster)
     server = model_server(cluster, "server")
-    function = Function(cluster, "warm", service="server", servicePath="/slow/3000", constraints={"node": "north2"})
+    function = Function(cluster, "warm", service="server", servicePath="/slow/5000", constraints={"node": "north2"})
     for key in ("image", "command", "mounts", "resources"):
         del function.document[key]
     function.drop("a")
     function.apply()
-    eventually("the request", lambda: "/slow/3000 begins" in server.command("logs"), pause=0.05)
+    eventually("the request", lambda: "/slow/5000 begins" in server.command("logs"), pause=0.05)
     if function.results.joinpath("a").exists():
         raise Late("the call has ended already")
     expect_stored_once(cluster, function, lambda: None)
-    expect(server.command("logs").count("/slow/3000 begins") == 1, "the input was posted again")
+    expect(server.command("logs").count("/slow/5000 begins") == 1, "the input was posted again")
 
 
 def superseded(cluster: Cluster) -> None:
