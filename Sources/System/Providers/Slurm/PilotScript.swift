@@ -77,7 +77,21 @@ package struct PilotScript: Sendable {
             \#(setup)
             umask 077
             work=$(mktemp -d \#(scratch.map(Self.quoted) ?? #""${TMPDIR:-/tmp}""#)/godwit.XXXXXX) || exit
-            trap 'chmod -R u+rwX "$work" 2>/dev/null; rm -rf "$work" 2>/dev/null' EXIT
+            kill_tree() {
+                local child
+                for child in $(cat /proc/"$1"/task/*/children); do kill_tree "$child"; done
+                kill -KILL "$1"
+            }
+            # Containers outlive their agent, and only some sites kill what a batch job leaves behind.
+            clean_up() {
+                local file
+                for file in $(grep -lasF "$work/state/containers/" /proc/[0-9]*/cmdline); do
+                    if [[ $(<"${file%cmdline}comm") == godwit-shim ]]; then kill_tree "${file//[^0-9]/}"; fi
+                done
+                chmod -R u+rwX "$work"
+                rm -rf "$work"
+            }
+            trap 'clean_up 2>/dev/null' EXIT
             mv \#(Self.quoted(folder))/{node.pem,agent.yaml} "$work" && cd "$work" || exit
             \#(Self.quoted(program)) run --config "$work/agent.yaml" --set "identity.bundle=$work/node.pem" \
                 --set "folders.state=$work/state" --set "folders.runtime=$work/run" \
