@@ -9,7 +9,7 @@ from pathlib import Path
 
 from expectations import eventually, expect
 from mirror_site import Site
-from world import HOME, World
+from world import HOME, USER, World
 
 REPOSITORY = Path(__file__).resolve().parents[2]
 site: Site
@@ -52,8 +52,6 @@ mkdir out; srun printenv SLURMD_NODENAME | sort >out/nodes; printf %s "$WORD" >w
     expect((results / "stdout").read_text() == "two words uploaded $HOME\nend", "its stored output differs")
     expect("end" in site.log(job), "the log lacks the last line")
     eventually("the removal of its folder", lambda: not site.folders())
-    usage = world.godwit("usage", "-o", "csv", user="admin").splitlines()
-    expect(any(line.startswith("ada,") for line in usage), f"the usage report has {usage}")
 
 
 def waiting(world: World) -> None:
@@ -124,7 +122,9 @@ def workflow(world: World) -> None:
     server = world.home.start("store", sys.executable, REPOSITORY / "integration/workloads/files.py", store, HOME, root=True)
     world.cleanups.append(server.kill)
     eventually("the store", (store / "address").exists)
-    login = f"AWS_ACCESS_KEY_ID=KEY\nAWS_SECRET_ACCESS_KEY=S\nAWS_ENDPOINT_URL=http://{(store / 'address').read_text()}"
+    address = (store / "address").read_text().strip()
+    world.godwit("access", "addresses", "add", address, user="admin")
+    login = f"AWS_ACCESS_KEY_ID=KEY\nAWS_SECRET_ACCESS_KEY=S\nAWS_ENDPOINT_URL=http://{address}\n"
     world.godwit("secret", "set", "store", text=login)
 
     def step(name: str, before: str, **keys: object) -> dict[str, object]:
@@ -154,6 +154,54 @@ def function(world: World) -> None:
     expect("HELLO" in said, f"the call said: {said}")
 
 
+def schedule(world: World) -> None:
+    """Each run of a schedule is a batch job."""
+    job = site.submit(f"#!/bin/sh\n{site.count('scheduled')}\n", name="nightly", schedule="@yearly")
+    for number in (1, 2):
+        world.godwit("job", "trigger", job)
+        site.await_state(f"nightly[{number}]", "completed")
+    site.expect_runs("scheduled", 2)
+
+
+def core_hours(world: World) -> None:
+    """The cores of the allocation enter the usage report and the pilots' budget, which then holds up the next job."""
+    site.restart(f"machines.providers={world.write('providers/slurm.yaml', 'kind: slurm').parent}")
+    words = ("--provider", "slurm", "--cpus", 2, "--memory", "1GiB", "--maximum", 0, "--time-limit", "10m")
+    eventually("the class", lambda: world.godwit("scale", "set", "ada--pilots", *words, "--month-budget", 0.002))
+    world.cleanups.append(lambda: world.godwit("scale", "remove", "ada--pilots"))
+    before = world.ask("usage").get("total", {}).get("cpuHours", 0)
+    shown = site.await_state(site.submit("#!/bin/sh\n#SBATCH --ntasks=4\nsleep 4\n"), "completed")
+    hours = 4 * (shown["endedUnixSeconds"] - shown["startedUnixSeconds"]) / 3600
+    used, spent = world.ask("usage")["total"]["cpuHours"] - before, world.ask("scale", "status")["classes"][0]["spentThisMonth"]
+    expect(abs(used - hours) < 1e-4 and abs(spent - hours) < 1e-4, f"{hours} h are {used} h of usage, and {spent} spent")
+    job = site.submit("#!/bin/sh\n")
+    eventually("the reason", lambda: site.show(job).get("waitReason", {}).get("code") == "budgetSpent")
+    world.godwit("scale", "set", "ada--pilots", "--month-budget", 1)
+    site.await_state(job, "completed")
+
+
+def unreadable_output(world: World) -> None:
+    """Output that cannot be copied stays in the job's folder."""
+    output = {"to": str(world.user_home / "never"), "paths": ["result"]}
+    message = site.await_state(site.submit("#!/bin/sh\necho kept >result; chmod 0 result\n", output=output), "failed")["message"]
+    aside = [folder for folder in site.folders() if str(folder) in message]
+    expect(aside and (aside[0] / "result").read_text() == "kept\n", f"it failed with: {message}")
+    shutil.rmtree(aside[0])
+
+
+def without_a_cluster(world: World) -> None:
+    """An agent of its own on the login node runs its administrator's mirrored jobs."""
+    world.login.run("godwitd", "init", "--cluster", "solo")
+    settings = ("batch.mirror=true", "batch.interval=1s", "listen.port=7500", "metrics.enabled=false")
+    agent = world.login.start("solo", "godwitd", "run", *(word for each in settings for word in ("--set", each)))
+    world.cleanups.append(agent.kill)
+    eventually("the agent", lambda: "agent.ready" in agent.log.read_text())
+    document = json.dumps({"name": "solo", "batchScript": "#!/bin/sh\nid -un; echo $SLURM_JOB_USER\n"})
+    for words, text in ((("submit", "-"), document), (("wait", "solo"), ""), (("logs", "solo"), "")):
+        said = world.login.run("godwit", "job", *words, text=text, variables={"GODWIT_AGENT": "127.0.0.1:7500"})
+    expect(said.split() == [USER, USER], f"it ran as {said}")
+
+
 def replaced_commands(world: World) -> None:
     """The example for PBS submits, follows and cancels jobs of a stand-in."""
     shutil.copytree(REPOSITORY / "agents/batch/pbs", world.folder / "pbs")
@@ -171,4 +219,4 @@ def replaced_commands(world: World) -> None:
 
 
 CHECKS = [whole_life, waiting, failures, signals_and_time_limit, only_the_owner, array, workflow, function]
-CHECKS.append(replaced_commands)
+CHECKS += [schedule, core_hours, unreadable_output, without_a_cluster, replaced_commands]

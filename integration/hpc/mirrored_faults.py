@@ -30,6 +30,19 @@ def lost_answer(world: World) -> None:
     site.expect_runs("lost", 1)
 
 
+def late_submission(world: World) -> None:
+    """A submission that reaches Slurm after the agent has repeated it does not run the script."""
+    late = f'({site.gate("late")}; /usr/bin/sbatch "$@") >/dev/null 2>&1 &'
+    world.write("shims/sbatch", f'#!/bin/sh\nrm "$0"\n{late}\necho "Socket timed out" >&2; exit 1\n', 0o700)
+    job = site.submit(f"#!/bin/sh\n{site.count('twice')}\n{site.gate('twice')}\n")
+    site.await_state(job, "running", 90)
+    site.open("late")
+    eventually("the other one's end", lambda: any(job in each["comment"] for each in site.slurm.jobs("failed,cancelled")))
+    site.open("twice")
+    site.await_state(job, "completed")
+    site.expect_runs("twice", 1)
+
+
 def killed_while_submitting(world: World) -> None:
     """The agent dies inside `sbatch`, and returns after Slurm has run and forgotten the job."""
     replace_sbatch(world, "sleep 600")
@@ -101,4 +114,4 @@ def requeued(world: World) -> None:
     expect("run 0" in world.godwit("job", "logs", job), "the first run's log is gone")
 
 
-CHECKS = [lost_answer, killed_while_submitting, lost_node, no_leader, slurm_is_down, requeued]
+CHECKS = [lost_answer, late_submission, killed_while_submitting, lost_node, no_leader, slurm_is_down, requeued]
