@@ -185,6 +185,9 @@ package struct MigrationPlan: Sendable {
         if job.request?.isMovingAway == true, job.state == .running || job.state == .checkpointing {
             return (nil, "stops with a final checkpoint and resumes on another node", false)
         }
+        if job.specification.isMirrored, job.request == nil {
+            return (nil, "is a mirrored job, and stays until it ends or is cancelled", true)
+        }
         guard job.state == .running else { return (nil, "is \(job.state.rawValue)", false) }
         if job.instance != nil, job.request == nil, !movesLive(job, among: nodes, now: now) {
             return (nil, "cannot be migrated; its service replaces it, or stops it if it runs on every node", false)

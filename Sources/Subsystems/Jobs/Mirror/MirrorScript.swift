@@ -74,7 +74,9 @@ enum MirrorScript {
     /// The comments before the script's first command, which is as far as batch systems read.
     private static func directives(of script: [UInt8]) throws(Problem) -> [String] {
         guard script.starts(with: "#!".utf8) else {
-            throw Problem(description: "its `batchScript` must begin with a line such as #!/bin/bash")
+            throw Problem(
+                description: "its `batchScript` must begin with a line such as #!/bin/bash, and no byte order mark"
+            )
         }
         let lines = script.split(separator: UInt8(ascii: "\n"))
         guard lines[0].last != UInt8(ascii: "\r") else {

@@ -1,3 +1,4 @@
+import BatchSystem
 import ClusterState
 import JobModel
 import LinuxSystem
@@ -82,16 +83,21 @@ extension JobRunner {
 
     /// The commands that bring the record up to date.
     private func changes(_ progress: MirrorCore.Progress, to record: JobRecord, at time: Timestamp) -> [Command] {
-        var commands: [Command] = []
-        if record.mirror != progress.status {
-            commands.append(
-                .flow(.mirror(job: job, incarnation: record.incarnation, status: progress.status, time: time))
-            )
+        var (commands, known) = ([Command](), record.mirror)
+        func mirror(_ status: MirrorStatus, at time: Timestamp) {
+            guard status != known else { return }
+            commands.append(.flow(.mirror(job: job, incarnation: record.incarnation, status: status, time: time)))
+            known = status
         }
         if record.state == .starting, let started = progress.started {
+            // Its cores count from its start, also if it has ended before a query saw it run.
+            var running = MirrorStatus(id: progress.status.id, state: BatchJob.State.running.rawValue)
+            running.cpus = progress.status.cpus
             let moment = min(max(started, record.stateSince), time)
+            mirror(running, at: moment)
             commands.append(.job(.started(job: job, incarnation: record.incarnation, time: moment)))
         }
+        mirror(progress.status, at: time)
         return commands
     }
 
