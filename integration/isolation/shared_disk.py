@@ -1,4 +1,4 @@
-"""SharedDisk: ada tries to use up a disk of 600 MiB and 20,000 inodes, while cy works."""
+"""SharedDisk: ada tries to use up a small disk, while cy works."""
 
 import contextlib
 import os
@@ -12,16 +12,17 @@ from expectations import eventually, expect
 from tenants import Job, agent_within, document
 
 # The agent continues with a copy of its state, which goes with its mount namespace.
-ON_SMALL_DISK = """cd "$0" && mount -t tmpfs -o size=600m,nr_inodes=20000,mode=700 disk "$0" && cp -a . "$0" && cd / &&
-    exec "$@"
+ON_SMALL_DISK = """cd "$0" && mount -t tmpfs -o size="$1"m,nr_inodes=20000,mode=700 disk "$0" && cp -a . "$0" &&
+    cd / && shift && exec "$@"
 """
 TOO_MUCH = "three quarters of the disk"
 
 
 @contextlib.contextmanager
-def small_disk(cluster: Cluster) -> Iterator[None]:
+def small_disk(cluster: Cluster, mebibytes: int = 600) -> Iterator[None]:
     """Afterwards, a job that ran all the time must still run, and a new one must be able to write."""
-    with agent_within(cluster, "unshare", "--mount", "sh", "-c", ON_SMALL_DISK, f"{cluster.ingress.folder}/state"):
+    state = f"{cluster.ingress.folder}/state"
+    with agent_within(cluster, "unshare", "--mount", "sh", "-c", ON_SMALL_DISK, state, str(mebibytes)):
         bystander = Job(cluster, "cy", "bystander", "/tenant", "fill", 20)
         bystander.await_state("running")
         yield
@@ -57,8 +58,9 @@ def kept_output(cluster: Cluster) -> None:
 
 def uploads(cluster: Cluster) -> None:
     """Uploads count together, and the one beyond the share is refused before it is sent."""
-    with small_disk(cluster):
-        for size, status in ((200, 0), (150, 0), (100, 1)):
+    # On a smaller one, the 512 MiB that the file store leaves free would be reached first.
+    with small_disk(cluster, 2400):
+        for size, status in ((200, 0), (1550, 1)):
             files = [{"from": str(sparse_file(cluster.folder / f"input-{size}", size)), "to": "/input"}]
             text = document(cluster, f"upload-{size}", files=files, constraints={"node": "absent"})
             done = cluster.attempt("job", "submit", "-", "--allow-infeasible", text=text, user="ada")
