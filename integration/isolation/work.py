@@ -111,6 +111,8 @@ def connections(cluster: Cluster) -> None:
     with server(cluster, cluster.ingress.name):
         expect_refused(True)
         cluster.godwit("access", "addresses", "add", address)
+        # This server speaks no S3, which the node would try for half a minute.
+        del attempts["output"]
         expect_refused(False)
 
 
