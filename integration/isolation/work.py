@@ -84,6 +84,7 @@ def departed_user(cluster: Cluster) -> None:
 
 def connections(cluster: Cluster) -> None:
     """A server of the node is no registry, S3 server or trigger source for a user, until a rule allows it."""
+    cluster.godwit("network", "enable")
     address = f"{cluster.ingress.address}:{PORT}"
     login = f"AWS_ACCESS_KEY_ID=a\nAWS_SECRET_ACCESS_KEY=b\nAWS_ENDPOINT_URL=http://{address}\n"
     cluster.godwit("secret", "set", "s3", text=login, user="ada")

@@ -2,6 +2,8 @@
 #include "CCurl.h"
 
 #include <dlfcn.h>
+#include <netdb.h>
+#include <netinet/in.h>
 #include <pthread.h>
 
 #define FUNCTIONS(each) \
@@ -57,8 +59,18 @@ CURLcode godwit_curl_set_watcher(CURL *handle, curl_xferinfo_callback watcher) {
     return loaded_curl_easy_setopt(handle, CURLOPT_XFERINFOFUNCTION, watcher);
 }
 
-CURLcode godwit_curl_set_guard(CURL *handle, curl_prereq_callback guard) {
-    return loaded_curl_easy_setopt(handle, CURLOPT_PREREQFUNCTION, guard);
+CURLcode godwit_curl_set_guard(CURL *handle, curl_opensocket_callback guard) {
+    return loaded_curl_easy_setopt(handle, CURLOPT_OPENSOCKETFUNCTION, guard);
+}
+
+int godwit_curl_peer(const struct curl_sockaddr *peer, char *host, socklen_t size) {
+    if (getnameinfo(&peer->addr, peer->addrlen, host, size, NULL, 0, NI_NUMERICHOST) != 0) return -1;
+    // The port has the same place in both families.
+    return ntohs(((const struct sockaddr_in *)&peer->addr)->sin_port);
+}
+
+curl_socket_t godwit_curl_socket(const struct curl_sockaddr *peer) {
+    return socket(peer->family, peer->socktype | SOCK_CLOEXEC, peer->protocol);
 }
 
 long godwit_curl_status(CURL *handle) {

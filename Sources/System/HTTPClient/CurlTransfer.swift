@@ -39,7 +39,7 @@ final class CurlTransfer {
             unsafe godwit_curl_set_pointer(handle, CURLOPT_HTTPHEADER, headers) == CURLE_OK
         else { throw HTTPError(.refused, "this libcurl lacks what is needed; install 7.85 or newer, with TLS") }
         let code = unsafe godwit_curl_perform(handle)
-        if let refusal { throw HTTPError(.refused, refusal) }
+        if code == CURLE_COULDNT_CONNECT, let refusal { throw HTTPError(.refused, refusal) }
         guard code == CURLE_OK else { throw failure(code, request) }
         answer.status = unsafe godwit_curl_status(handle)
         return answer
@@ -113,16 +113,20 @@ final class CurlTransfer {
         let watcher = unsafe godwit_curl_set_watcher(handle) { context, _, _, _, _ in
             unsafe CurlTransfer.at(context)?.isAbandoned() == false ? 0 : 1
         }
-        // After the name is resolved, so that no name or redirect can lead around it.
-        let check = unsafe godwit_curl_set_guard(handle) { context, address, _, port, _ in
-            guard let transfer = unsafe CurlTransfer.at(context), let address = unsafe address else {
-                return CURL_PREREQFUNC_ABORT
-            }
-            transfer.refusal = transfer.request?.refusal?(unsafe String(cString: address), UInt16(clamping: port))
-            return transfer.refusal == nil ? CURL_PREREQFUNC_OK : CURL_PREREQFUNC_ABORT
+        // After the name is resolved, so that no name or redirect can lead around it, and before the first packet.
+        let check = unsafe godwit_curl_set_guard(handle) { context, _, peer in
+            var host = [CChar](repeating: 0, count: 64)
+            guard let transfer = unsafe CurlTransfer.at(context),
+                let port = UInt16(exactly: unsafe godwit_curl_peer(peer, &host, UInt32(host.count)))
+            else { return CURL_SOCKET_BAD }
+            let address = String(decoding: host.prefix { $0 != 0 }.map(UInt8.init(bitPattern:)), as: UTF8.self)
+            let refusal = transfer.request?.refusal?(address, port)
+            // Of a name with several addresses, that of IPv4 has the remedy.
+            if transfer.refusal == nil || !address.contains(":") { transfer.refusal = refusal }
+            return refusal == nil ? unsafe godwit_curl_socket(peer) : CURL_SOCKET_BAD
         }
         return [body, header, source, watcher, check].allSatisfy { $0 == CURLE_OK }
-            && [CURLOPT_WRITEDATA, CURLOPT_HEADERDATA, CURLOPT_READDATA, CURLOPT_XFERINFODATA, CURLOPT_PREREQDATA]
+            && [CURLOPT_WRITEDATA, CURLOPT_HEADERDATA, CURLOPT_READDATA, CURLOPT_XFERINFODATA, CURLOPT_OPENSOCKETDATA]
                 .allSatisfy {
                     unsafe godwit_curl_set_pointer(handle, $0, context) == CURLE_OK
                 }

@@ -19,5 +19,9 @@ CURLcode godwit_curl_set_text(CURL *handle, CURLoption option, const char *value
 CURLcode godwit_curl_set_pointer(CURL *handle, CURLoption option, void *value);
 CURLcode godwit_curl_set_receiver(CURL *handle, CURLoption option, curl_write_callback receiver);
 CURLcode godwit_curl_set_watcher(CURL *handle, curl_xferinfo_callback watcher);
-CURLcode godwit_curl_set_guard(CURL *handle, curl_prereq_callback guard);
+CURLcode godwit_curl_set_guard(CURL *handle, curl_opensocket_callback guard);
+/// Writes the IP address that a connection is for, and returns its port; -1 if it has none.
+int godwit_curl_peer(const struct curl_sockaddr *peer, char *host, socklen_t size);
+/// Opens the socket that libcurl would open without a guard.
+curl_socket_t godwit_curl_socket(const struct curl_sockaddr *peer);
 long godwit_curl_status(CURL *handle);
