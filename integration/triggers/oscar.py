@@ -69,6 +69,8 @@ def chain(cluster: Cluster) -> None:
     with store.running():
         store.put("in/old.txt", b"old")
         cluster.godwit("secret", "set", "minio.default", text=store.login(), user="ada")
+        # The store runs on the node itself, which an ordinary user's function reaches only with a rule.
+        cluster.godwit("access", "addresses", "add", store.url.removeprefix("http://"))
         cluster.godwit("function", "apply", folder / "services.yaml", user="ada")
         store.put("in/a b.txt", b"hello")
         signed = eventually("the result of the second service", lambda: store.s3("GET", "/out/a%20b.txt"), 90)
