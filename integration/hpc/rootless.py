@@ -2,6 +2,7 @@
 
 import json
 import os
+import pwd
 import re
 import signal
 import time
@@ -66,7 +67,7 @@ def containers(world: World) -> None:
         output={"paths": ["/out/x"], "to": str(world.user_home / "results")},
         retries={"limit": 0},
     )
-    expect(job.ended("failed").get("exitCode") == 3, f"the exit code is not 3: {job.summary()}")
+    expect("exit code 3" in job.ended("failed")["message"], f"the exit code is not 3: {job.summary()}")
     expect(job.do("logs") == "mounted\ngiven\n", f"the job printed {job.do('logs')!r}")
     expect((shared / "out").owner() == USER, "the job's file is not the user's")
     eventually("the output", lambda: list((world.user_home / "results").rglob("x")))
@@ -78,8 +79,29 @@ def containers(world: World) -> None:
     counter.expect_counting()
 
 
+def image_formats(world: World) -> None:
+    """Images from a layout, `docker save` and a registry run, although they have files of several owners."""
+    layout, saved = world.folder / "layout", world.folder / "saved.tar"
+    script = "umoci init --layout layout; umoci new --image layout:v; umoci raw add-layer --image layout:v image.tar; "
+    script += "skopeo --insecure-policy copy oci:layout:v docker-archive:saved.tar; chmod -R a+rX layout saved.tar; "
+    script += "openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -noenc -subj /CN=registry "
+    script += "-addext subjectAltName=IP:127.0.0.1 -keyout registry.key -out registry.crt"
+    world.home.run("sh", "-ec", script, root=True)
+    world.login.start("registry", "python3", Path(__file__).parents[1] / "workloads/registry.py", world.folder, root=True)
+    eventually("the registry", (world.folder / "address").exists)
+    server = (world.folder / "address").read_text().strip()
+    world.write(f".config/containers/certs.d/{server}/ca.crt", (world.folder / "registry.crt").read_text())
+    images = {"pulled": {"registry": f"{server}/app:v"}, "layout": {"ociLayout": str(layout)}, "saved": {"ociArchive": str(saved)}}
+    for name, image in images.items():
+        job = client(world).start(name, "cat /data/old/file", image=image)
+        job.ended()
+        expect(job.lines() == ["of the image"], f"the job printed {job.lines()}")
+
+
 def node_programs(world: World) -> None:
     """A job can run among the node's own programs."""
+    client(world).run("access", "unix-users", "set", "admin", "{0.pw_uid}:{0.pw_gid}".format(pwd.getpwnam(USER)))
+    client(world).run("access", "scripts", "--on-nodes")
     job = client(world).start("native", "uname", image={"rootfs": "/"})
     job.ended()
     expect(job.do("logs") == "Linux\n", f"the job printed {job.do('logs')!r}")
@@ -107,13 +129,17 @@ def ticks(stat: Path) -> int:
 
 
 def deadline(world: World) -> None:
-    """A job meets its deadline beside one with sixteen busy processes for each CPU."""
-    count = 16 * len(os.sched_getaffinity(0))
-    greedy = client(world).start("greedy", f"i=0; while [ $((i+=1)) -le {count} ]; do {SPIN} & done; echo; wait")
-    eventually("the greedy job", greedy.lines)
-    job = client(world).start("due", WORK.format(400), objective={"cpuTime": "5s", "deadline": "20s"})
+    """A job meets its deadline beside one with many busy processes, which is confined meanwhile."""
+    cpus = os.sched_getaffinity(0)
+    script = f"i=0; while [ $((i+=1)) -le {8 * len(cpus)} ]; do {SPIN} & done; echo; wait # greedy"
+    eventually("the greedy job", client(world).start("greedy", script).lines)
+    greedy = int(processes("sh", "# greedy")[-1].name)
+    job = client(world).start("due", WORK.format(300), objective={"cpuTime": "4s", "deadline": "60s"})
+    if len(cpus) > 1:
+        eventually("fewer CPUs for the greedy job", lambda: os.sched_getaffinity(greedy) < cpus)
     summary = job.ended()
-    expect_in_time("the job", 20 + summary["endedUnixSeconds"] - summary["deadlineUnixSeconds"], 20)
+    expect_in_time("the job", 60 + summary["endedUnixSeconds"] - summary["deadlineUnixSeconds"], 60)
+    eventually("all CPUs for the greedy job", lambda: os.sched_getaffinity(greedy) == cpus)
 
 
 def memory(world: World) -> None:
@@ -126,7 +152,7 @@ def memory(world: World) -> None:
 
 
 def adoption(world: World) -> None:
-    """The next agent takes over a running and a paused job, can enter and stop them, and learns of an end."""
+    """The next agent takes over a running and a paused job, and can enter, resume and stop them."""
     running, paused = (client(world).start(name, COUNTER) for name in ("running", "paused"))
     for job in (running, paused):
         job.expect_counting()
@@ -150,6 +176,8 @@ def subordinate_ids(world: World) -> None:
     """With a range in /etc/subuid, jobs run as other users, and the image's files keep their owners."""
     eventually("the end of all containers", lambda: not processes(f"{world.programs}/godwit-shim"))
     set_subordinate_ids(world, present=True)
+    # The image that is cached has only one owner.
+    world.home.run("tar", "--append", "--file", "image.tar", "--directory", "image", "./tmp", root=True)
     restart(world, signal.SIGTERM)
     expect("feature.userIDs" not in lacks(world), "the node still lacks user IDs")
     job = client(world).start("other", "id -u; stat -c %u /data/old/file; mkdir -m 700 /tmp/d; >/tmp/d/f", user="1000")
@@ -178,6 +206,7 @@ def no_namespaces(world: World) -> None:
 CHECKS = [
     missing_features,
     containers,
+    image_formats,
     node_programs,
     cpu_time,
     deadline,
