@@ -37,6 +37,8 @@ def prepare(world: World) -> None:
     make_image(world)
     set_subordinate_ids(world, present=False)
     world.home.run("mount", "-t", "tmpfs", "tmpfs", "/dev/shm", root=True)
+    # As on a machine where root uses Podman.
+    world.home.run("sh", "-c", "mount -t tmpfs tmpfs /run && mkdir -m 700 /run/containers", root=True)
     world.login.run("godwitd", "init", "--name", "mine")
     world.login.start("agent", "godwitd", "run")
     eventually("the agent", lambda: client(world).ask("status"))

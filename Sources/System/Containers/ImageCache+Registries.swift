@@ -145,7 +145,7 @@ extension ImageCache {
         let remedy =
             "Check the reference with `skopeo inspect \(reference)` on this node; "
             + "for a private registry name a secret in `registryLogin`, or log in there as root with "
-            + "`skopeo login --authfile /root/.config/containers/auth.json`."
+            + "`skopeo login --authfile \(Privileges.current.isRoot ? "/root" : "~")/.config/containers/auth.json`."
         // `images/tool` is a name at Docker Hub, and a path whose beginning was left out.
         let name = reference.dropFirst("docker://".count)
         guard reference.hasPrefix("docker://"), let host = name.split(separator: "/").first, host.count < name.count,
@@ -163,10 +163,15 @@ extension ImageCache {
     }
 
     private static var skopeoEnvironment: [String] {
-        guard let certificates = BundledPrograms.certificates else { return ProcessRunner.environment }
+        var environment = ProcessRunner.environment
+        // In the agent's user namespace it takes itself for root, and would fail on root's logins in /run/containers.
+        if Privileges.current.namespace != nil, ProcessRunner.environmentVariable("XDG_RUNTIME_DIR") == nil {
+            environment.append("XDG_RUNTIME_DIR=" + (ProcessRunner.environmentVariable("HOME") ?? "/"))
+        }
+        guard let certificates = BundledPrograms.certificates else { return environment }
         let file = ProcessRunner.environmentVariable("SSL_CERT_FILE") ?? certificates
         // It calls gpg.
-        return ProcessRunner.environment.filter { !$0.hasPrefix("PATH=") && !$0.hasPrefix("SSL_CERT_FILE=") }
+        return environment.filter { !$0.hasPrefix("PATH=") && !$0.hasPrefix("SSL_CERT_FILE=") }
             + ["PATH=\(Tool.searchPath)", "SSL_CERT_FILE=\(file)"]
     }
 
