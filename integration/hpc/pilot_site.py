@@ -60,6 +60,9 @@ class PilotSite:
         self.world.cleanups.append(lambda: path.unlink(missing_ok=True))
 
     def submit(self, *arguments: object, **keys: object) -> str:
+        return self.world.submit(self.document(*arguments, **keys))
+
+    def document(self, *arguments: object, **keys: object) -> dict[str, Any]:
         """Runs `counter ARGUMENT ...` on a pilot; without arguments it counts for ever, and can be checkpointed."""
         document = {
             "name": f"job-{next(self._numbers)}",
@@ -68,7 +71,7 @@ class PilotSite:
             "resources": {"cpus": 2, "memory": "64MiB"},
             "constraints": {"labels": {"godwit-owner": "ada"}},
         }
-        return self.world.submit(document | ({} if arguments else {"checkpoint": {"portable": True}}) | keys)
+        return document | ({} if arguments else {"checkpoint": {"portable": True}}) | keys
 
     def show(self, job: str) -> dict[str, Any]:
         return self.world.ask("job", "show", job)["job"]

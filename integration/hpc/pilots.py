@@ -1,5 +1,7 @@
 """Pilots come and go with the work, and a job outlives their allocations."""
 
+import json
+
 from expectations import eventually, expect
 from pilot_site import CLASS, PilotSite
 from world import World
@@ -54,6 +56,7 @@ def three_allocations(world: World) -> None:
     job = site.submit()
     site.await_running(job, 4, seconds=240)
     site.expect_counting(job)
+    expect("migrat" in world.godwit("job", "explain", job, "--all").lower(), "it has never migrated")
     expect("outlasts the allocation" in world.godwit("scale", "explain"), "no pilot was requested in advance")
 
 
@@ -70,7 +73,7 @@ def home(world: World) -> None:
     site.set_class(time_limit="24s", maximum=1)
     world.godwit("node", "cordon", "home", user="admin")
     world.cleanups.append(lambda: world.godwit("node", "undrain", "home", user="admin", status=None))
-    world.godwit("access", "unix-users", "set", "ada", "0:0", user="admin")
+    world.godwit("access", "unix-users", "set", "ada", "0:0", "--allow-root", user="admin")
     world.godwit("access", "paths", "add", site.root, user="admin")
     job = site.submit(constraints={})
     site.await_running(job)
@@ -83,13 +86,24 @@ def deadline(world: World) -> None:
     """A deadline is admitted with a pilot only if the time in the queue leaves room for its work."""
     site.set_class(boot="10m")
     work = {"cpuTime": "1s"}
-    hasty = site.submit(1, 1, objective=work | {"deadline": "2m"}, checkpoint={"portable": True})
-    expect("On time with" not in world.godwit("job", "explain", hasty), "the queue is left out of the plan")
-    world.godwit("job", "cancel", hasty, status=None)
+    hasty = site.document(1, 1, objective=work | {"deadline": "2m"})
+    said = world.godwit("job", "submit", "-", text=json.dumps(hasty), status=4)
+    expect(CLASS in said, f"the refusal names no class: {said}")
     site.set_class(boot="5s")
     job = site.submit(1, 1, objective=work | {"deadline": "2m"})
     expect("On time with" in world.godwit("job", "explain", job), "the deadline is not admitted")
     world.godwit("job", "wait", job, "--timeout", "100s")
+
+
+def private(world: World) -> None:
+    """With privacy enforced, ada sees why her pilots start, and bob does not."""
+    world.godwit("access", "enforce", "privacy", user="admin")
+    site.set_class()
+    job = site.submit()
+    name = site.await_running(job)["name"]
+    expect(name in world.godwit("scale", "explain"), "ada does not see the reason")
+    seen = world.godwit("scale", "explain", user="bob") + world.godwit("scale", "status", user="bob")
+    expect(name not in seen, f"bob sees her job: {seen}")
 
 
 def budget(world: World) -> None:
@@ -102,4 +116,4 @@ def budget(world: World) -> None:
     site.await_running(job)
 
 
-CHECKS = [burst, only_what_fits, three_allocations, one_pilot_at_a_time, home, deadline, budget]
+CHECKS = [burst, only_what_fits, three_allocations, one_pilot_at_a_time, home, deadline, budget, private]

@@ -95,6 +95,36 @@ def login_agent_killed(world: World) -> None:
     expect(len(site.slurm.jobs("all")) <= before + 1 and len(site.slurm.jobs()) == 1, str(site.slurm.jobs("all")))
 
 
+def leader_killed(world: World) -> None:
+    """The leader is killed while a pilot waits in the queue, and again while the job runs; one pilot does it all."""
+    site.slurm.administer("update", "partition=main", "state=down")
+    world.cleanups.append(lambda: site.slurm.administer("update", "partition=main", "state=up"))
+    site.set_class()
+    job = site.submit()
+    (pilot,) = eventually("a pilot in the queue", site.slurm.jobs)
+    for _ in range(2):
+        world.daemons["home"].kill()
+        world.daemons["home"].start()
+        site.slurm.administer("update", "partition=main", "state=up")
+        site.await_running(job)
+    site.expect_counting(job)
+    expect([found["id"] for found in site.slurm.jobs()] == [pilot["id"]], str(site.slurm.jobs("all")))
+
+
+def broken_script(world: World) -> None:
+    """A pilot that fails is reported with its log's last line; one in the queue is cancelled with its job."""
+    site.scratch.chmod(0o500)
+    world.cleanups.append(lambda: site.scratch.chmod(0o700))
+    site.set_class()
+    job = site.submit()
+    eventually("the log's words", lambda: "Permission denied" in " ".join(site.status().get("problems", [])))
+    site.slurm.administer("update", "partition=main", "state=down")
+    world.cleanups.append(lambda: site.slurm.administer("update", "partition=main", "state=up"))
+    eventually("a pilot in the queue", lambda: site.slurm.jobs("pending"))
+    world.godwit("job", "cancel", job)
+    site.await_no_pilots()
+
+
 def one_query(world: World) -> None:
     """Three pilots share one query per interval."""
     queries = world.user_home / "queries"
@@ -130,6 +160,8 @@ CHECKS = [
     preempted_at_once,
     preempted_ignoring_the_signal,
     login_agent_killed,
+    leader_killed,
+    broken_script,
     one_query,
     cut_off,
 ]

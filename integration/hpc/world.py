@@ -162,12 +162,12 @@ class World:
         eventually("the node home", lambda: self.ask("node", "list", user="admin").get("nodes"))
         return agent
 
-    def start_login(self, *settings: str) -> Daemon:
+    def start_login(self, *settings: str, site: str = "home") -> Daemon:
         """Starts ada's own node `ada--login` as the account; a later call restarts it with other settings."""
         folder, before = self.user_home / "login", self.daemons.get("login")
         if before is None:
             self.godwit("access", "owners", "add", "ada", user="admin")
-            token = self.ask("node", "invite", "--owned")["token"]
+            token = self.ask("node", "invite", "--owned", "--site", site)["token"]
             self.login.run("godwitd", "join", "-", "--name", "login", "--folder", folder, text=token)
         elif before.process.poll() is None:
             before.kill(signal.SIGTERM)
