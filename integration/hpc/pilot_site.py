@@ -37,9 +37,8 @@ class PilotSite:
         file = {"kind": "slurm", "scratch": str(self.scratch), "settings": ["machines.cutOffTimeout=15s"]} | provider
         providers = world.write("providers/slurm.yaml", json.dumps(file)).parent
         world.start_home()
-        self.agent = world.start_login(
-            f"machines.providers={providers}", f"batch.interval={interval}s", "programs.runtime=none", *login
-        )
+        settings = (f"machines.providers={providers}", f"batch.interval={interval}s", "programs.runtime=none")
+        self.agent = world.start_login(*settings, *login, site="hpc")
 
     def set_class(self, **options: object) -> None:
         """`time_limit` stands for --time-limit. After the check the class has no pilots, and is removed."""

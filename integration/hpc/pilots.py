@@ -73,7 +73,7 @@ def home(world: World) -> None:
     site.set_class(time_limit="24s", maximum=1)
     world.godwit("node", "cordon", "home", user="admin")
     world.cleanups.append(lambda: world.godwit("node", "undrain", "home", user="admin", status=None))
-    world.godwit("access", "unix-users", "set", "ada", "0:0", "--allow-root", user="admin")
+    world.godwit("access", "unix-users", "set", "ada", "65534:65534", user="admin")
     world.godwit("access", "paths", "add", site.root, user="admin")
     job = site.submit(constraints={})
     site.await_running(job)

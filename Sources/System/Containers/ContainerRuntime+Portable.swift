@@ -168,7 +168,9 @@ extension ContainerRuntime {
             InitProcess.runningCRIU + ["\(home)/ld.so", "--library-path", home, "\(home)/criu"] + arguments
             + ["--unprivileged", "--no-default-config", "--manage-cgroups=ignore"]
             + ["--file-locks", "--images-dir", "/proc/self/fd/3", "--log-file", "criu.log", "-v2"]
-        let all = Set(Self.criuCapabilities + process.capabilities.bounding).sorted()
+        // A job that has none here, as a mapped Unix user, may have had the usual ones on its owner's node.
+        let usual = LinuxCapability.standard.map { "CAP_" + $0 }
+        let all = Set(Self.criuCapabilities + usual + process.capabilities.bounding).sorted()
         process.capabilities = .init(bounding: all, effective: all, permitted: all, inheritable: [], ambient: [])
         (process.env, process.cwd, process.rlimits) = (["PATH=/proc/none"], "/", nil)
         try FileSystem.writePlain(Array(try JSONEncoder().encode(process)), to: work + "/process.json")
