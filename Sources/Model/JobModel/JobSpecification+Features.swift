@@ -2,6 +2,9 @@ extension JobSpecification {
     /// Whether it runs without a seccomp filter, so that it can be checkpointed and restored without root.
     package var isPortable: Bool { givenContainer?.isPortable == true }
 
+    /// Whether it runs only on the nodes of one user, where that user's jobs are not isolated.
+    var asksForOwnedNode: Bool { constraints.labels.contains { $0.key == NodeOwner.labelKey } }
+
     /// What a node needs to checkpoint or restore it.
     package var checkpointFeature: NodeFeature { isPortable ? .portableCheckpoints : .checkpoints }
 
@@ -16,7 +19,7 @@ extension JobSpecification {
         case .cgroups: false
         // With the node's own programs `user` names the submitter, who runs the agent of such a node.
         case .userIDs: !runsOnNodeFiles && !isPortable && !["0", "root"].contains(user?.prefix { $0 != ":" } ?? "0")
-        case .isolation: isIsolated && !constraints.labels.contains { $0.key == NodeOwner.labelKey }
+        case .isolation: isIsolated && !asksForOwnedNode
         case .checkpoints: !isPortable && checkpoint.interval != nil
         case .portableCheckpoints: isPortable
         }

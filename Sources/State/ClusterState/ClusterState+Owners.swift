@@ -68,21 +68,6 @@ extension Command {
     /// How far ahead of the leader's clock that of an owned node may be.
     private static let clockTolerance = Duration.seconds(300)
 
-    /// Whether the sizes that every member adds up are too small to overflow the sums.
-    private var hasPlausibleSizes: Bool {
-        let sizes: [ByteCount?]
-        switch self {
-        case .node(.registerNode(let told)):
-            let record = NodeRecord(told)
-            guard (0...1_000_000).contains(record.containerLimit) else { return false }
-            sizes = [record.memory, record.disk.map { ByteCount(rawValue: $0.rawValue >> 10) }]
-        case .checkpoint(.checkpointRecorded(_, let entry, _)): sizes = [entry.raw, entry.stored, entry.shared]
-        case .job(.requestResize(let resize)): sizes = [resize.memory]
-        default: sizes = []
-        }
-        return sizes.allSatisfy { (0...1 << 45).contains($0?.rawValue ?? 0) }
-    }
-
     /// Why an owned node may never say this, whichever jobs it has; nil when it may.
     package func refusal(fromOwned node: NodeID, at site: SiteID, now: Timestamp) -> Refusal? {
         // Later times would make the state forget and settle other users' work early.
@@ -92,7 +77,6 @@ extension Command {
         if case .node(.registerNode(let told)) = self, told.time < now - Self.clockTolerance {
             return Refusal(.invalid, "The clock of node \(node) is behind the leader's by minutes. Set it.")
         }
-        guard hasPlausibleSizes else { return Refusal(.invalid, "Node \(node) reports a size that no machine has.") }
         let isOwn =
             switch self {
             case .node(.registerNode(let told)): told.owner != nil && told.site == site

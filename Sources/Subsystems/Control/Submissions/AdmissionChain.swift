@@ -125,7 +125,7 @@ package struct AdmissionChain: Sendable {
                 // An administrator's restart of a user's job keeps what that had.
                 if call.peer.right != .admin { job.container.isIsolated = state.access.isClosed(.privacy) ? true : nil }
                 // An address would keep it from owned nodes, which are no part of the network.
-                if job.isForNodes(of: owner) || job.isPortable && state.access.owner(owner) != nil { continue }
+                if job.isPortable && state.access.owner(owner) != nil { continue }
                 if job.hasOnlyLoopback, state.network.settings != nil { job.network = JobSpecification.Network() }
             }
         }
