@@ -8,45 +8,74 @@ import {icon} from "./icons.js";
 import {outage, settle} from "./live.js";
 import {empty, loaded, notice} from "./parts.js";
 import {address, route} from "./route.js";
-import {secrets, tokens, users} from "./views/access.js";
-import {audit} from "./views/audit.js";
-import {catalogue, functionView} from "./views/catalogue.js";
-import {job} from "./views/job.js";
-import {jobs} from "./views/jobs.js";
-import {machines} from "./views/machines.js";
-import {node, nodes} from "./views/nodes.js";
-import {overview} from "./views/overview.js";
-import {accounts, queue} from "./views/queue.js";
-import {service, services} from "./views/services.js";
 import {signInView} from "./views/sign-in.js";
-import {site, sites} from "./views/sites.js";
-import {submit} from "./views/submit.js";
-import {usage} from "./views/usage.js";
 
 /** @typedef {(route: Route) => View} Draw */
-/** @type {Record<string, {label: string, group?: string, all: Draw, one?: Draw, isOffered?: () => boolean}>} */
+/** @typedef {() => Promise<Draw>} Load */
+
+/**
+ * Imports one function of a module in `views`.
+ * @param {string} file
+ * @returns {Load}
+ */
+const from =
+  (file, name = file) =>
+  () =>
+    import(`./views/${file}.js`).then((module) => module[name]);
+
+/** @type {Record<string, {label: string, group?: string, all: Load, one?: Load, isOffered?: () => boolean}>} */
 const sections = {
-  overview: {label: "Overview", group: "Work", all: overview},
-  jobs: {label: "Jobs", group: "Work", all: jobs, one: job},
-  queue: {label: "Queue", group: "Work", all: queue},
-  services: {label: "Services", group: "Work", all: services, one: service},
-  catalogue: {label: "Catalogue", group: "Work", all: catalogue, one: functionView},
-  nodes: {label: "Nodes", group: "Cluster", all: nodes, one: node},
-  sites: {label: "Sites", group: "Cluster", all: sites, one: site},
-  machines: {label: "Machines", group: "Cluster", all: machines},
-  accounts: {label: "Accounts", group: "Cluster", all: accounts},
-  usage: {label: "Usage", group: "Cluster", all: usage},
-  audit: {label: "Audit log", group: "Access", all: audit},
-  users: {label: "Users", group: "Access", all: users, isOffered: isAdmin},
-  tokens: {label: "Tokens", group: "Access", all: tokens},
-  secrets: {label: "Secrets", group: "Access", all: secrets, isOffered: maySubmit},
-  submit: {label: "Submit", all: submit},
+  overview: {label: "Overview", group: "Work", all: from("overview")},
+  jobs: {label: "Jobs", group: "Work", all: from("jobs"), one: from("job")},
+  queue: {label: "Queue", group: "Work", all: from("queue")},
+  services: {label: "Services", group: "Work", all: from("services"), one: from("services", "service")},
+  catalogue: {label: "Catalogue", group: "Work", all: from("catalogue"), one: from("catalogue", "functionView")},
+  nodes: {label: "Nodes", group: "Cluster", all: from("nodes"), one: from("nodes", "node")},
+  sites: {label: "Sites", group: "Cluster", all: from("sites"), one: from("sites", "site")},
+  machines: {label: "Machines", group: "Cluster", all: from("machines")},
+  accounts: {label: "Accounts", group: "Cluster", all: from("queue", "accounts")},
+  usage: {label: "Usage", group: "Cluster", all: from("usage")},
+  audit: {label: "Audit log", group: "Access", all: from("audit")},
+  users: {label: "Users", group: "Access", all: from("access", "users"), isOffered: isAdmin},
+  tokens: {label: "Tokens", group: "Access", all: from("access", "tokens")},
+  secrets: {label: "Secrets", group: "Access", all: from("access", "secrets"), isOffered: maySubmit},
+  submit: {label: "Submit", all: from("submit")},
 };
+
+/** @type {Map<Load, Draw | undefined>} */
+const views = new Map();
+
+/**
+ * The function that draws a view, once its module has arrived.
+ * @param {Load} load
+ */
+function imported(load) {
+  if (!views.has(load)) {
+    views.set(load, undefined);
+    const failed = () => {
+      throw new Error("This part of the page could not be loaded. Reload the page.");
+    };
+    load()
+      .catch(() => failed)
+      .then((view) => {
+        views.set(load, view);
+        redraw();
+      });
+  }
+  return views.get(load);
+}
 
 const root = document.documentElement;
 let isMenuOpen = false;
 let shownView = "";
 let shownUser = "";
+let isResuming = false;
+let isFirstViewShown = false;
+
+/** The other views follow the first, so that they work during an outage and are of the same version. */
+function importAll() {
+  for (const {all, one = all} of Object.values(sections)) for (const load of [all, one]) imported(load);
+}
 
 /** @param {string} theme `light`, `dark`, or `system`. */
 function setTheme(theme) {
@@ -109,20 +138,21 @@ function setMenu(isOpen) {
  */
 function viewAt(place) {
   const section = Object.hasOwn(sections, place.section) ? sections[place.section] : undefined;
-  const draw = place.name ? section?.one : section?.all;
+  const load = place.name ? section?.one : section?.all;
   const home = h("a.button", {href: address("overview")}, "Go to the overview");
-  if (!draw) return {title: "No such view", body: h("div.card", null, empty("This address leads nowhere", "", home))};
+  if (!load) return {title: "No such view", body: h("div.card", null, empty("This address leads nowhere", "", home))};
   try {
-    return draw(place);
+    return imported(load)?.(place) ?? {title: place.name || (section?.label ?? ""), body: loaded({}, () => "")};
   } catch (error) {
     console.error(error);
     return {title: section?.label ?? "", body: loaded({problem: asProblem(error)}, () => "")};
   }
 }
 
+const currentPlace = () => ({...route(), section: route().section || "overview"});
+
 function frame() {
-  const place = route();
-  place.section ||= "overview";
+  const place = currentPlace();
   const {title, status, note, actions, body} = viewAt(place);
   document.title = `${title} · Godwit`;
   const parent = place.name && sections[place.section]?.label;
@@ -155,8 +185,14 @@ function draw() {
   // Nothing that one user has typed or read may remain for the next.
   if (session.user && shownUser && session.user !== shownUser) return location.reload();
   shownUser ||= session.user;
+  // The view names its data, which is then read while the session is being checked.
+  if (session.state === "loading" && isResuming) viewAt(currentPlace());
   render(byId("app"), session.state === "in" ? frame() : signInView());
   settle();
+  if (!isFirstViewShown && session.state === "in" && !document.querySelector("[aria-busy=true]")) {
+    isFirstViewShown = true;
+    setTimeout(importAll, 500);
+  }
   const view = `${route().section}/${route().name}`;
   if (shownView && shownView !== view) {
     // A screen reader then announces the new view.
@@ -177,6 +213,7 @@ addEventListener("redraw", () => {
     isDrawing = false;
     draw();
   };
+  if (!isFirstViewShown) return queueMicrotask(now);
   // Hidden tabs get no animation frames.
   requestAnimationFrame(now);
   setTimeout(now, 100);
@@ -209,4 +246,8 @@ document.addEventListener("visibilitychange", draw);
 setInterval(() => document.hidden || redraw(), 1000);
 
 setTheme(localStorage.getItem("godwit.theme") ?? "system");
-if (!(await followLink())) await resumeSession();
+if (!(await followLink())) {
+  isResuming = true;
+  redraw();
+  await resumeSession();
+}

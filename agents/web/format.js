@@ -5,9 +5,14 @@ import {h} from "./dom.js";
 export const none = "–";
 export const now = () => Date.now() / 1000;
 
+/**
+ * With commas between thousands. `Intl` would do the same, but takes longer to start than a view takes to draw.
+ * @param {string} digits
+ */
+const grouped = (digits) => digits.replace(/\d+/, (whole) => whole.replace(/\B(?=(\d{3})+$)/g, ","));
+
 /** @param {number | string} value */
-export const number = (value = 0, decimals = 2) =>
-  Number(value).toLocaleString("en", {maximumFractionDigits: decimals});
+export const number = (value = 0, decimals = 2) => grouped(`${Number(Number(value).toFixed(decimals))}`);
 
 export const percent = (fraction = 0) => `${number(fraction * 100, 0)}\u00a0%`;
 
@@ -139,9 +144,7 @@ export function labelChanges(text, before = {}) {
  */
 export const money = (amounts = {}) =>
   Object.entries(amounts)
-    .map(([currency, amount]) =>
-      `${amount.toLocaleString("en", {minimumFractionDigits: 2, maximumFractionDigits: 2})}\u00a0${currency}`.trim(),
-    )
+    .map(([currency, amount]) => `${grouped(amount.toFixed(2))}\u00a0${currency}`.trim())
     .join(" + ") || none;
 
 /**
