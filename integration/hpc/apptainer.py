@@ -1,6 +1,7 @@
 """An agent of the ordinary account where user namespaces are off, and the site has a setuid Apptainer."""
 
 import json
+import re
 import signal
 
 from expectations import eventually, expect
@@ -17,6 +18,7 @@ cp "$1/bin/apptainer" "$prefix/bin" && cp -r "$1/libexec/apptainer" "$prefix/lib
 mount --bind "$1/lib" "$prefix/lib"
 install -m 4755 "$prefix"/libexec/apptainer/bin/starter{,-suid}
 ln -s "$prefix/bin/apptainer" "$2/apptainer"
+ip link set lo up
 echo 0 >/proc/sys/user/max_user_namespaces
 """
 NODE: list[Client] = []
@@ -29,15 +31,16 @@ def prepare(world: World) -> None:
     build_sif(world, program)
     machine = Machine(world, SITE, program.parents[1], world.programs, home=world.user_home, has_user_namespace=True)
     machine.run("unshare", "--user", "true", status=1)
+    report = machine.run("godwitd", "doctor", status=None)
+    expect(re.search(r"feature.containers +Apptainer", report), f"doctor does not choose Apptainer: {report}")
     NODE.append(start_alone(machine, "site", 7430)[0])
-    expect("Apptainer" in machine.run("godwitd", "doctor", status=None), "doctor does not name Apptainer")
 
 
 def containers(world: World) -> None:
     """A container has its own processes, name and exact environment, and its exit code arrives."""
     script = 'echo "$TEXT"\nread -r h </proc/sys/kernel/hostname; echo "$h $$ ${APPTAINER_NAME:-clean}"; exit 3'
     job = NODE[0].start("plain", script, env={"TEXT": '$(id) "a,b'}, retries={"limit": 0})
-    expect(job.ended("failed")["exitCode"] == 3, f"the exit code is lost: {job.summary()}")
+    expect("exit code 3" in job.ended("failed")["message"], f"the exit code is lost: {job.summary()}")
     text, (name, pid, mark) = job.lines()[0], job.lines()[1].split()
     expect((text, name, mark) == ('$(id) "a,b', "plain", "clean") and int(pid) < 100, f"it printed {job.lines()}")
     expect_sif_runs(NODE[0], world.folder / "image.sif")
@@ -80,9 +83,9 @@ def files(world: World) -> None:
 def failed_start(world: World) -> None:
     """What Apptainer refuses fails the job with its words, and so does a key that it cannot honour."""
     closed = world.write("closed/file", "").parent
-    mounts = [{"source": str(closed), "target": "/a"}, {"source": str(closed), "target": "/a/missing"}]
+    mounts = [{"source": str(closed), "target": "/a"}]
     for name, keys, words in (
-        ("nested", {"mounts": mounts}, "Apptainer could not start"),
+        ("nowhere", {"mounts": mounts, "workingDirectory": "/a/missing"}, "Apptainer could not start"),
         ("limited", {"ulimits": {"nofile": 100}}, "gives no `ulimits`"),
     ):
         job = NODE[0].start(name, "true", retries={"limit": 0}, **keys)
@@ -116,7 +119,7 @@ def control(world: World) -> None:
 def limits(world: World) -> None:
     """CPU time is counted, and only the job's own memory counts against its limit."""
     job = NODE[0].start("busy", "while :; do :; done", resources={"memory": "8MiB"})
-    eventually("CPU time", lambda: float(job.summary().get("cpuSeconds", 0)) > 1, 90)
+    eventually("CPU time", lambda: float(job.summary().get("consumedCpuSeconds", 0)) > 1, 90)
     job.do("cancel", "--grace", "1ms")
     job = NODE[0].start("greedy", "tail /dev/zero", resources={"memory": "32MiB"}, retries={"limit": 0})
     expect("memory" in json.dumps(job.ended("failed")).lower(), f"it did not run out of memory: {job.summary()}")

@@ -27,10 +27,12 @@ class Machine(Host):
     """A mount namespace in the network of `home`; `script` prepares it as root, with `words` as its arguments."""
 
     def __init__(self, world: World, script: str, *words: object, home: Path, has_user_namespace: bool = False) -> None:
-        self.world, self.home, self.namespaces = world, home, ["--mount", *(["--user"] * has_user_namespace)]
+        self.world, self.home, self.namespaces = world, home, ["--mount"]
+        # Only in a network of its own may a user namespace mount /sys.
+        self.namespaces += ["--user", "--net"] if has_user_namespace else []
         self.path = world.variables["PATH"]
         # The shell waits for the map, and becomes root with the next program. `read` then keeps the namespaces.
-        outer = ["unshare", "--user", "sh", "-c", 'read -r _; exec "$@"', "sh"] if has_user_namespace else []
+        outer = ["unshare", "--user", "--net", "sh", "-c", 'read -r _; exec "$@"', "sh"] if has_user_namespace else []
         inner = ["unshare", "--mount", "bash", "-ec", f"{script}\necho ready; read -r _", "bash", *map(str, words)]
         self.process = subprocess.Popen([*outer, *inner], stdin=subprocess.PIPE, stdout=subprocess.PIPE, bufsize=0)
         self.holder = self.process.pid

@@ -28,7 +28,7 @@ def prepare(world: World) -> None:
 def only(world: World, node: str) -> None:
     other = "home" if node == "plain" else "plain"
     admin(world).run("node", "cordon", other)
-    world.cleanups.append(lambda: admin(world).run("node", "uncordon", other))
+    world.cleanups.append(lambda: admin(world).run("node", "undrain", other))
 
 
 def with_root(world: World) -> None:
