@@ -4,6 +4,7 @@ import json
 
 from expectations import eventually, expect
 from pilot_site import CLASS, PilotSite
+from rootless_node import make_image
 from world import World
 
 site: PilotSite
@@ -68,6 +69,23 @@ def one_pilot_at_a_time(world: World) -> None:
     site.expect_counting(job)
 
 
+def files_and_exec(world: World) -> None:
+    """An uploaded image, an input file and a secret reach a pilot and the next one, where `exec` finds them."""
+    site.set_class(time_limit="30s")
+    world.godwit("secret", "set", "word", text="swordfish")
+    world.login.run("cp", make_image(world), "image.tar")
+    job = site.submit(
+        image={"rootfsArchive": "./image.tar"},
+        command=["sh", "-c", "cat /in/data >/tmp/copy; while :; do sleep 1; done"],
+        files=[{"from": str(world.write("data", "from the login node")), "to": "/in/data"}],
+        secrets=["word"],
+    )
+    first = site.await_running(job)["node"]
+    expect(site.await_running(job, 2)["node"] != first, "it has stayed on its pilot")
+    said = world.godwit("job", "exec", job, "--", "cat", "/tmp/copy", "/run/secrets/word")
+    expect(said == "from the login nodeswordfish", f"the files hold {said!r}")
+
+
 def home(world: World) -> None:
     """A job that may also run at home goes there when its pilot ends."""
     site.set_class(time_limit="24s", maximum=1)
@@ -116,4 +134,4 @@ def budget(world: World) -> None:
     site.await_running(job)
 
 
-CHECKS = [burst, only_what_fits, three_allocations, one_pilot_at_a_time, home, deadline, budget, private]
+CHECKS = [burst, only_what_fits, three_allocations, one_pilot_at_a_time, files_and_exec, home, deadline, budget, private]
