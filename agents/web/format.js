@@ -100,12 +100,13 @@ export const words = (name = "") => name.replace(/(?<=[a-z])[A-Z]/g, (letter) =>
 
 export const capitalized = (text = "") => text.charAt(0).toUpperCase() + text.slice(1);
 
-/** An agent's message, with its times in the browser's time zone and its quoted commands as code. */
+/** An agent's message, with its times in the browser's time zone and its quoted commands and keys as code. */
 export function message(text = "") {
   const local = text.replace(/\b\d{4}-\d\d-\d\dT[\d:.]+Z/g, (time) =>
     Number.isNaN(Date.parse(time)) ? time : dateTime(Date.parse(time) / 1000),
   );
-  return local.split(/['`](godwitd? [^'`]+)['`]/).map((part, index) => (index % 2 ? h("code", null, part) : part));
+  const marked = local.replace(/'(godwitd? [^'`]+)'/g, "`$1`");
+  return marked.split(/`([^`]+)`/).map((part, index) => (index % 2 ? h("code", null, part) : part));
 }
 
 /**
