@@ -116,12 +116,15 @@ struct SlurmProviderTests {
         #expect(batch.state.withLock(\.queryCount) == 2)
     }
 
-    @Test func aPreemptionAndAnEndAreListed() async throws {
+    @Test func aHopelessWaitAPreemptionAndAnEndAreListed() async throws {
         let bench = try Workbench()
         defer { bench.remove() }
         let provider = batch.provider(in: bench)
         try await provider.start(mark("a-1"), launch)
-        batch.state.withLock { $0.jobs[0].preempted = $0.now }
+        batch.state.withLock { $0.jobs[0].reason = "PartitionTimeLimit" }
+        let never = "batch job 1 can never start (PartitionTimeLimit)"
+        #expect(try await provider.list(of: "test").map(\.condition) == [.failed(never)])
+        batch.state.withLock { ($0.jobs[0].state, $0.jobs[0].preempted) = (.running, $0.now) }
         #expect(try await provider.list(of: "test").map(\.condition) == [.reclaimed])
         batch.state.withLock { ($0.jobs[0].state, $0.jobs[0].exitCode) = (.failed, 78) }
         try FileSystem.writeAtomically("first\nno certificate\n", to: "\(bench.folder)/a-1.log")

@@ -42,6 +42,17 @@ def refused(world: World) -> None:
     site.await_running(job)
 
 
+def never_starts(world: World) -> None:
+    """A pilot that Slurm keeps pending for ever is cancelled, and its reason is shown."""
+    site.slurm.administer("update", "partition=main", "state=down")
+    world.cleanups.append(lambda: site.slurm.administer("update", "partition=main", "state=up", "maxtime=60"))
+    site.set_class()
+    site.submit()
+    eventually("a pilot in the queue", lambda: site.slurm.jobs("pending"))
+    site.slurm.administer("update", "partition=main", "maxtime=1", "state=up")
+    eventually("the reason", lambda: "PartitionTimeLimit" in " ".join(site.status().get("problems", [])), 90)
+
+
 def preempted_with_grace(world: World) -> None:
     """The job leaves within the grace time of a preemption, and skips no number."""
     site.set_class(option="partition=graceful")
@@ -156,6 +167,7 @@ def cut_off(world: World) -> None:
 
 CHECKS = [
     refused,
+    never_starts,
     preempted_with_grace,
     preempted_at_once,
     preempted_ignoring_the_signal,

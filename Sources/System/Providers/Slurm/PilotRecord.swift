@@ -36,6 +36,9 @@ struct PilotRecord: Codable, Equatable, Sendable {
         }
         guard isListConclusive else { return Verdict(condition: .running) }
         if let job = live.first {
+            if job.state == .pending, Self.neverStarts(job.reason) {
+                return Verdict(condition: .failed("batch job \(job.id) can never start (\(job.reason))"))
+            }
             return Verdict(condition: job.preempted != nil || job.state == .ending ? .reclaimed : .running)
         }
         guard let job = jobs.first else {
@@ -45,6 +48,12 @@ struct PilotRecord: Codable, Equatable, Sendable {
         let status = job.exitCode.flatMap { $0 == 0 ? nil : ", exit status \($0)" } ?? ""
         let reason = job.reason.isEmpty || !status.isEmpty ? "" : ", \(job.reason)"
         return Verdict(condition: .failed("batch job \(job.id) has ended (\(job.state.rawValue)\(status)\(reason))"))
+    }
+
+    /// Many sites accept a request beyond their limits, and let it wait for ever with one of these reasons.
+    private static func neverStarts(_ reason: String) -> Bool {
+        let starts = ["PartitionTimeLimit", "PartitionNodeLimit", "PartitionConfig", "BadConstraints", "Invalid"]
+        return starts.contains(where: reason.hasPrefix) || reason.contains("PerJob")
     }
 }
 
