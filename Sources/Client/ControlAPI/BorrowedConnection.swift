@@ -10,6 +10,7 @@ package protocol BorrowedConnection: AgentConnection {
 }
 
 extension BorrowedConnection {
+    /// Passes each reply of a stream to `receive`, until that returns false.
     package func follow<Request, Reply>(
         _ method: Method<Request, Reply>,
         _ request: Request,
@@ -18,6 +19,7 @@ extension BorrowedConnection {
         for try await reply in client.stream(method, request) where try !receive(reply) { break }
     }
 
+    /// Opens a call that streams in both directions.
     package func exchange<Request, Reply>(
         _ method: Method<Request, Reply>,
         _ request: Request
@@ -25,5 +27,6 @@ extension BorrowedConnection {
         client.exchange(method, request)
     }
 
+    /// Leaves the client open for its owner.
     package func close() async {}
 }

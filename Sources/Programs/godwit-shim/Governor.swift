@@ -29,7 +29,9 @@ final class Governor: Sendable {
         set { _ = godwit_control_write(file, slot, newValue) }
     }
 
-    /// Begins when the container runs, so that the runtime's CPU time is not the job's; `runtime` is Apptainer's process.
+    /// Begins when the container runs, so that the runtime's CPU time is not the job's.
+    ///
+    /// `runtime` is Apptainer's process.
     func start(runtime: pid_t?) {
         thread.store(startThread { [self] in run(runtime: runtime) }, ordering: .relaxed)
     }

@@ -1,7 +1,7 @@
 // godwit-shim FOLDER: the parent of one container, which outlives the agent that started it.
 //
-// There is one of these per container, so start-up time and memory count: it has threads only for a lease and limits, and on
-// x86-64 it is Embedded Swift, which has no run-time library, no `any` and no reflection.
+// There is one of these per container, so start-up time and memory count: it has threads only for a lease and
+// limits, and on x86-64 it is Embedded Swift, which has no run-time library, no `any` and no reflection.
 
 internal import CLinux
 internal import CPOSIX

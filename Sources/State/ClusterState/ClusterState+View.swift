@@ -26,8 +26,8 @@ extension ClusterState {
 
     /// Whether an owned node gets the record of a job.
     ///
-    /// Where users reach it, it gets all jobs of its owner, since it keeps the files that they uploaded there. A machine
-    /// gets only what concerns it. `isKnown` says that the node has the record, which it then keeps.
+    /// Where users reach it, it gets all jobs of its owner, since it keeps the files that they uploaded there. A
+    /// machine gets only what concerns it. `isKnown` says that the node has the record, which it then keeps.
     package func shows(_ job: JobRecord, toOwned node: NodeID, isKnown: Bool) -> Bool {
         guard let user = node.owner else { return false }
         let isNamed = job.isHeld(by: node) || job.catalog.contains { ($0.holders + $0.wantedCopies).contains(node) }

@@ -4,8 +4,8 @@ import JobModel
 extension Command {
     /// Whether all its numbers are such as a machine can measure.
     ///
-    /// Every member adds up and converts what a command says, and an overflow would stop them all at the same entry. This
-    /// goes by the types, so that it covers new commands too.
+    /// Every member adds up and converts what a command says, and an overflow would stop them all at the same entry.
+    /// This goes by the types, so that it covers new commands too.
     var hasPlausibleNumbers: Bool {
         if case .node(.registerNode(let told)) = self {
             // These are texts of labels.

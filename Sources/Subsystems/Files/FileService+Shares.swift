@@ -8,6 +8,7 @@ import Synchronization
 
 // Holds the owners of isolated jobs to their ``StorageShare``.
 extension FileService {
+    /// Throws when the job is isolated and its owner has used up their share of this node's disk.
     package func requireRoom(for id: JobID, keeping folder: String?) async throws {
         guard let job = await replica.state.job(id), job.specification.isIsolated else { return }
         try await requireRoom(of: job.submitter, keeping: folder)

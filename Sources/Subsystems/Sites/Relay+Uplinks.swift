@@ -7,6 +7,7 @@ import TLS
 // The links of owned nodes. Each dials one agent, and its streams end there; `Peers` tunnels through them to the rest.
 
 extension Relay {
+    /// This node's uplink, and the owned nodes that have a link to it.
     package nonisolated var ownedLinks: OwnedLinks { shared.withLock { $0.owned } }
 
     var everyLink: [Link] { Array(links.values) + uplinks.values }

@@ -48,6 +48,7 @@ package struct BatchJob: Sendable, Equatable {
     }
 
     package var id: String
+    /// What the submitter attached, to find the job when the answer to the submission was lost.
     package var token: String
     package var state: State
     /// Why it waits or has failed, in the batch system's words; may be empty.

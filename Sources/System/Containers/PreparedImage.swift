@@ -3,8 +3,8 @@ package import JobModel
 /// Names one image by what it contains, so that a restored container gets exactly the files that it was dumped on.
 ///
 /// `sha256-HEX` is an OCI manifest; `tar-HEX` a root file system tar or a SIF file, by path, size, time and inode;
-/// `folder-HEX` a folder, by path. What was unpacked for an account ends in `-of-UID`, what a user sent in `-by-USER`, and what
-/// another node gave in `@NODE`. `node-HEX` stands for the node's own programs.
+/// `folder-HEX` a folder, by path. What was unpacked for an account ends in `-of-UID`, what a user sent in
+/// `-by-USER`, and what another node gave in `@NODE`. `node-HEX` stands for the node's own programs.
 package struct ImageKey: Identifier {
     package let rawValue: String
     package init(rawValue: String) { self.rawValue = rawValue }
