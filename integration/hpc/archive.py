@@ -17,7 +17,7 @@ mount --bind "$1" "$1" && cd "$1"
 mkdir -p proc sys dev old && mkdir -p -m 1777 tmp var/tmp
 for folder in proc sys dev; do mount --rbind "/$folder" "$folder"; done
 pivot_root . old
-"$2/libexec/mount" --no-mtab --bind /tmp /old
+"$2/lib/ld.so" --library-path "$2/lib" /old/bin/umount --no-mtab --lazy /old
 """
 PLACE = Path("/home/user/my programs")
 
@@ -37,6 +37,16 @@ def prepare(world: World) -> None:
     world.home.run("sh", "-ec", script, root=True)
     world.home.start("registry", sys.executable, TOP / "integration/workloads/registry.py", folder, root=True)
     eventually("the registry", (folder / "address").exists)
+    script = """
+        gpg --quiet --batch --passphrase '' --quick-generate-key signer rsa2048 sign never
+        gpg --export --armor >images/key.asc
+        digest=$(jq -r '.manifests[0].digest[7:]' layout/index.json)
+        mkdir -p "images/signatures/team/app@sha256=$digest"
+        skopeo standalone-sign "layout/blobs/sha256/$digest" "$(cat address)/team/app:1" \\
+            "$(gpg --with-colons --list-keys | awk -F: '$1 == "fpr" { print $10; exit }')" \\
+            --output "images/signatures/team/app@sha256=$digest/signature-1"
+        """
+    world.home.run("sh", "-ec", script, root=True)
 
 
 def boot(world: World, root: Path) -> Machine:
@@ -65,6 +75,11 @@ def expect_images(world: World, client: Client) -> None:
     requests = (world.folder / "requests").read_text()
     expect("HEAD " in requests, f"libcurl has not reached the registry: {requests}")
     (world.folder / "requests").unlink()
+    # skopeo checks the signature with the archive's gpg.
+    rule = ("access", "images", "add", f"{registry}/team", "--key", "key.asc")
+    client.run(*rule, "--signatures", f"file://{PLACE.parent}/signatures")
+    client.start("signed", "true", image=images[-1]).ended()
+    client.run("access", "images", "add", PLACE.parent)
 
 
 def expect_working(world: World, root: Path, port: int) -> None:
@@ -95,19 +110,22 @@ def empty_root(world: World) -> None:
     expect_working(world, world.folder / "empty", 7430)
 
 
-def debian_11(world: World) -> None:
-    """The same works beside the older libraries and programs of Debian 11."""
-    root = world.folder / "bullseye"
+def unpack_debian(root: Path) -> Path:
     expect((CACHE / "bullseye.tar").exists(), "Debian 11 is missing; run integration/hpc/install")
     root.mkdir()
     subprocess.run(["tar", "-xf", CACHE / "bullseye.tar", "-C", root], check=True)
     expect(list(root.glob("lib/*/libc-2.31.so")), "this is not Debian 11")
-    expect_working(world, root, 7440)
+    return root
+
+
+def debian_11(world: World) -> None:
+    """The same works beside the older libraries and programs of Debian 11."""
+    expect_working(world, unpack_debian(world.folder / "bullseye"), 7440)
 
 
 def as_root(world: World) -> None:
-    """Root's agent runs from the archive too, with cgroups and the checkpoints of runc."""
-    machine = boot(world, world.folder / "root")
+    """Root's agent runs from the archive on Debian 11, with cgroups and the checkpoints of runc."""
+    machine = boot(world, unpack_debian(world.folder / "root"))
     settings = ["listen.address=127.0.0.1", f"cgroup.parent=/{world.folder.name}-root"]
     words = [word for setting in settings for word in ("--set", setting)]
     machine.run("godwitd", "init", "--name", "root", "--port", 7450, "--folder", "/node", *words, root=True)
