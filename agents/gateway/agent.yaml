@@ -100,6 +100,11 @@ network:
 
 # Programs that the agent runs. A name without / is looked up in PATH.
 programs:
+  # What runs containers for an agent without root: `auto` tries runc, then Apptainer. Root uses
+  # runc. (one of auto, runc, apptainer, none; default auto)
+  runtime: auto
+  # The site's Apptainer. (absolute path, or a name in PATH; default apptainer)
+  apptainer: apptainer
   # The OCI runtime, 1.1 or newer. (absolute path, or a name in PATH; default runc)
   runc: runc
   # CRIU, 4.2 or newer, for checkpoint and restore; `godwitd doctor` checks it. (absolute path, or a
@@ -235,6 +240,31 @@ machines:
   # On an EC2 spot instance: the metadata URL that is polled for interruption notices, so that the
   # node is drained in time. (a URL; or nothing; default "")
   noticeAddress: ""
+  # Makes this agent a pilot whose allocation ends then. The provider slurm sets it. (a time; or
+  # nothing; default "")
+  allocationEnd: ""
+  # A pilot ends when it cannot join, or has had no lease, for this long. (duration; 5s...1d;
+  # default 2m)
+  cutOffTimeout: 2m
+
+# The batch system, such as Slurm, to which an agent on a login node submits pilots and mirrored
+# jobs.
+batch:
+  # The least time between two queries, each of which covers all pilots and mirrored jobs. A longer
+  # time in /etc/godwit/batch-interval wins. (duration; 1s...10m; default 30s)
+  interval: 30s
+  # A folder that the compute nodes see too, for scripts, files and logs; by default ~/godwit-batch.
+  # (absolute path; or nothing; default "")
+  folder: ""
+  # Whether this agent submits jobs that have a `batchScript`; they run as its Unix user, who must
+  # not be root. (true or false; default false)
+  mirror: false
+  # A program that replaces sbatch. (absolute path; or nothing; default "")
+  submit: ""
+  # A program that replaces squeue. (absolute path; or nothing; default "")
+  query: ""
+  # A program that replaces scancel. (absolute path; or nothing; default "")
+  cancel: ""
 
 # Allowed destinations of job notifications. The leader sends them, so use the same values on all
 # eligible voters.
@@ -264,6 +294,9 @@ limits:
   # The maximum number of containers on this node; further jobs wait. (jobs; 1...100000; default
   # 1000)
   containers: 1000
+  # The memory that jobs on this node may request together; 0 is all that the machine has. (bytes;
+  # 0...1024TiB; default 0)
+  memory: 0
   # The total `resources.disk` of this node's jobs; 0 means the free space when the agent starts.
   # (bytes; 0...1048576TiB; default 0)
   disk: 0
@@ -273,6 +306,9 @@ limits:
   # Linux capabilities that any user's job may add on this node. Many of them let a container gain
   # root on the node. (list of names such as IPC_LOCK; default [])
   capabilities: []
+  # Whether jobs with `checkpoint.portable`, which have no seccomp filter, may run on this node.
+  # (true or false; default true)
+  portableJobs: true
   # Ended jobs that stay in memory, with their environment; older ones are archived. (jobs;
   # 0...1000000; default 1000)
   endedJobs: 1000
