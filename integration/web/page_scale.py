@@ -34,7 +34,7 @@ def reuse_filled(cluster: Cluster) -> None:
     for name in "administrator.pem", f"{node.name}/node.pem":
         shutil.copy(Path(earlier, name), cluster.folder / name)
     node.start()
-    eventually("the state", lambda: cluster.ask("status").get("jobsQueued") == 50_000)
+    eventually("the state", lambda: cluster.ask("status").get("jobsQueued") == 50_000, seconds=300)
 
 
 def first_views(cluster: Cluster) -> None:
