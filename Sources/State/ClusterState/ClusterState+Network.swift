@@ -49,9 +49,7 @@ extension ClusterState {
         var acceptance = Acceptance()
         acceptance.changedNodes = concerned.map(\.node).filter { nodeTable.offer(network.offer(of: $0), on: $0) }
         if !wasEnabled, network.settings != nil, version >= 10, let time = command.time {
-            jobTable.isolateUnstartedJobs(hasNetwork: true, at: time, in: context, into: &acceptance) {
-                $0.specification.isIsolated
-            }
+            isolateUnstartedJobs(at: time, into: &acceptance, where: \.specification.isIsolated)
         }
         return acceptance
     }

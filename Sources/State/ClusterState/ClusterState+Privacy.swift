@@ -32,10 +32,26 @@ extension ClusterState {
             [user] + users.keys(at: time).filter { $0.role == .admin }.map(\.user)
                 + users.records.values.filter { $0.membership.flatMap(users.role) == .admin }.map(\.name)
         )
-        jobTable.isolateUnstartedJobs(hasNetwork: network.settings != nil, at: time, in: context, into: &acceptance) {
-            !administrators.contains($0.submitter)
-        }
+        isolateUnstartedJobs(at: time, into: &acceptance) { !administrators.contains($0.submitter) }
         return acceptance
+    }
+
+    mutating func isolateUnstartedJobs(at time: Timestamp, into acceptance: inout Acceptance, where isSelected: (JobRecord) -> Bool) {
+        let before = self
+        jobTable.isolateUnstartedJobs(
+            at: time,
+            in: context,
+            into: &acceptance,
+            addressing: { before.givesAddress(to: $0.specification, of: $0.submitter) },
+            where: isSelected
+        )
+    }
+
+    /// Whether an isolated job gets an address.
+    ///
+    /// One would keep a portable job from its user's owned nodes, which are no part of the network.
+    package func givesAddress(to job: JobSpecification, of user: UserID) -> Bool {
+        network.settings != nil && !(job.isPortable && access.owner(user) != nil)
     }
 
     /// Whose work a viewer may see.

@@ -2,22 +2,22 @@ package import JobModel
 package import StateCore
 
 extension JobTable {
-    /// Isolates the selected records that no node has worked on, and gives them an address if there is a network.
+    /// Isolates the selected records that no node has worked on, and gives an address to those that may have one.
     ///
     /// Schedules, arrays, services and functions are such records, so their next jobs inherit the change. A job that
     /// has run stays as it is, because a checkpoint cannot be restored into other namespaces.
     package mutating func isolateUnstartedJobs(
-        hasNetwork: Bool,
         at time: Timestamp,
         in cluster: JobContext,
         into acceptance: inout Acceptance,
+        addressing mayHaveAddress: (JobRecord) -> Bool,
         where isSelected: (JobRecord) -> Bool
     ) {
         for record in jobs(in: .live)
-        where record.node == nil && record.assignment == nil && record.catalog.isEmpty && isSelected(record) {
+        where record.node == nil && record.assignment == nil && record.catalog.isEmpty && !record.specification.isMirrored && isSelected(record) {
             var change = JobChange(record, at: time, in: cluster)
             change.record.specification.container.isIsolated = true
-            if hasNetwork, change.record.specification.hasOnlyLoopback {
+            if mayHaveAddress(record), change.record.specification.hasOnlyLoopback {
                 change.record.specification.network = JobSpecification.Network()
             }
             if !record.specification.isIsolated, record.parent == nil {

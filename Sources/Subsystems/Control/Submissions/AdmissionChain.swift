@@ -124,9 +124,7 @@ package struct AdmissionChain: Sendable {
                 }
                 // An administrator's restart of a user's job keeps what that had.
                 if call.peer.right != .admin { job.container.isIsolated = state.access.isClosed(.privacy) ? true : nil }
-                // An address would keep it from owned nodes, which are no part of the network.
-                if job.isPortable && state.access.owner(owner) != nil { continue }
-                if job.hasOnlyLoopback, state.network.settings != nil { job.network = JobSpecification.Network() }
+                if job.hasOnlyLoopback, state.givesAddress(to: job, of: owner) { job.network = JobSpecification.Network() }
             }
         }
         return (job, account)
