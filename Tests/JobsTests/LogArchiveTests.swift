@@ -138,13 +138,13 @@ struct LogArchiveTests {
     @Test func `Very many small logs are bounded by their number`() throws {
         defer { clean() }
         let quota = LogQuota(archive, limit: .mebibytes(1))
-        let jobs = (1000...2000).map { JobID(rawValue: "job\($0)aaaaa") }
+        let jobs = (1000...1100).map { JobID(rawValue: "job\($0)aaaaa") }
         for job in jobs {
             let key = ContainerKey(job: job, incarnation: Incarnation(rawValue: 1))
             try archive.keep(try makeLogs(1, ["x"]), of: key)
             try quota.charge(key, to: UserID(rawValue: "ada"))
         }
-        #expect(try archive.jobs().sorted() == Array(jobs.suffix(901)))
+        #expect(try archive.jobs().sorted() == Array(jobs.suffix(91)))
     }
 
     @Test func `A user's oldest logs give way to the newest, also after a restart, and nobody else's`() throws {

@@ -36,7 +36,11 @@ extension ClusterState {
         return acceptance
     }
 
-    mutating func isolateUnstartedJobs(at time: Timestamp, into acceptance: inout Acceptance, where isSelected: (JobRecord) -> Bool) {
+    mutating func isolateUnstartedJobs(
+        at time: Timestamp,
+        into acceptance: inout Acceptance,
+        where isSelected: (JobRecord) -> Bool
+    ) {
         let before = self
         jobTable.isolateUnstartedJobs(
             at: time,

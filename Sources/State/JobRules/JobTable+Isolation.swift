@@ -14,7 +14,9 @@ extension JobTable {
         where isSelected: (JobRecord) -> Bool
     ) {
         for record in jobs(in: .live)
-        where record.node == nil && record.assignment == nil && record.catalog.isEmpty && !record.specification.isMirrored && isSelected(record) {
+        where record.node == nil && record.assignment == nil && record.catalog.isEmpty
+            && !record.specification.isMirrored && isSelected(record)
+        {
             var change = JobChange(record, at: time, in: cluster)
             change.record.specification.container.isIsolated = true
             if mayHaveAddress(record), change.record.specification.hasOnlyLoopback {

@@ -45,7 +45,7 @@ final class LogQuota: Sendable {
     }
 
     /// Small logs and notes take inodes, so their number has a bound too.
-    private var countLimit: Int { max(1000, Int(limit.rawValue / DiskUse.bytesPerFile)) }
+    private var countLimit: Int { max(100, Int(limit.rawValue / DiskUse.bytesPerFile)) }
 
     private func remove(_ folder: String) throws {
         try FileSystem.removeAll(folder)
