@@ -19,10 +19,13 @@ USUAL |= {"boot": "5s", "pause": "2s", "option": "partition=main", "day-budget":
 class PilotSite:
     """Programs in the account's folder `shims` replace Slurm's.
 
-    `login` adds to the settings of the login node's agent, and `provider` to the provider's file.
+    `login` adds to the settings of the login node's agent, and `provider` to the provider's file. With `voters`
+    the cluster has three.
     """
 
-    def __init__(self, world: World, interval: int = 1, login: tuple[str, ...] = (), **provider: object) -> None:
+    def __init__(
+        self, world: World, interval: int = 1, login: tuple[str, ...] = (), *, voters: bool = False, **provider: object
+    ) -> None:
         partitions = "PartitionName=short Nodes=ALL MaxTime=1\nPartitionName=graceful Nodes=ALL GraceTime=60"
         self.world, self.slurm, self._numbers = world, Slurm(world, settings=partitions), itertools.count(1)
         self.root = world.folder / "counter"
@@ -36,7 +39,9 @@ class PilotSite:
         self.scratch = world.write("scratch/.keep", "").parent
         file = {"kind": "slurm", "scratch": str(self.scratch), "settings": ["machines.cutOffTimeout=15s"]} | provider
         providers = world.write("providers/slurm.yaml", json.dumps(file)).parent
-        world.start_home()
+        world.start_home("cluster.voterAfter=1s")
+        if voters:
+            world.add_voters()
         settings = (f"machines.providers={providers}", f"batch.interval={interval}s", "programs.runtime=none")
         self.agent = world.start_login(*settings, *login, site="hpc")
 

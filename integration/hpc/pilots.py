@@ -134,4 +134,31 @@ def budget(world: World) -> None:
     site.await_running(job)
 
 
-CHECKS = [burst, only_what_fits, three_allocations, one_pilot_at_a_time, files_and_exec, home, deadline, budget, private]
+def budget_runs_out(world: World) -> None:
+    """With the budget spent, a pilot runs to its end without a successor, and its job waits as a checkpoint."""
+    site.set_class(time_limit="45s", day_budget=10)
+    job = site.submit()
+    site.await_running(job)
+    (pilot,) = site.slurm.jobs()
+    site.set_class(time_limit="45s", day_budget=site.status()["classes"][0]["spentToday"] + 0.003)
+    eventually("the drain", lambda: f"the budget of {CLASS} is spent" in world.godwit("scale", "explain"))
+    site.await_no_pilots()
+    expect(site.slurm.jobs("all")[-1]["id"] == pilot["id"], "another pilot was submitted")
+    eventually("the reason", lambda: "budget" in site.show(job)["message"])
+    site.set_class(day_budget=10)
+    site.await_running(job, 2)
+    site.expect_counting(job)
+
+
+CHECKS = [
+    burst,
+    only_what_fits,
+    three_allocations,
+    one_pilot_at_a_time,
+    files_and_exec,
+    home,
+    deadline,
+    budget,
+    budget_runs_out,
+    private,
+]

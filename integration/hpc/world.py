@@ -106,6 +106,7 @@ class World:
         self.folder, self.programs, self.user_home = folder, folder / "bin", folder / "user"
         self.built = programs
         self.daemons: dict[str, Daemon] = {}
+        self.agents = [f"{HOME}:7420"]
         # What undoes a check; `reset` calls these, the last first.
         self.cleanups: list[Callable[[], object]] = []
         # The account may be unable to enter the folder of the programs.
@@ -162,6 +163,32 @@ class World:
         eventually("the node home", lambda: self.ask("node", "list", user="admin").get("nodes"))
         return agent
 
+    def add_voters(self) -> None:
+        """Adds the voters `home2` and `home3`; `home` must have been started with a short cluster.voterAfter."""
+        for name, port in (("home2", 7422), ("home3", 7423)):
+            folder, identity = self.folder / name, self.folder / f"{name}.pem"
+            holder = ("--node", name, "--site", "home", "--role", "gateway", "--out", identity)
+            self.home.run("godwit", "ca", "issue", "--folder", self.folder / "ca", *holder, root=True)
+            settings = [f"identity.bundle={identity}", f"listen.port={port}", f"cgroup.parent=/{self.folder.name}-{name}"]
+            settings += [f"folders.state={folder}/state", f"folders.runtime={folder}/run"]
+            settings.append(f"checkpoints.tmpfs={folder}/run/images")
+            words = ["--config", self.folder / "home.yaml", "--join", self.agents[0]]
+            words += [word for setting in settings for word in ("--set", setting)]
+            self.home.start(name, "godwitd", "run", *words, root=True)
+            self.agents.append(f"{HOME}:{port}")
+        eventually("three voters", lambda: len(self.ask("status", user="admin").get("voters", [])) == 3, 90)
+
+    def kill_leader(self) -> None:
+        """Returns when another voter leads; the old one is started again after the check."""
+
+        def leader() -> str:
+            return self.ask("status", user="admin").get("leader", "")
+
+        old = eventually("a leader", leader)
+        self.daemons[old].kill()
+        self.cleanups.append(self.daemons[old].start)
+        eventually("another leader", lambda: leader() not in ("", old), 90)
+
     def start_login(self, *settings: str, site: str = "home") -> Daemon:
         """Starts ada's own node `ada--login` as the account; a later call restarts it with other settings."""
         folder, before = self.user_home / "login", self.daemons.get("login")
@@ -185,7 +212,7 @@ class World:
 
     def godwit(self, *words: object, user: str = "ada", text: str = "", status: int | None = 0) -> str:
         """Asks the node `home`: ada does so as the ordinary account on the login node, the others as root at home."""
-        variables = {"GODWIT_AGENT": f"{HOME}:7420", "GODWIT_IDENTITY": f"{self.folder}/{user}.pem"}
+        variables = {"GODWIT_AGENT": ",".join(self.agents), "GODWIT_IDENTITY": f"{self.folder}/{user}.pem"}
         host = self.login if user == "ada" else self.home
         return host.run("godwit", *words, root=user != "ada", text=text, status=status, variables=variables)
 
