@@ -22,6 +22,11 @@ def await_voters(cluster: Cluster) -> None:
     eventually("three voters", all_vote, 90)
 
 
+def await_start(function: Function) -> None:
+    """A call is shown as running before its container's start is in the log."""
+    eventually("the call's start", lambda: any("startedUnixSeconds" in call for call in function.calls()))
+
+
 @contextlib.contextmanager
 def alone(cluster: Cluster, worker: Node) -> Iterator[None]:
     """Kills the other agents, and starts them again afterwards."""
@@ -57,7 +62,7 @@ def container(cluster: Cluster) -> None:
     function = Function(cluster, "once", HELD, constraints={"node": "north2"})
     function.drop("a")
     function.apply()
-    eventually("the call", lambda: [call["state"] for call in function.calls()] == ["running"])
+    await_start(function)
     expect_stored_once(cluster, function, (function.shared / "go").touch)
 
 
@@ -84,7 +89,7 @@ def superseded(cluster: Cluster) -> None:
     cluster.godwit("node", "cordon", "north3")
     function.drop("a")
     function.apply()
-    eventually("the call", lambda: [call["state"] for call in function.calls()] == ["running"])
+    await_start(function)
     cluster.godwit("node", "undrain", "north3")
     worker.kill()
     (function.shared / "go").touch()
