@@ -79,8 +79,10 @@ def unix_user(setting: Setting) -> None:
 def without_root(setting: Setting) -> None:
     """An ordinary user's agent under `systemd-run --user` puts jobs into delegated cgroups, and checkpoints them."""
     node = setting.cluster()
-    node.run("id eve || useradd --create-home eve; loginctl enable-linger eve")
-    setting.afterwards(node, "loginctl disable-linger eve; loginctl terminate-user eve; rm -rf /home/eve/.[cl]*")
+    # The image lacks pam_systemd, which would set this.
+    node.write("/run/systemd/system/user@.service.d/folder.conf", "[Service]\nEnvironment=XDG_RUNTIME_DIR=/run/user/%i\n")
+    node.run("systemctl daemon-reload; id eve || useradd --create-home eve; loginctl enable-linger eve")
+    setting.afterwards(node, "loginctl disable-linger eve; loginctl terminate-user eve")
 
     def as_eve(script: str) -> str:
         return node.run(f"runuser -l eve -c {shlex.quote('export XDG_RUNTIME_DIR=/run/user/$(id -u); ' + script)}")
@@ -97,7 +99,7 @@ def without_root(setting: Setting) -> None:
         expect_equal("its limits", limits, ["50000", "100000", str(64 << 20)])
         expect(json.loads(as_eve("godwit job show eve -o json"))["job"].get("consumedCpuSeconds"), "no CPU time")
 
-    as_eve("godwitd init --name eve --port 7520")
+    as_eve("rm -rf .config/godwit* .local/state/godwit; godwitd init --name eve --port 7520")
     start_agent()
     document = {
         "name": "eve",
