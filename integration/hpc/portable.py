@@ -134,6 +134,7 @@ def private_job(world: World) -> None:
         interfaces = job.do("exec", "--", "sh", "-c", f"echo >>/tmp/f && echo >/shared/{node} && tail -n +3 /proc/net/dev")
         expect([line.split()[0] for line in interfaces.splitlines()] == ["lo:"], f"it has the interfaces {interfaces}")
         expect((shared / node).owner() == USER, f"its file from {node} is not the user's")
+        expect((shared / node).stat().st_gid != 0x7000_0000, "its file has the group of other users' containers")
 
 
 def lease(world: World) -> None:

@@ -100,6 +100,11 @@ def image_formats(world: World) -> None:
         expect(job.lines() == ["of the image"], f"the job printed {job.lines()}")
 
 
+def foreign_folder(world: World) -> None:
+    """A job can write to /tmp of a root file system that belongs to another user."""
+    client(world).start("foreign", "echo x >/tmp/x", image={"rootfs": str(world.folder / "image")}).ended()
+
+
 def node_programs(world: World) -> None:
     """A job can run among the node's own programs."""
     client(world).run("access", "unix-users", "set", "admin", "{0.pw_uid}:{0.pw_gid}".format(pwd.getpwnam(USER)))
@@ -209,6 +214,7 @@ CHECKS = [
     missing_features,
     containers,
     image_formats,
+    foreign_folder,
     node_programs,
     cpu_time,
     deadline,

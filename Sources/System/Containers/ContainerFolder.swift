@@ -92,6 +92,13 @@ struct ContainerFolder: Sendable, Equatable {
             try FileSystem.setMode(path, 0o700)
             // overlayfs gives `/` the attributes of the upper folder.
             try FileSystem.createReadableFolder(upper)
+            // Without root, overlayfs cannot copy up a folder of another user.
+            if !Privileges.current.isRoot, image.key.isOfFolder,
+                FileSystem.status(image.rootFolder + "/tmp")?.kind == .folder
+            {
+                try FileSystem.createFolder(upper + "/tmp")
+                try FileSystem.setMode(upper + "/tmp", 0o1777)
+            }
             for folder in ["", "/proc", "/sys", "/dev", "/etc"] {
                 try FileSystem.createReadableFolder(skeleton + folder)
             }

@@ -48,7 +48,9 @@ extension ContainerRuntime {
         guard hostUser != 0 else { return }
         for entry in try FileSystem.tree(at: folder) {
             let path = folder + entry.path
-            if unsafe lchown(path, hostUser, UserNamespace.firstID) != 0 { throw .last("change the owner of", path) }
+            if unsafe lchown(path, hostUser, PortableContainer.hostGroup(of: hostUser)) != 0 {
+                throw .last("change the owner of", path)
+            }
         }
     }
 

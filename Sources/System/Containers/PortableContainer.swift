@@ -22,6 +22,14 @@ package enum PortableContainer {
         }
     }
 
+    /// The group of the node that is root's in it: an unused ID for each Unix user.
+    ///
+    /// The user could leave a setgid program in a mounted folder, and the group can enter the container's files.
+    static func hostGroup(of hostUser: UInt32) -> UInt32 {
+        [0, UserNamespace.firstID].contains(hostUser)
+            ? hostUser : UserNamespace.firstID + UserNamespace.idCount + hostUser
+    }
+
     /// The user of the node that is root in it: the one that the job would otherwise run as, but never the real root.
     static func hostUser(of request: StartRequest, account: Account?) -> UInt32 {
         guard Privileges.current.isRoot else { return 0 }

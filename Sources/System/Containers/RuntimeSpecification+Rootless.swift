@@ -36,7 +36,7 @@ extension RuntimeSpecification {
 
     /// Gives it a user namespace with one user, CRIU, and a `/dev/shm` that the agent can reach.
     mutating func makePortable(as hostUser: UInt32, criu: String, in folder: ContainerFolder) {
-        let hostGroup = hostUser == 0 ? 0 : UserNamespace.firstID
+        let hostGroup = PortableContainer.hostGroup(of: hostUser)
         linux.uidMappings = [IDMapping(containerID: 0, hostID: hostUser, size: 1)]
         linux.gidMappings = [IDMapping(containerID: 0, hostID: hostGroup, size: 1)]
         linux.namespaces.append(.init(type: "user"))
@@ -60,7 +60,10 @@ extension ContainerRuntime {
         let (first, count) = (UserNamespace.firstID, UserNamespace.idCount)
         let others = "1 \(first + 1) \(count - 1)\n\(count) 0 1\n"
         return try explaining("preparing the container's user namespace") { () throws(SystemError) in
-            try IDMap(users: "0 \(hostUser) 1\n" + others, groups: "0 \(first) 1\n" + others)
+            try IDMap(
+                users: "0 \(hostUser) 1\n" + others,
+                groups: "0 \(PortableContainer.hostGroup(of: hostUser)) 1\n" + others
+            )
         }
     }
 }

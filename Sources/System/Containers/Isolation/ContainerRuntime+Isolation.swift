@@ -54,10 +54,14 @@ extension ContainerRuntime {
         isRestore: Bool = false
     ) throws {
         let (folder, isShifted) = (try folder(of: id), specification.isShifted)
+        var (sources, root) = (stage(of: id, isShifted: isShifted), rootStage(of: id))
+        if isShifted, let group = specification.linux.gidMappings?.first?.hostID {
+            (sources.group, root.group) = (group, group)
+        }
         // Restrictions that a mount has on the stage cannot be lifted by the CRIU inside a portable container.
         var staged = try paths.stage(
             specification,
-            on: stage(of: id, isShifted: isShifted),
+            on: sources,
             isRestore: isRestore || specification.isPortable
         )
         if specification.hasUserNamespace || !Privileges.current.isRoot {
@@ -68,10 +72,10 @@ extension ContainerRuntime {
             }
         }
         if isShifted {
-            staged.root.path = try rootStage(of: id).add(HeldFile(folder.rootMount), as: "root", isRecursive: false)
+            staged.root.path = try root.add(HeldFile(folder.rootMount), as: "root", isRecursive: false)
             // runc mounts the root below its own state for CRIU.
             if isRestore {
-                _ = try stage(of: id, isShifted: true).add(
+                _ = try sources.add(
                     HeldFile(configuration.runcRoot),
                     as: "runc",
                     isRecursive: false
