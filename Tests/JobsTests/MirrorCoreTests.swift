@@ -163,6 +163,14 @@ struct MirrorCoreTests {
         #expect(effects.isEmpty && core.journal.end == nil && core.journal.progress?.status.cpus == 0)
     }
 
+    @Test func aRequeuedJobThatCannotStartAgainFailsWhateverItsFirstRunReturned() {
+        var (core, job) = (submitted(), BatchJob(id: "7", token: "t", state: .failed))
+        job.exitCode = 1
+        let traces = MirrorCore.Traces(claim: ("7", 1, Self.start), exit: (0, Self.start))
+        _ = core.receive([job], listed: Self.start + .seconds(90), traces, .run)
+        #expect(core.journal.end?.exit == .exited(code: 1))
+    }
+
     @Test func theWrapperHasOnlyTheLeadingDirectives() throws {
         func wrapper(_ script: String) -> String? {
             try? MirrorScript.wrapping(Array(script.utf8), name: "a", folder: "/f")

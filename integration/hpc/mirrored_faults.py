@@ -108,7 +108,8 @@ def requeued(world: World) -> None:
     site.slurm.administer("requeue", number)
     eventually("the state pending", lambda: "is pending" in site.show(job)["message"], 90)
     site.open("requeued")
-    site.slurm.administer("update", f"JobId={number}", "StartTime=now")
+    # Slurm fails a job that starts in the second in which its last credential was revoked.
+    site.slurm.administer("update", f"JobId={number}", "StartTime=now+3")
     shown = site.await_state(job, "completed", 180)
     expect(shown["incarnation"] == 1 and "run 1" in site.log(job), f"it is {shown}")
     expect("run 0" in world.godwit("job", "logs", job), "the first run's log is gone")

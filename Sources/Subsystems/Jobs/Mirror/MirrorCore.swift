@@ -102,7 +102,10 @@ struct MirrorCore: Sendable {
         }
         let hasExited = job.state == .completed || job.state == .failed && job.signal == nil
         if hasExited, traces.exit == nil, !isOver(for: Self.fileDelay, at: time) { return [] }
-        if hasExited, let exit = traces.exit {
+        // After a requeue, the file may be that of an earlier run.
+        if hasExited, let exit = traces.exit, job.exitCode.map({ $0 == exit.code }) ?? true,
+            job.state == .completed || exit.code != 0
+        {
             conclude(exit)
         } else {
             let code = job.exitCode.flatMap { $0 == 0 ? nil : Int32(clamping: $0) } ?? (job.state == .completed ? 0 : 1)
