@@ -310,11 +310,15 @@ package final class ClusterNode: CallRouting, Service {
         // Until a node that leaves is out of the group, its vote is needed.
         let known = await replica.state.nodes
         // Once a second, and mostly nothing is new; the same list as before is found to be so at once.
-        let isNew = view.withLock { view in
-            defer { view.learned = (known, voters) }
-            return view.learned.map { $0.nodes != known || $0.membership != voters } ?? true
+        view.withLock { view in
+            guard view.learned.map({ $0.nodes != known || $0.membership != voters }) ?? true else { return }
+            view.learned = (known, voters)
+            // Under the lock: else the older of two callers could write last, and that would never be noticed.
+            fillDirectory(with: known, voters)
         }
-        guard isNew else { return }
+    }
+
+    private func fillDirectory(with known: [NodeRecord], _ voters: Raft.Membership) {
         let records = known.filter { $0.state != .left || voters.contains(RaftMemberID(rawValue: $0.member)) }
         directory.uplinks = Dictionary(records.compactMap { record in record.uplink.map { (record.node, $0) } }) { $1 }
         directory.replace(
