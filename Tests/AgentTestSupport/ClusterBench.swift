@@ -40,6 +40,7 @@ final class ClusterBench: Sendable {
     let clock = PatientClock()
     /// How long an early copy waits to be asked for: longer than a busy machine takes, unless a test waits for it.
     @TaskLocal static var earlyTimeout: Duration = .seconds(300)
+    @TaskLocal static var requireRoom: @Sendable (JobID) async throws -> Void = { _ in }
     let fencing: FencingConfiguration
     /// Has a folder for each node, with its lease and its sealing key.
     let folder = "/tmp/godwit-cluster-test-\(UInt32.random(in: 0 ... .max))"
@@ -278,6 +279,7 @@ final class ClusterAgent: Sendable {
         settings.copies.retry = .milliseconds(100)
         settings.copies.retryTimeout = .milliseconds(500)
         settings.copies.earlyTimeout = ClusterBench.earlyTimeout
+        settings.copies.requireRoom = ClusterBench.requireRoom
         settings.copies.limits.pause = .milliseconds(20)
         settings.copies.scrubPeriod = .milliseconds(500)
         return settings

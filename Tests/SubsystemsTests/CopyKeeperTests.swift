@@ -219,6 +219,24 @@ struct CopyKeeperTests {
         }
     }
 
+    @Test("a copy beyond its owner's share of the disk is declined")
+    func beyondShare() async throws {
+        try await ClusterBench.$requireRoom.withValue({ _ in throw CancellationError() }) {
+            try await declineForShare()
+        }
+    }
+
+    private func declineForShare() async throws {
+        try await ClusterBench.with(["a", "b"]) { _, agents in
+            let (job, home) = try await Self.running("greedy", on: agents)
+            let other = try #require(agents.first { $0.node != home.node })
+            let entry = try await Self.taken(job, on: agents)
+            try await ClusterBench.until {
+                await home.replica.state.job(job)?.checkpoint(entry.generation)?.copies?.declined == [other.node]
+            }
+        }
+    }
+
     @Test("a node that can reach no holder declines after some tries, and another one gets the copy")
     func unreachable() async throws {
         try await ClusterBench.with(["a", "b", "c"]) { bench, agents in

@@ -39,6 +39,8 @@ package struct CopySettings: Sendable {
     var offerTimeout: Duration = .seconds(5)
     /// How long what came of such a checkpoint waits to be asked for.
     var earlyTimeout: Duration = .seconds(30)
+    /// Throws if a job's owner stores too much on this node.
+    package var requireRoom: @Sendable (JobID) async throws -> Void = { _ in }
 
     package init() {}
 }
@@ -171,12 +173,22 @@ package actor CopyKeeper: CopySource, Service {
             let outcome: CopyTransferOutcome
             // It may have come, and the report of that not.
             let isHere = await isHereAndGood(key)
-            outcome = isHere ? .held(from: []) : await fetch.run()
+            outcome = isHere ? .held(from: []) : await runIfRoom(fetch, for: key.job)
             // Until that is known to all it is wanted still, and would be begun again.
             await report(outcome, key)
             fetches[key] = nil
             await reconcile()
         }
+    }
+
+    private func runIfRoom(_ fetch: CopyFetch, for job: JobID) async -> CopyTransferOutcome {
+        do { try await settings.requireRoom(job) } catch {
+            // So that what came early is discarded.
+            await fetch.cancel()
+            _ = await fetch.run()
+            return .failed(.declined(reason: "\(error)"))
+        }
+        return await fetch.run()
     }
 
     /// Whether the files are here with every byte as it was written; what is here otherwise is deleted.

@@ -121,8 +121,7 @@ extension FileService {
             try await storage.probe(place, through: http(for: job), persistence)
             // Only the node of a running job is given its secrets, so the output comes to the key.
             if holder != node {
-                if job.specification.isIsolated { try await requireRoom(of: job.submitter) }
-                try await host.keptOutputs.take(kept, from: holder, through: link)
+                try await host.keptOutputs.take(kept, from: holder, through: link, requireRoom: roomCheck(for: job.id))
             }
             kept.node = node.rawValue
             let links = try await upload(host.keptOutputs.folder(of: id), to: place, in: storage, for: job)

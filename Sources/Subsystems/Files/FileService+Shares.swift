@@ -11,18 +11,19 @@ extension FileService {
     /// Throws when the job is isolated and its owner has used up their share of this node's disk.
     package func requireRoom(for id: JobID, keeping folder: String?) async throws {
         guard let job = await replica.state.job(id), job.specification.isIsolated else { return }
-        try await requireRoom(of: job.submitter, keeping: folder)
-    }
-
-    /// Throws if a user stores too much here; `folder` is on the disk already, and is to be theirs too.
-    func requireRoom(of user: UserID, keeping folder: String? = nil) async throws {
-        let added = await DiskUse.of(folder.map { [$0] } ?? [])
+        let (user, added) = (job.submitter, await DiskUse.of(folder.map { [$0] } ?? []))
         try require(await share(of: user, including: folder, ofSize: added), of: user)
     }
 
-    /// The same while an image is unpacked.
+    /// A check that throws once the job's owner stores too much here; nil if the job is not isolated.
+    package func roomCheck(for id: JobID) async -> (@Sendable () async throws -> Void)? {
+        guard let job = try? await replica.job(id), job.specification.isIsolated else { return nil }
+        return roomCheck(of: job.submitter)
+    }
+
+    /// A check to repeat while something arrives or is unpacked.
     ///
-    /// It measures once, since it could not count what is half unpacked.
+    /// It measures once, since it could not count what is half written.
     func roomCheck(of user: UserID) -> @Sendable () async throws -> Void {
         let known = Shared<StorageShare?>(nil)
         return { [self] in

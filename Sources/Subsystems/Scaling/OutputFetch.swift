@@ -7,6 +7,7 @@ import Methods
 import Peers
 import Replication
 import SwiftProtobuf
+import Synchronization
 import Transport
 
 /// Brings what jobs have written on a machine to the leader, before the machine goes.
@@ -26,16 +27,15 @@ struct OutputFetch: Sendable {
         let request = WireOutputFetchRequest.with { $0.sinceUnixSeconds = since.seconds }
         try await withThrowingTaskGroup { group in
             group.addTask(name: "scale.output") {
+                var lack: String?
                 if await means.replica.state.version >= NodeRecord.keptOutputMovesSince {
-                    try await output.kept.takeAll(from: record.name, through: means.link) {
+                    lack = try await output.kept.takeAll(from: record.name, through: means.link) {
                         try await check($0, on: record)
+                        return await means.roomCheck(JobID(rawValue: $0.job))
                     }
                 }
-                try await output.keep(from: record.name) { take in
-                    try await means.link.stream(.outputFetch, request, from: record.name) { piece in
-                        if try await mayHaveOutput(record, of: JobID(rawValue: piece.job)) { try take(piece) }
-                    }
-                }
+                try await fetchLogs(request, from: record, into: output)
+                if let lack { throw RPCFailure(.conflict, "it keeps output for which there is no room. \(lack)") }
             }
             group.addTask(name: "scale.output.limit") {
                 try await Task.sleep(for: Self.timeLimit)
@@ -44,6 +44,38 @@ struct OutputFetch: Sendable {
             defer { group.cancelAll() }
             try await group.next()
         }
+    }
+
+    /// The logs of isolated jobs count against their owners' limits, and are cut off beyond a share of the disk.
+    private func fetchLogs(
+        _ request: WireOutputFetchRequest,
+        from record: MachineRecord,
+        into output: OutputFolders
+    ) async throws {
+        let limited = LimitedLogs()
+        try await output.keep(from: record.name) { take in
+            try await means.link.stream(.outputFetch, request, from: record.name) { piece in
+                let key = ContainerKey(
+                    job: JobID(rawValue: piece.job),
+                    incarnation: Incarnation(rawValue: piece.incarnation)
+                )
+                guard try await mayHaveOutput(record, of: key.job) else { return }
+                var check = limited.checks.withLock { $0[key.job] }
+                if check == nil { check = await means.roomCheck(key.job) }
+                limited.checks.withLock { [check] in $0[key.job] = check }
+                do { try await check?() } catch { return }
+                try take(piece)
+                if check != nil { limited.arrived.withLock { _ = $0.insert(key) } }
+            }
+        }
+        for key in limited.arrived.withLock({ $0.sorted() }) {
+            if let job = try await means.replica.job(key.job) { try await means.chargeLogs(key, job.submitter) }
+        }
+    }
+
+    private final class LimitedLogs: Sendable {
+        let checks = Mutex<[JobID: @Sendable () async throws -> Void]>([:])
+        let arrived = Mutex<Set<ContainerKey>>([])
     }
 
     /// The owner of a machine could make up output of other users' jobs.

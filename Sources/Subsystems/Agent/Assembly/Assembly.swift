@@ -59,7 +59,7 @@ struct Assembly: Sendable {
         let files = parts.files(caller)
         dependencies.systemHost?.connect(files)
         fence = await parts.fence()
-        keeper = parts.keeper()
+        keeper = parts.keeper(files)
         controller = parts.controller(keeper, endpoint, fence)
         let gossip = parts.gossip(controller)
         let leadership = parts.leadership(gossip)
@@ -137,7 +137,7 @@ struct Assembly: Sendable {
             trust.map(parts.certificates),
             .enrolment(parts.certifier),
             .ingressCertificates(parts.ingressCertificates),
-            parts.scaling(),
+            parts.scaling(files),
             .access(of: base.node, replica: base.replica, now: base.now),
             .ports(
                 of: base.node,

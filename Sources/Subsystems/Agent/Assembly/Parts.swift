@@ -46,14 +46,18 @@ struct Parts: Sendable {
         )
     }
 
-    func keeper() -> CopyKeeper {
-        CopyKeeper(
+    func keeper(_ files: FileService) -> CopyKeeper {
+        var copies = settings.copies
+        if dependencies.systemHost != nil {
+            copies.requireRoom = { try await files.requireRoom(for: $0, keeping: nil) }
+        }
+        return CopyKeeper(
             node: base.node,
             replica: base.replica,
             images: dependencies.images,
             link: dependencies.link,
             hub: base.hub,
-            settings: settings.copies,
+            settings: copies,
             metrics: copyMetrics,
             logger: base.logger,
             now: base.now
@@ -198,7 +202,7 @@ struct Parts: Sendable {
         IngressCertificates(certifier: certifier) { [secrets] in try await secrets.secret($0, of: $1) }
     }
 
-    func scaling() -> Subsystem {
+    func scaling(_ files: FileService) -> Subsystem {
         var means = ScalingMeans(
             facts: settings.facts,
             replica: base.replica,
@@ -209,6 +213,8 @@ struct Parts: Sendable {
         )
         (means.providers, means.output) = (dependencies.providers, dependencies.outputFolders)
         means.addresses = dependencies.addresses
+        means.roomCheck = { await files.roomCheck(for: $0) }
+        means.chargeLogs = { [host = dependencies.systemHost] in try await host?.chargeLogs(of: $0, to: $1) }
         return .scaling(means, notice: dependencies.reclaimNotice)
     }
 

@@ -9,10 +9,11 @@ package import struct Containers.PreparedImage
 
 /// One incarnation of one job: what a container on a node is known by.
 package struct ContainerKey: Hashable, Comparable, Sendable, CustomStringConvertible {
-    var job: JobID
+    /// The job that it belongs to.
+    package var job: JobID
     var incarnation: Incarnation
 
-    init(job: JobID, incarnation: Incarnation) { (self.job, self.incarnation) = (job, incarnation) }
+    package init(job: JobID, incarnation: Incarnation) { (self.job, self.incarnation) = (job, incarnation) }
 
     package static func < (left: Self, right: Self) -> Bool {
         (left.job, left.incarnation) < (right.job, right.incarnation)

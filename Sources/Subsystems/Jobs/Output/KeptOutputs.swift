@@ -9,6 +9,8 @@ import SwiftProtobuf
 import Synchronization
 package import Transport
 
+import struct Containers.ContainerError
+
 /// The output that could not be stored and stays on this node: a folder for each container, and beside it a JSON file
 /// that describes it, since the output may outlast the job's record.
 ///
@@ -138,24 +140,44 @@ package struct KeptOutputs: Sendable {
 
     /// Moves all that a node keeps to this one.
     ///
-    /// `check` throws for one that the node must not have.
+    /// `check` throws for one that the node must not have, or gives the `requireRoom` for it. Those without room stay
+    /// there, and the others are moved all the same.
+    ///
+    /// - Returns: why the first had no room; nil if all were moved.
     package func takeAll(
         from node: NodeID,
         through link: any PeerLink,
-        check: (WireKeptOutput) async throws -> Void
-    ) async throws {
+        check: (WireKeptOutput) async throws -> (@Sendable () async throws -> Void)?
+    ) async throws -> String? {
         let order = WireKeptOutputOrder.with { $0.withResults = true }
+        var (left, reason) = (Set<String>(), String?.none)
         // A reply holds only the oldest.
-        while case let outputs = try await link.call(.keptOrder, order, on: node).outputs, !outputs.isEmpty {
+        while case let outputs = try await link.call(.keptOrder, order, on: node).outputs.filter({
+            !left.contains($0.id)
+        }),
+            !outputs.isEmpty
+        {
             for kept in outputs {
-                try await check(kept)
-                try await take(kept, from: node, through: link)
+                let requireRoom = try await check(kept)
+                do { try await take(kept, from: node, through: link, requireRoom: requireRoom) } catch {
+                    guard !Task.isCancelled, let refusal = error as? ContainerError else { throw error }
+                    left.insert(kept.id)
+                    reason = reason ?? refusal.reason
+                }
             }
         }
+        return reason
     }
 
     /// Moves one to this node; the other node deletes its copy only when this one's is on disk.
-    package func take(_ kept: WireKeptOutput, from node: NodeID, through link: any PeerLink) async throws {
+    ///
+    /// `requireRoom` is called before each piece, and throws a `ContainerError` to end the transfer.
+    package func take(
+        _ kept: WireKeptOutput,
+        from node: NodeID,
+        through link: any PeerLink,
+        requireRoom: (@Sendable () async throws -> Void)?
+    ) async throws {
         var order = WireKeptOutputOrder.with { $0.id = kept.id }
         // An earlier try may have come so far.
         if try !FileSystem.exists(folder(of: kept.id)) {
@@ -165,6 +187,7 @@ package struct KeptOutputs: Sendable {
             let receiver = Receiver(root: arriving)
             try await link.stream(.keptRead, order, from: node) { piece in
                 try OutputFolders.requireRoom(at: arriving)
+                try await requireRoom?()
                 try receiver.take(piece)
             }
             try await tryOnThread {

@@ -355,9 +355,7 @@ package final class SystemContainerHost: ContainerHost, LogSource {
         open.withLock { $0[key] = nil }
         do {
             try archive.keep(runtime.logsFolder(of: id(key)), of: key)
-            if let owner = runtime.isolation(of: id(key))?.owner {
-                try await tryOnThread { [logQuota] in try logQuota.charge(key, to: owner) }
-            }
+            if let owner = runtime.isolation(of: id(key))?.owner { try await chargeLogs(of: key, to: owner) }
         } catch {
             logger.warning("container.logs.lost", metadata: ["container": "\(key)", "error": "\(error)"])
         }
@@ -365,6 +363,11 @@ package final class SystemContainerHost: ContainerHost, LogSource {
             await onThread { try? FileSystem.removeAll(output) }
         }
         try await runtime.remove(id(key))
+    }
+
+    /// Counts the archived logs of a container against a user's limit.
+    package func chargeLogs(of key: ContainerKey, to owner: UserID) async throws {
+        try await tryOnThread { [logQuota] in try logQuota.charge(key, to: owner) }
     }
 
     package func forget(_ job: JobID) async throws {
