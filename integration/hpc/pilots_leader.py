@@ -9,7 +9,7 @@ def another_leader(world: World) -> None:
     """The leader dies while a job runs and a pilot waits in the queue; the next one takes over both."""
     site = PilotSite(world, voters=True)
     site.set_class(time_limit="90s", drain_time="20s")
-    first = site.submit()
+    first = site.submit(timeLimit="1h")
     site.await_running(first)
     site.slurm.administer("update", "partition=main", "state=down")
     second = site.submit(0.1, 1, timeLimit="20s")
