@@ -14,10 +14,12 @@ NODE = "ada--login"
 class Site:
     """Both agents get `settings`, and slurm.conf gets `slurm`. Programs in the folder `shims` replace Slurm's."""
 
-    def __init__(self, world: World, *settings: str, slurm: str = "", interval: int = 1) -> None:
+    def __init__(self, world: World, *settings: str, slurm: str = "", interval: int = 1, voters: bool = False) -> None:
         self.world, self.slurm, self._numbers = world, Slurm(world, settings=slurm), itertools.count(1)
         world.variables["PATH"] = f"{world.user_home}/shims:{world.variables['PATH']}"
-        world.start_home(*settings)
+        world.start_home(*settings, "cluster.voterAfter=1s")
+        if voters:
+            world.add_voters()
         self._settings = (*settings, "batch.mirror=true", f"batch.interval={interval}s", "programs.runtime=none")
         self.agent = world.start_login(*self._settings)
 

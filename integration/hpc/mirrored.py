@@ -51,6 +51,8 @@ mkdir out; srun printenv SLURMD_NODENAME | sort >out/nodes; printf %s "$WORD" >w
     expect((results / "word").read_text() == "it's secret", "it did not get its secret")
     expect((results / "stdout").read_text() == "two words uploaded $HOME\nend", "its stored output differs")
     expect("end" in site.log(job), "the log lacks the last line")
+    said = world.godwit("job", "show", job) + world.godwit("job", "explain", job)
+    expect("idle CPU" not in said and "consumed" not in said, f"it is described as a container: {said}")
     eventually("the removal of its folder", lambda: not site.folders())
 
 
@@ -154,6 +156,18 @@ def function(world: World) -> None:
     expect("HELLO" in said, f"the call said: {said}")
 
 
+def triggered_function(world: World) -> None:
+    """A file that arrives in a folder starts a batch job, whose result is stored."""
+    inbox, results = world.write("inbox/first", "hello").parent, world.user_home / "loud"
+    document = {"function": "relay", "batchScript": '#!/bin/sh\ntr a-z A-Z <"$INPUT_FILE_PATH" >"$TMP_OUTPUT_DIR/loud"\n'}
+    document |= {"trigger": {"folder": str(inbox), "interval": "1s", "settle": "0s"}, "output": str(results)}
+    world.godwit("function", "apply", "-", text=json.dumps(document))
+    world.cleanups.append(lambda: world.godwit("function", "remove", "relay"))
+    result = results / "first/loud"
+    eventually("the result", lambda: result.exists() or expect(False, world.godwit("function", "show", "relay")), 60)
+    expect(result.read_text() == "HELLO", f"the result is {result.read_text()!r}")
+
+
 def schedule(world: World) -> None:
     """Each run of a schedule is a batch job."""
     job = site.submit(f"#!/bin/sh\n{site.count('scheduled')}\n", name="nightly", schedule="@yearly")
@@ -219,4 +233,4 @@ def replaced_commands(world: World) -> None:
 
 
 CHECKS = [whole_life, waiting, failures, signals_and_time_limit, only_the_owner, array, workflow, function]
-CHECKS += [schedule, core_hours, unreadable_output, without_a_cluster, replaced_commands]
+CHECKS += [triggered_function, schedule, core_hours, unreadable_output, without_a_cluster, replaced_commands]

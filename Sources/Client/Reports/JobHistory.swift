@@ -155,7 +155,7 @@ extension Presentation {
             let allowed = length(job.deadlineUnixSeconds - job.submittedUnixSeconds)
             text += " and has \(allowed), until \(clock(job.deadlineUnixSeconds))."
         } else {
-            text += ". It has no deadline and uses idle CPU."
+            text += job.isMirrored ? ". A batch system runs it." : ". It has no deadline and uses idle CPU."
         }
         return text
     }
@@ -163,7 +163,7 @@ extension Presentation {
     /// What the samples add up to.
     fileprivate func balance(_ reply: WireJobExplainReply) -> String {
         let job = reply.job
-        /// The message of the decision, or a summary of several.
+        if job.isMirrored { return "Its CPU time is not measured; `godwit usage` has its core hours." }
         var sentences = ["It has consumed \(length(job.consumedCpuSeconds)) of CPU time"]
         if let lead = job.lead, !job.hasEnded {
             sentences[0] +=
@@ -216,7 +216,7 @@ extension Presentation {
             return text + "." + (reason.isEmpty ? "" : " \(reason)")
         }
         var text = job.state == "unknown" ? "Its state is unknown" : "It is \(printable(job.state))"
-        if job.state == "running", !job.hasCounts { text += " with \(vcpus(job.allocationVcpus)) vCPUs" }
+        if job.state == "running", !job.hasCounts, !job.isMirrored { text += " with \(vcpus(job.allocationVcpus)) vCPUs" }
         if job.nodeSuspect { text += " as far as is known, but node \(printable(job.node)) does not answer" }
         // One that is over is of a job that declared too little.
         let isPredicted = job.predictedEndUnixSeconds > now

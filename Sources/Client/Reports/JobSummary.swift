@@ -2,6 +2,9 @@ package import ControlMessages
 import JobModel
 
 extension WireJobSummary {
+    /// Whether a batch system runs the job, so that Godwit neither allocates nor measures its CPU time.
+    package var isMirrored: Bool { stateReason.code == "mirrored" }
+
     /// Whether the job has ended for ever.
     package var hasEnded: Bool { JobState(rawValue: state)?.isFinal ?? (endedUnixSeconds > 0) }
     /// Whether the job has a deadline.
@@ -76,6 +79,7 @@ extension WireJobSummary {
 extension Presentation {
     /// For example `31.0 s consumed, 29.1 s desired: 1.9 s ahead`.
     package func cpuTimeText(_ job: WireJobSummary) -> String {
+        if job.isMirrored { return "not measured" }
         let consumed = "\(length(job.consumedCpuSeconds)) consumed"
         guard let lead = job.lead else { return consumed }
         let standing =

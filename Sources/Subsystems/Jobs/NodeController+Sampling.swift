@@ -267,7 +267,9 @@ extension NodeController {
             capacity: other?.vcpus ?? settings.capacity,
             now: moment
         )
-        return AdmissionSummary(answer)
+        var summary = AdmissionSummary(answer)
+        if specification.isMirrored { summary.reason = "The batch system decides when it runs." }
+        return summary
     }
 
     /// What is known of a job beyond its record.

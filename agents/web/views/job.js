@@ -48,6 +48,7 @@ function batchJob({stateReason: {code, names = {}, numbers = {}} = {}}) {
   const {cores, estimatedStartUnixSeconds: start} = numbers;
   return (
     code === "mirrored" &&
+    !!names.batchJob &&
     notice(
       "notice",
       `Batch job ${names.batchJob} is ${names.batchState}`,

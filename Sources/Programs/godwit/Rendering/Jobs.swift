@@ -140,7 +140,7 @@ extension Presentation {
     private func resourceFields(_ reply: WireJobShowReply) -> FieldList {
         let job = reply.job
         var fields = FieldList()
-        if JobState(rawValue: job.state)?.mayHaveContainer ?? false {
+        if JobState(rawValue: job.state)?.mayHaveContainer ?? false, !job.isMirrored {
             fields.add("allocation", allocationText(job))
         }
         if job.memoryBytes > 0 || reply.memoryPeakBytes > 0 {

@@ -19,6 +19,7 @@ extension JobRecord {
         summary.startedUnixSeconds = firstStarted?.seconds ?? 0
         summary.endedUnixSeconds = ended?.seconds ?? 0
         summary.message = message
+        if specification.isMirrored { summary.stateReason = Reason(.mirrored).wire }
         if let stateReason { summary.stateReason = stateReason.wire }
         summary.outputWarning = outputWarning ?? ""
         summary.incarnation = incarnation.rawValue

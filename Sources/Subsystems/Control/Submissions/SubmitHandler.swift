@@ -118,6 +118,10 @@ struct SubmitHandler: Sendable {
                 reply.waitsFor = forecast.isWaiting ? admission.reason : record.message
                 if let reason = submission.waitReason ?? record.waitReason { reply.waitReason = reason.wire }
             }
+            if specification.isMirrored, !reply.node.isEmpty {
+                reply.waitsFor = "Goes to node \(reply.node), which submits it to the batch system."
+                reply.waitReason = Reason(.mirrored).wire
+            }
             if reply.node.isEmpty, id == submission.id, let estimate = forecast.prospect.estimate {
                 reply.estimate = estimate.wire
                 await controller.estimator.note(estimate, for: id)
