@@ -216,7 +216,9 @@ extension Presentation {
             return text + "." + (reason.isEmpty ? "" : " \(reason)")
         }
         var text = job.state == "unknown" ? "Its state is unknown" : "It is \(printable(job.state))"
-        if job.state == "running", !job.hasCounts, !job.isMirrored { text += " with \(vcpus(job.allocationVcpus)) vCPUs" }
+        if job.state == "running", !job.hasCounts, !job.isMirrored {
+            text += " with \(vcpus(job.allocationVcpus)) vCPUs"
+        }
         if job.nodeSuspect { text += " as far as is known, but node \(printable(job.node)) does not answer" }
         // One that is over is of a job that declared too little.
         let isPredicted = job.predictedEndUnixSeconds > now

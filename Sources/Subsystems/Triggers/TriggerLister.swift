@@ -85,8 +85,12 @@ package final class TriggerLister: TriggerSource {
     private func listers(of function: JobRecord, in state: ClusterState) -> [NodeID] {
         guard !state.isSingleNode else { return [node] }
         let specification = function.specification
+        // The calls of a mirrored function read its folder on a login node.
+        let needsLoginNode = specification.isMirrored && specification.files.trigger?.folder != nil
         let allowed = state.nodes.filter { record in
-            record.state == .active && record.admits(function) && specification.terms.queue.map(record.serves) != false
+            guard record.takesMirroredJobs || !needsLoginNode else { return false }
+            return record.state == .active && record.admits(function)
+                && specification.terms.queue.map(record.serves) != false
                 && UnschedulableReason.constraint(
                     of: specification.constraints,
                     on: record.node,
@@ -96,7 +100,7 @@ package final class TriggerLister: TriggerSource {
                 ) == nil
         }
         // While all its machines are off, only a listing can make autoscaling start one.
-        if allowed.isEmpty, !state.machines.classes.isEmpty { return [node] }
+        if allowed.isEmpty, !needsLoginNode, !state.machines.classes.isEmpty { return [node] }
         func rank(_ record: NodeRecord) -> Int {
             (record.owner == nil ? 0 : 8) + (record.takesJobs ? 0 : 4) + (record.machineRank == nil ? 0 : 2)
                 + (record.node == node ? 0 : 1)
