@@ -8,6 +8,7 @@ import NIO
 import Raft
 import Replication
 import Storage
+import SubsystemCore
 import SwiftProtobuf
 import TLS
 import Testing
@@ -15,8 +16,11 @@ import Transport
 
 @testable import Agent
 @testable import AgentTestSupport
+@testable import Certificates
 @testable import Cluster
+@testable import Jobs
 @testable import Peers
+@testable import Scaling
 
 /// An owned node runs its owner's jobs, and whoever has its key can neither read nor change anything else.
 @Suite(.timeLimit(.minutes(5)))
@@ -170,6 +174,113 @@ struct OwnedNodeTests {
             }
             try await ClusterBench.until { await scene.owned.replica.leader == nil }
             #expect(await failure { _ = try await scene.propose([]) }?.code == .forbidden)
+        }
+    }
+
+    @Test func `It runs the jobs of an account only while an administrator allows that`() async throws {
+        try await Scene.with { scene in
+            let (member, cy) = (scene.member, PlantedWork.user("cy"))
+            _ = try await member.ask(.accountSet, .with { ($0.account.name, $0.account.members) = ("team", ["cy"]) })
+            let keys = "constraints: {labels: {godwit-owner: bo}}"
+            let first = try await scene.submit("name: first, \(keys)", as: cy)
+            let elsewhere = try await scene.submit("name: elsewhere, constraints: {node: nowhere}", as: cy)
+            // Placement has passed over them once a later job runs.
+            let own = try await scene.running()
+            #expect(await member.replica.state.job(first)?.assignedNode == nil)
+            _ = try await member.ask(.accessOwner, .with { ($0.rule.user, $0.rule.account) = ("bo", "team") })
+            try await ClusterBench.until { await scene.owned.replica.state.job(first)?.state == .running }
+            #expect(await scene.owned.replica.state.job(elsewhere) == nil)
+
+            _ = try await member.ask(.accessOwner, .with { $0.rule.user = "bo" })
+            let second = try await scene.submit("name: second, \(keys)", as: cy)
+            let assign = Command.job(.assign(job: second, node: Scene.name, reason: "", time: WallClock.now()))
+            #expect(try await member.replica.propose(assign).refusal?.message.contains("another user's") == true)
+            _ = try await member.ask(.jobCancel, .with { $0.job = .named("first") }, as: cy)
+            try await ClusterBench.until { await member.replica.state.job(first)?.state == .cancelled }
+            try await ClusterBench.until { await scene.owned.replica.state.jobs.map(\.id) == [own] }
+        }
+    }
+
+    @Test func `Its certificate is renewed as that of an owned node, and of nothing else`() async throws {
+        try await Scene.with { scene in
+            let (now, folder) = (WallClock.now(), scene.bench.folder + "/issuer")
+            let authority = try CertificateAuthority.create(cluster: Scene.identity.cluster, now: now)
+            try authority.save(to: folder)
+            let issuer = CertificateIssuer(
+                node: scene.member.node,
+                folder: folder,
+                replica: scene.member.replica,
+                revocations: RevocationList(),
+                logger: scene.member.base.logger,
+                now: { now }
+            )
+            let member = try authority.issueNode(Scene.name, site: SiteID(rawValue: "coast"), role: .worker, now: now)
+            let pending = try PendingCertificate(of: member, for: Scene.identity)
+            func renew(_ identity: PeerIdentity) async throws -> PeerIdentity {
+                let old = CertificateSummary(
+                    identity: identity,
+                    serial: "1",
+                    issued: now - .seconds(3000),
+                    notAfter: now + .seconds(600)
+                )
+                let answer = try await issuer.answer(pending.request, from: identity, old)
+                return try pending.completed(with: answer, now: now).identity
+            }
+            #expect(try await renew(Scene.identity) == Scene.identity)
+            #expect(await failure { _ = try await renew(member.identity) }?.message.contains("known as owned") == true)
+        }
+    }
+
+    @Test func `The leader takes no output of other users' jobs from an owner's machine`() async throws {
+        try await Scene.with { scene in
+            let (member, own, now) = (scene.member, try await scene.running().rawValue, WallClock.now())
+            var settings = ClassSettings(name: "bo--p", site: SiteID(rawValue: "coast"))
+            (settings.owner, settings.provider, settings.via) = (UserID(rawValue: "bo"), "none", [Scene.name])
+            (settings.vcpus, settings.memory, settings.maximum) = (VCPUCount(1), .gibibytes(1), 1)
+            let (name, by) = (settings.machine(0), UserID(rawValue: "bo"))
+            try await member.replica.propose([
+                .machine(.setClass(settings, cluster: Scene.identity.cluster, draw: "00", by: by, time: now)),
+                .machine(.scale(.start, name: settings.name, count: 1, by: by, time: now)),
+            ])
+            let machine = try #require(await member.replica.state.machines[name])
+            let link = scene.bench.network.link(
+                of: member.node,
+                member: member.replica.member,
+                directory: member.directory
+            )
+            let (facts, logger) = (member.base.settings.facts, member.base.logger)
+            let signer = PlainSigner(identity: PeersInMemoryNetwork.identity(member.node))
+            let certifier = Certifier(facts: facts, replica: member.replica, link: link, signer: signer, logger: logger)
+            { now }
+            var means = ScalingMeans(
+                facts: facts,
+                replica: member.replica,
+                link: link,
+                certifier: certifier,
+                logger: logger
+            ) { now }
+            let folder = scene.bench.folder + "/leader"
+            means.output = OutputFolders(stateFolder: folder)
+            func fetch(keeping kept: [WireKeptOutput]) async -> RPCFailure? {
+                let routes = [
+                    Route(.keptOrder) { _, _ in .with { $0.outputs = kept } },
+                    Route(streaming: .outputFetch) { [theirs = scene.work.id] _, replies in
+                        for job in [theirs, own] {
+                            try await replies.send(.with { ($0.job, $0.file, $0.content) = (job, "log", Data([1])) })
+                        }
+                    },
+                ]
+                let table = RouteTable(routes, directory: PeerDirectory(), metrics: member.base.metrics)
+                scene.bench.network.attach(table, as: name, member: .init(rawValue: 1))
+                return await failure { try await OutputFetch(means).fetch(from: machine) }
+            }
+            let theirs = scene.work.id
+            for (id, job, user) in [(theirs, theirs, "zq7owner"), (own, own, "zq7owner"), (theirs, own, "bo")] {
+                let kept = WireKeptOutput.with { ($0.id, $0.job, $0.user) = ("\(id)-0", job, user) }
+                #expect(await fetch(keeping: [kept])?.code == .forbidden, "\(kept)")
+            }
+            #expect(await fetch(keeping: []) == nil)
+            #expect(try FileSystem.list(folder + "/logs") == [own])
         }
     }
 

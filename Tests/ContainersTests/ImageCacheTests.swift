@@ -98,6 +98,23 @@ import Testing
         }
     }
 
+    @Test func `A pin that may be forged selects no other image from the cache`() async throws {
+        try await TestNode.run { node in
+            let layout = try await makeLayout(node)
+            let theirs = try await node.images.prepare(.rootArchive(path: "\(node.folder)/layer.tar"))
+            let source = JobSpecification.ImageSource.ociFolder(path: layout, reference: "one")
+            let own = try await node.images.prepare(source)
+            #expect(try await node.images.prepare(source, pinned: theirs.pin).key == theirs.key)
+            var access = ImageAccess()
+            access.doubtsPin = true
+            #expect(try await node.images.prepare(source, pinned: own.pin, access: access).key == own.key)
+            let error = await #expect(throws: ContainerError.self) {
+                try await node.images.prepare(source, pinned: theirs.pin, access: access)
+            }
+            #expect(error?.code == .imageMissing)
+        }
+    }
+
     @Test func `What is not an image is told apart from what is missing`() async throws {
         try await TestNode.run { node in
             let layout = try await makeLayout(node)
