@@ -16,14 +16,15 @@
 
 enum { WRITE = 1, SIGPROCMASK = 14, CLONE = 56, EXECVE = 59, WAIT4 = 61, KILL = 62, SETPGID = 109 };
 enum { SIGTIMEDWAIT = 128, PRCTL = 157, EXIT_GROUP = 231, OPENAT = 257, CLOSE = 3, SETSID = 112, GETPID = 39, READ = 0, LSEEK = 8, UNLINKAT = 263 };
+enum { MOUNT = 165, UMOUNT = 166, FSTATAT = 262, GETDENTS = 217 };
 
-/* System calls that take fewer arguments ignore the rest. */
+/* System calls that take fewer arguments ignore the rest; a fifth is 0. */
 static long call(long number, long a, long b, long c, long d) {
     long result;
-    register long fourth __asm__("r10") = d;
+    register long fourth __asm__("r10") = d, fifth __asm__("r8") = 0;
     __asm__ volatile("syscall"
                      : "=a"(result)
-                     : "a"(number), "D"(a), "S"(b), "d"(c), "r"(fourth)
+                     : "a"(number), "D"(a), "S"(b), "d"(c), "r"(fourth), "r"(fifth)
                      : "rcx", "r11", "memory");
     return result;
 }
@@ -34,14 +35,15 @@ __asm__(".globl _start\n_start: xor %ebp, %ebp\n mov %rsp, %rdi\n and $-16, %rsp
 
 enum { WRITE = 64, SIGPROCMASK = 135, CLONE = 220, EXECVE = 221, WAIT4 = 260, KILL = 129, SETPGID = 154 };
 enum { SIGTIMEDWAIT = 137, PRCTL = 167, EXIT_GROUP = 94, OPENAT = 56, CLOSE = 57, SETSID = 157, GETPID = 172, READ = 63, LSEEK = 62, UNLINKAT = 35 };
+enum { MOUNT = 40, UMOUNT = 39, FSTATAT = 79, GETDENTS = 61 };
 
 static long call(long number, long a, long b, long c, long d) {
     register long x8 __asm__("x8") = number;
     register long x0 __asm__("x0") = a;
     register long x1 __asm__("x1") = b;
     register long x2 __asm__("x2") = c;
-    register long x3 __asm__("x3") = d;
-    __asm__ volatile("svc #0" : "+r"(x0) : "r"(x8), "r"(x1), "r"(x2), "r"(x3) : "memory");
+    register long x3 __asm__("x3") = d, x4 __asm__("x4") = 0;
+    __asm__ volatile("svc #0" : "+r"(x0) : "r"(x8), "r"(x1), "r"(x2), "r"(x3), "r"(x4) : "memory");
     return x0;
 }
 
@@ -190,12 +192,91 @@ static void start_second_init(unsigned long *all) {
     call(PRCTL, PR_SET_CHILD_SUBREAPER, 1, 0, 0);
 }
 
+enum { O_NEW = 01 | 0100 | 0200, MS_BIND = 4096, MNT_DETACH = 2, LINE_LIMIT = 4096 + 256 };
+
+static char *append(char *to, const char *text) {
+    while ((*to = *text++)) to++;
+    return to;
+}
+
+static char *append_number(char *to, unsigned long number, unsigned base) {
+    if (number >= base) to = append_number(to, number / base, base);
+    *to = "0123456789abcdef"[number % base];
+    return to + 1;
+}
+
+static unsigned long read_number(const char **text, unsigned base) {
+    unsigned long number = 0;
+    for (char digit; ((digit = **text) >= '0' && digit <= '9') || (digit >= 'a' && digit <= 'f'); ++*text)
+        number = number * base + (unsigned)(digit <= '9' ? digit - '0' : digit - 'a' + 10);
+    if (**text) ++*text;
+    return number;
+}
+
+/* Appends a line of smaps, `RANGE MODE OFFSET MAJOR:MINOR INODE PATH` with the device and inode that stat(2) gives for the path. */
+static char *append_mapping(char *to, const char *line, int *isChanged) {
+    const char *device = line, *path;
+    for (int blanks = 0; *device && blanks < 3;) blanks += *device++ == ' ';
+    path = device;
+    unsigned long major = read_number(&path, 16), minor = read_number(&path, 16), status[18];
+    while (*path && *path != '/') path++;
+    /* The other lines begin with a capital letter. */
+    if ((*line >= 'A' && *line <= 'Z') || !*path || call(FSTATAT, AT_FDCWD, (long)path, (long)status, 0) != 0) return append(to, line);
+    unsigned long trueMajor = status[0] >> 8 & 0xfff, trueMinor = (status[0] & 0xff) | (status[0] >> 12 & 0xfff00);
+    *isChanged |= major != trueMajor || minor != trueMinor;
+    while (line < device) *to++ = *line++;
+    to = append(append_number(append(append_number(to, trueMajor, 16), ":"), trueMinor, 16), " ");
+    return append(append(append_number(to, status[1], 10), " "), path);
+}
+
+/* Copies smaps with those lines; false when they were right, or on a failure. */
+static int copy_mappings(const char *source, const char *target) {
+    long from = call(OPENAT, AT_FDCWD, (long)source, O_RDONLY, 0), to = call(OPENAT, AT_FDCWD, (long)target, O_NEW, 0400), count;
+    char input[4096], line[LINE_LIMIT], output[sizeof input * 2 + LINE_LIMIT];
+    int isChanged = 0, isWhole = 1, length = 0;
+    while (isWhole && (count = call(READ, from, (long)input, sizeof input, 0)) > 0) {
+        char *next = output;
+        for (long index = 0; index < count; index++) {
+            if (input[index] != '\n' && length < LINE_LIMIT - 1) line[length++] = input[index];
+            if (input[index] != '\n') continue;
+            line[length] = 0, length = 0;
+            next = append(append_mapping(next, line, &isChanged), "\n");
+        }
+        isWhole = call(WRITE, to, (long)output, next - output, 0) == next - output;
+    }
+    call(CLOSE, from, 0, 0, 0), call(CLOSE, to, 0, 0, 0);
+    return isChanged && isWhole && count == 0;
+}
+
+/* Before Linux 6.8, smaps names the device below overlayfs. An unprivileged CRIU opens mapped files by their paths, and refuses those that seem to be on
+   another device. So during a dump the smaps of the stopped job are covered with corrected copies. */
+static void cover_mappings(int isCovered) {
+    long folder = call(OPENAT, AT_FDCWD, (long)"/proc", O_RDONLY, 0), count;
+    _Alignas(8) char entries[4096];
+    while ((count = call(GETDENTS, folder, (long)entries, sizeof entries, 0)) > 0) {
+        /* d_reclen and d_name of a linux_dirent64. */
+        for (char *entry = entries; entry < entries + count; entry += *(unsigned short *)(entry + 16)) {
+            const char *name = entry + 19, *digits = name;
+            if (*name > '9' || read_number(&digits, 10) < SECOND_INIT) continue;
+            char place[48], copy[48];
+            append(append(append(place, "/proc/"), name), "/smaps");
+            append(append(copy, "/dev/.godwit-smaps-"), name);
+            /* Also those that an interrupted dump has left. */
+            call(UMOUNT, (long)place, MNT_DETACH, 0, 0);
+            call(UNLINKAT, AT_FDCWD, (long)copy, 0, 0);
+            if (isCovered && copy_mappings(place, copy)) call(MOUNT, (long)copy, (long)place, 0, MS_BIND);
+        }
+    }
+    call(CLOSE, folder, 0, 0, 0);
+}
+
 /* A restore does not advance the kernel's next number, so the job's new processes would take those that the next restore needs. */
 static void run_criu(char **arguments, char **environment) {
     int status = 127 << 8;
+    cover_mappings(1);
     long child = call(CLONE, SIGCHLD, 0, 0, 0);
     if (child == 0) call(EXECVE, (long)arguments[0], (long)arguments, (long)environment, 0);
-    if (child > 0) call(WAIT4, child, (long)&status, 0, 0), skip_numbers();
+    if (child > 0) call(WAIT4, child, (long)&status, 0, 0), cover_mappings(0), skip_numbers();
     end(status);
 }
 
