@@ -54,6 +54,15 @@ struct IngressTests {
         #expect(configuration.certificates == ["a.org": nil])
     }
 
+    @Test(arguments: [(Migration.Phase.preparing, true), (.prepared, false), (.handedOver, false), (.running, true)])
+    func `Requests wait while a migration freezes an instance`(phase: Migration.Phase, isEnabled: Bool) {
+        var moving = instance("x", .migrating, isReady: true)
+        let order = MigrationOrder(job: moving.id, to: NodeID(rawValue: "b"), by: nil, reason: "", time: .epoch)
+        moving.migration = Migration(order, number: 1, source: NodeID(rawValue: "a"), incarnation: moving.incarnation)
+        moving.migration?.phase = phase
+        #expect(ProxyConfiguration([service(moving)], certificates: [:]).pools[1].servers[0].isEnabled == isEnabled)
+    }
+
     @Test func `A retiring instance is drained only when the proxy was told to disable it`() {
         let before = service(instance("x", .running, isReady: true))
         let after = service(instance("x", .running, isReady: true, isRetiring: true))

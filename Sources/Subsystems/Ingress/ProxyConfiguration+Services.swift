@@ -14,11 +14,13 @@ extension ProxyConfiguration {
                 guard instance.state.mayHaveContainer, let address = instance.address?.address,
                     let port = instance.specification.service?.port ?? service.settings.port
                 else { return nil }
+                // Requests wait while a migration freezes it; the proxy's own check would fail those it has sent there.
+                let isFrozen = [.prepared, .handedOver].contains(instance.migration?.phase)
                 return Server(
                     name: instance.id.rawValue,
                     address: address,
                     port: port,
-                    isEnabled: instance.isServing && instance.state != .stopping
+                    isEnabled: instance.isServing && instance.state != .stopping && !isFrozen
                 )
             }
             var servesHTTP = false
