@@ -65,7 +65,8 @@ struct PlantedWork {
         let id = try await submit("name: zq7job, labels: {zq7: zq7}")
         self.id = id
         _ = try await submit("name: zq7array, array: 3, after: [zq7job]")
-        // Only now: these jobs would wait for an address, which the network of this bench may never give.
+        // Only once it runs: an unplaced job would then wait for an address, which this bench never gives.
+        try await ClusterBench.until { await agent.replica.state.job(JobID(rawValue: id))?.state == .running }
         try await ask(.networkSet, "enabled: true")
         try await ask(.siteRuleAdd, "from: 'containers' to: 'job:zq7owner/zq7job'")
         let service = Self.document("service: zq7service, port: 80, route: {host: zq7.example.org}")
@@ -83,10 +84,7 @@ struct PlantedWork {
             as: Self.owner
         )
         try await ask(.functionCall, "function: 'zq7function'", as: Self.owner)
-        try await ClusterBench.until {
-            let state = await agent.replica.state
-            return state.job(JobID(rawValue: id))?.state == .running && state.lastArchived > 0
-        }
+        try await ClusterBench.until { await agent.replica.state.lastArchived > 0 }
         try await ask(.jobCheckpoint, "job {name_or_id: 'zq7job'}", as: Self.owner)
         agent.output.write("zq7output")
         ids = try await agent.ask(.jobList, .with { ($0.includeEnded, $0.pageSize) = (true, 100) }).jobs.map(\.id)
