@@ -17,6 +17,7 @@ package final class ClusterNode: CallRouting, Service {
     let facts: OwnNode
     private let seeds: [PeerAddress]
     let replica: Replica
+    private let hub: ChangeHub
     let leadership: Leadership
     let fence: LeaderFence
     let directory: PeerDirectory
@@ -62,6 +63,7 @@ package final class ClusterNode: CallRouting, Service {
         facts: OwnNode,
         seeds: [PeerAddress],
         replica: Replica,
+        hub: ChangeHub,
         leadership: Leadership,
         fence: LeaderFence,
         directory: PeerDirectory,
@@ -75,6 +77,7 @@ package final class ClusterNode: CallRouting, Service {
         self.facts = facts
         self.seeds = seeds
         self.replica = replica
+        self.hub = hub
         self.leadership = leadership
         self.fence = fence
         self.directory = directory
@@ -225,6 +228,15 @@ package final class ClusterNode: CallRouting, Service {
     }
 
     package func run() async throws {
+        // An owned node is known only from the state, and a job may have ended on it before the next look.
+        let subscription = hub.subscribe(toAll: true)
+        defer { subscription.end() }
+        Task(name: "cluster.changes") {
+            for await _ in subscription.changes {
+                _ = subscription.take()
+                await learn()
+            }
+        }
         await repeatUntilShutdown(every: fence.configuration.period, unless: replica.idleBackoff) {
             let isPausing = await self.look()
             await self.registerInBackground()
@@ -309,7 +321,7 @@ package final class ClusterNode: CallRouting, Service {
         if let lineage = await replica.lineage { directory.lineage = lineage }
         // Until a node that leaves is out of the group, its vote is needed.
         let known = await replica.state.nodes
-        // Once a second, and mostly nothing is new; the same list as before is found to be so at once.
+        // After every change, and mostly nothing is new; the same list as before is found to be so at once.
         view.withLock { view in
             guard view.learned.map({ $0.nodes != known || $0.membership != voters }) ?? true else { return }
             view.learned = (known, voters)

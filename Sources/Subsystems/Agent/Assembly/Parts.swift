@@ -163,6 +163,7 @@ struct Parts: Sendable {
             facts: settings.facts,
             seeds: settings.seeds,
             replica: base.replica,
+            hub: base.hub,
             leadership: leadership,
             fence: fence,
             directory: base.directory,
