@@ -52,6 +52,7 @@ struct LogArchive: Sendable {
     ) async throws {
         var cursor: (incarnation: Incarnation, position: LogPosition)?
         if let count = query.tailLineCount { cursor = try await emitTail(count, query, present, emit) }
+        let began = ContinuousClock.now
         while true {
             // Asked before reading, so that what a job wrote at its end is not missed.
             let isLast = query.follows ? await isOver() : true
@@ -74,7 +75,9 @@ struct LogArchive: Sendable {
                 hasMoved = hasMoved || !FileSystem.exists(folder)
             }
             if isLast && !hasMoved { return }
-            if isIdle { try await Task.sleep(for: .milliseconds(100)) }
+            // Short at first, since `godwit run` of a short command waits for this.
+            let pause = min(max(began.duration(to: .now) / 20, .milliseconds(4)), .milliseconds(100))
+            if isIdle { try await Task.sleep(for: pause) }
         }
     }
 
