@@ -40,13 +40,18 @@ cp service.json /run/systemd/
 install "$2/systemctl.py" systemctl
 mount --bind systemctl /usr/bin/systemctl
 
-ln -s ../layout ../registry.crt ../registry.key .
-python3 "$2/../workloads/registry.py" . >registry.log 2>&1 &
-until [[ -e address ]]; do kill -0 $!; sleep 0.05; done
-printf '[[registry]]\\nprefix = "docker.io"\\nlocation = "%s"\\ninsecure = true\\n' "$(<address)" \
+printf '[[registry]]\\nprefix = "docker.io"\\nlocation = "%s"\\ninsecure = true\\n' "$(<../address)" \
     >/etc/containers/registries.conf
 echo booted
-wait
+exec sleep infinity
+"""
+
+# The registry is on no machine, since nodes do not connect to their own addresses for a user's job.
+SERVE = """
+ip link add lan up type bridge
+ip address add 192.0.2.254/24 dev lan
+python3 "$1/../workloads/registry.py" . 192.0.2.254 >registry.log 2>&1 &
+until [[ -e address ]]; do kill -0 $!; sleep 0.05; done
 """
 
 
@@ -99,7 +104,7 @@ class Lab:
         self.programs = programs
         self.machines: dict[str, Machine] = {}
         subprocess.run(bash(REGISTRY), cwd=folder, check=True)
-        subprocess.run(["ip", "link", "add", "lan", "up", "type", "bridge"], check=True)
+        subprocess.run(bash(SERVE, HERE), cwd=folder, check=True)
 
     def machine(self, name: str) -> Machine:
         """Boots a machine when it is first used."""

@@ -1,4 +1,4 @@
-"""A registry with TLS and bearer tokens, as Docker Hub has them: registry.py FOLDER writes its `address` there.
+"""A registry with TLS and bearer tokens, as Docker Hub has them: registry.py FOLDER [IP] writes its `address` there.
 
 It serves the tags of the OCI layout `layout/` and appends each request to `requests`. The repository `private` needs
 a login. A file `fail` with `KIND STATUS` makes requests of a kind (token, manifests, blobs, HEAD) fail.
@@ -12,6 +12,7 @@ import ssl
 import sys
 
 folder = pathlib.Path(sys.argv[1])
+host = sys.argv[2] if sys.argv[2:] else "127.0.0.1"
 LOGIN = "Basic " + base64.b64encode(b"ada:S3CR3T").decode()
 
 
@@ -54,10 +55,10 @@ class Handler(http.server.BaseHTTPRequestHandler):
         pass
 
 
-server = http.server.ThreadingHTTPServer(("127.0.0.1", 0), Handler)
+server = http.server.ThreadingHTTPServer((host, 0), Handler)
 context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
 context.load_cert_chain(folder / "registry.crt", folder / "registry.key")
 server.socket = context.wrap_socket(server.socket, server_side=True)
-(folder / "address.new").write_text(f"127.0.0.1:{server.server_port}\n")
+(folder / "address.new").write_text(f"{host}:{server.server_port}\n")
 (folder / "address.new").rename(folder / "address")
 server.serve_forever()
