@@ -18,6 +18,7 @@ extension SimulatedContainerHost {
     func supplies(for plan: ContainerPlan) async throws -> JobSupplies { ([], plan.specification.environment) }
 
     func handOverNetwork(_ key: ContainerKey) async throws -> HeldFrames { HeldFrames() }
+    func lockNetwork(_ key: ContainerKey) async throws {}
     func cutNetwork(_ key: ContainerKey) async throws {}
     func inject(_ held: HeldFrames, into key: ContainerKey) async throws {}
     func announce(_ key: ContainerKey) async throws {}

@@ -49,7 +49,7 @@ struct JobChange {
 
     /// Enters a state, with the reason.
     mutating func enter(_ state: JobState, _ message: String) {
-        if record.state != state { record.stateSince = time }
+        if record.state != state { (record.stateSince, record.barrier) = (time, nil) }
         record.state = state
         if state != .queued, !state.mayHaveContainer { record.assignment = nil }
         switch state {

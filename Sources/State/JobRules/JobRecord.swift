@@ -90,6 +90,8 @@ package struct JobRecord: Sendable, Codable, Equatable {
     @Rare package internal(set) var request: PendingRequest?
     /// The checkpoint that is being taken, while the state is `checkpointing`.
     @Rare package internal(set) var openCheckpoint: OpenCheckpoint?
+    /// How far a member of a gang is in waiting for the others, while it is `checkpointing` or `restoring`.
+    package internal(set) var barrier: GangBarrier?
     /// The generation that the next start continues from; nil starts from the beginning.
     package internal(set) var resumption: Resumption?
     /// Checkpoints that exist or are about to be deleted, by rising generation.

@@ -67,6 +67,7 @@ extension CheckpointCommand {
     fileprivate var claim: NodeClaim? {
         switch self {
         case .beginCheckpoint(let job, _, _), .checkpointFailed(let job, _, _, _, _): .job(job)
+        case .barrierReached(let job, _, _, _), .stopForShutdown(let job, _): .job(job)
         case .restoreFailed(let failure): .job(failure.job)
         case .checkpointRecorded(let job, let entry, _): .jobOn(job, entry.node)
         case .checkpointDamaged(let job, let generation, _, _), .checkpointRetired(let job, let generation):

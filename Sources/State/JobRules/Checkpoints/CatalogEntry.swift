@@ -52,6 +52,8 @@ package struct CatalogEntry: Sendable, Codable, Equatable {
         case damaged
         /// No longer wanted: its files are to be deleted, then `checkpointRetired` removes the entry.
         case retiring
+        /// One member's part of a gang's checkpoint, which counts when all members have stored theirs; version 10.
+        case partial
     }
 
     package var generation: CheckpointGeneration

@@ -31,11 +31,16 @@ package enum CheckpointCommand: SubsystemCommand {
     /// Gives a checkpoint up that a queued job waits to go on from, because no node can take it: an older one follows,
     /// or the beginning. Version 6, whose leaders proposed it; now such a job waits.
     case passOver(job: JobID, generation: CheckpointGeneration, reason: String, time: Timestamp)
+    /// A member of a gang is ready to dump or restore this generation; see ``GangBarrier``. Version 10.
+    case barrierReached(job: JobID, incarnation: Incarnation, generation: CheckpointGeneration, time: Timestamp)
+    /// A member's machine shuts down: its gang stops with a checkpoint and returns to the queue. Version 10.
+    case stopForShutdown(job: JobID, time: Timestamp)
 
     /// The names in the stored form.
     package enum CodingKeys: String, CodingKey, CaseIterable {
         case requestCheckpoint, requestRestore, importCheckpoint, removeCheckpoint, releaseCheckpoint, restoreFailed
         case beginCheckpoint, checkpointRecorded, checkpointFailed, checkpointDamaged, checkpointRetired, passOver
+        case barrierReached, stopForShutdown
     }
 
     package var requiredVersion: Int {
@@ -45,6 +50,7 @@ package enum CheckpointCommand: SubsystemCommand {
             return max(6, submission.requiredVersion)
         }
         return switch self {
+        case .barrierReached, .stopForShutdown: 10
         case .requestRestore(_, .some(.beginning), _, _): 7
         case .restoreFailed(let failure) where failure.isOutside == true: 7
         case .importCheckpoint, .removeCheckpoint, .releaseCheckpoint, .passOver: 6
@@ -64,7 +70,7 @@ package enum CheckpointCommand: SubsystemCommand {
         case .requestCheckpoint(_, _, _, let time), .requestRestore(_, _, _, let time),
             .beginCheckpoint(_, _, let time), .checkpointRecorded(_, _, let time),
             .checkpointFailed(_, _, _, _, let time), .checkpointDamaged(_, _, _, let time),
-            .passOver(_, _, _, let time):
+            .passOver(_, _, _, let time), .barrierReached(_, _, _, let time), .stopForShutdown(_, let time):
             time
         case .importCheckpoint(let imported): imported.time
         case .removeCheckpoint(let removal): removal.time
@@ -121,6 +127,12 @@ extension JobTable {
             try change(job, at: time, in: cluster) { (change) throws(Refusal) in
                 try change.passOver(generation, because: reason)
             }
+        case .barrierReached(let job, let incarnation, let generation, let time):
+            try change(job, at: time, in: cluster) { (change) throws(Refusal) in
+                try change.reachBarrier(incarnation, of: generation)
+            }
+        case .stopForShutdown(let job, let time):
+            try change(job, at: time, in: cluster) { (change) throws(Refusal) in try change.stopForShutdown() }
         }
     }
 }

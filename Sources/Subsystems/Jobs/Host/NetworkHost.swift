@@ -4,6 +4,8 @@ package import struct Containers.HeldFrames
 ///
 /// Each may be repeated. `Containers.docc`, The network of a container, says in which order a move needs them.
 package protocol NetworkHost: ContainerHost {
+    /// Buffers incoming frames until ``unlockNetwork(_:)`` or a thaw; the container keeps running.
+    func lockNetwork(_ key: ContainerKey) async throws
     /// Ends the part of this node in the container's network, and returns what was held.
     func handOverNetwork(_ key: ContainerKey) async throws -> HeldFrames
     /// Lets nothing more of the container out, so that its peers do not hear of its end.

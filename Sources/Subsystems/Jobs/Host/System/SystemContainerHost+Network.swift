@@ -4,6 +4,8 @@ import Logging
 import Tunnels
 
 extension SystemContainerHost: NetworkHost {
+    package func lockNetwork(_ key: ContainerKey) async throws { try await runtime.lockNetwork(of: id(key)) }
+
     package func handOverNetwork(_ key: ContainerKey) async throws -> HeldFrames {
         try await runtime.handOverNetwork(of: id(key))
     }

@@ -1,0 +1,32 @@
+import JobModel
+import StateCore
+
+/// Where the members of a gang wait for each other before they are dumped or restored.
+///
+/// Before a dump, each member locks its network against incoming frames. No image can then contain a message that was
+/// sent after its sender's dump. Before a restore, each member fetches its files, so that all resume at about the same
+/// time.
+package enum GangBarrier: String, Sendable, Codable {
+    /// This member is ready.
+    case reached
+    /// All members are ready.
+    case open
+}
+
+extension JobChange {
+    mutating func reachBarrier(_ incarnation: Incarnation, of generation: CheckpointGeneration) throws(Refusal) {
+        try require(incarnation)
+        let current = record.state == .restoring ? record.resumption?.generation : record.openCheckpoint?.generation
+        guard current == generation else {
+            throw Refusal(.stale, "Checkpoint \(generation) of job \(record.id) is not being taken or restored.")
+        }
+        record.barrier = record.barrier ?? .reached
+    }
+
+    mutating func stopForShutdown() throws(Refusal) {
+        guard record.state == .running, record.request == nil else {
+            throw refuse("it cannot be stopped with a checkpoint now", "Try again.")
+        }
+        record.request = .checkpoint(stops: true, requested: time, moves: true)
+    }
+}
