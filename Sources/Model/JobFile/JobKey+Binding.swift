@@ -92,7 +92,8 @@ extension JobKey {
     static let readOrder = sections(
         """
         function service name image command arguments env workingDirectory user mounts files secrets envFile expandCommand output \
-        pull registryLogin checkFiles hostname attended capabilities stop logFile ulimits resources network objective kind \
+        pull registryLogin checkFiles hostname attended capabilities stop logFile ulimits resources network nodes launch \
+        objective kind \
         policy maxOverprogress weight account queue reservation priority timeLimit retries array schedule after \
         ifNever checkAddress notify checkpoint checkpoint.otherSite labels constraints.site constraints.node \
         constraints spread onPartition port instances health liveness route update sleep checkService
@@ -103,7 +104,7 @@ extension JobKey {
         """
         name function service kind image command arguments env workingDirectory user mounts hostname attended \
         capabilities stop logFile ulimits files envFile expandCommand secrets output pull registryLogin resources network objective \
-        port instances health liveness route update sleep array \
+        nodes launch exclusive hostNetwork devices port instances health liveness route update sleep array \
         schedule after ifNever account queue reservation priority timeLimit notify policy maxOverprogress weight \
         retries checkpoint labels constraints spread onPartition
         """

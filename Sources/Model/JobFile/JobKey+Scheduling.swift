@@ -63,7 +63,10 @@ extension JobKey {
 
     static let objective: [JobKey] = [
         JobKey.mapping("objective")
-            .custom(read: { $0.objective(in: $1) }, write: { $0.objective?.document ?? $0.service?.target?.document }),
+            .custom(
+                read: { $0.objective(in: $1) },
+                write: { $0.gangObjectiveDocument ?? $0.objective?.document ?? $0.service?.target?.document }
+            ),
         JobKey("objective.cpuTime", "duration; at most `cpus` (or the CPU limit) times the time to the deadline")
             .help("CPU time (user and system) that the job must get by its deadline"),
         JobKey("objective.iterations", "1 to 1000000").help("how many times the command runs"),
@@ -71,6 +74,8 @@ extension JobKey {
             .help("the estimated time of one iteration on one vCPU; measurements correct it"),
         JobKey("objective.startOverhead", "duration, at most `1d`", default: "`0s`")
             .help("the maximum overhead of starting each iteration"),
+        JobKey("objective.runTime", "duration, `1s` to `365d`").since(10)
+            .help("for a job with `nodes`: how long it runs, since ranks also use CPU time while they wait"),
         JobKey("objective.deadline", "duration from the submission, or a point in time: `2027-12-19 18:00`")
             .help(
                 "when the CPU time or the iterations must be complete, at most 10 years ahead; a time without a "

@@ -12,6 +12,7 @@ package struct JobKey: Sendable {
         case objective = "Deadline"
         case terms = "Queueing and time limit"
         case place = "Placement"
+        case gang = "Jobs on several nodes"
         case failure = "Retries and checkpoints"
         case flow = "Arrays, schedules and dependencies"
         case notify = "Notifications"
@@ -28,6 +29,7 @@ package struct JobKey: Sendable {
             case .objective: JobKey.objective
             case .terms: JobKey.terms
             case .place: JobKey.place
+            case .gang: JobKey.gang
             case .failure: JobKey.failure
             case .flow: JobKey.flow
             case .notify: JobKey.notify
@@ -46,6 +48,9 @@ package struct JobKey: Sendable {
             case .program, .files, .resources, .failure: ""
             case .flow:
                 "A file with `workflow: NAME` and a list of `jobs` submits them atomically, each named `NAME.JOB`."
+            case .gang:
+                "The members `NAME[0]`, `NAME[1]` and so on are placed together, on different nodes where there are "
+                    + "enough. Each has its own address and fixed vCPUs."
             case .notify:
                 "Administrators configure the allowed destinations. An array notifies once, and a schedule "
                     + "after each run."

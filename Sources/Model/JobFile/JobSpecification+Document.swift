@@ -23,7 +23,7 @@ extension JobSpecification {
         guard case .mapping(let pairs) = editableDocument.content else { return editableDocument }
         return .mapping(
             pairs.map { key, value -> (String, DocumentNode?) in
-                guard key.text == "objective", case .cpuTime(let amount, let frame) = objective else {
+                guard key.text == "objective", gang == nil, case .cpuTime(let amount, let frame) = objective else {
                     return (JobKey.compatibleName(of: key.text), value)
                 }
                 return (key.text, .mapping([("cpuTime", .duration(amount)), ("frame", .duration(frame))]))

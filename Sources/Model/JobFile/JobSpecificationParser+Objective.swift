@@ -4,12 +4,14 @@ import JobModel
 extension JobSpecificationParser {
     mutating func objective(in root: DocumentMapping) {
         guard let node = root["objective"], let mapping = reader.mapping(node, path: "objective") else { return }
+        if job.gang == nil { refuse(mapping, keys: ["runTime"], "belongs to a job with `nodes`") }
         guard job.service == nil else {
             let target = scalingTarget(mapping)
             job.service?.target = target
             return
         }
         refuse(mapping, keys: Self.targetKeys, "belongs to a service; a job has cpuTime and deadline")
+        guard job.gang == nil else { return gangObjective(mapping) }
         job.objective = objective(node, mapping)
     }
 
@@ -126,7 +128,7 @@ extension JobSpecificationParser {
         return .iterations(count: count, expected: expected, startOverhead: overhead, deadline: deadline)
     }
 
-    private mutating func required<Value>(
+    mutating func required<Value>(
         _ mapping: DocumentMapping,
         _ key: String,
         _ meaning: String,
@@ -153,7 +155,7 @@ extension JobSpecificationParser {
     }
 
     /// A length of time from the submission, or a moment that is still to come.
-    private mutating func deadline(_ node: DocumentNode) -> Duration? {
+    mutating func deadline(_ node: DocumentNode) -> Duration? {
         let path = "objective.deadline"
         guard case .scalar(let text, _) = node.content, let written = WrittenMoment(text: text) else {
             if case .scalar(let text, _) = node.content, text.contains(where: { "-/.:".contains($0) }),

@@ -37,6 +37,12 @@ package struct ContainerSetup: Sendable, Codable, Equatable {
     package var droppedCapabilities: [String]?
     /// Whether it is kept apart from its node and from other accounts; set by admission, not by a key; version 10.
     package var isIsolated: Bool?
+    /// Whether no other job runs on its nodes; nil rather than false, as is the next; version 10.
+    package var isExclusive: Bool?
+    /// Whether it asks for its node's own network.
+    package var usesHostNetwork: Bool?
+    /// Sorted CDI names.
+    package var devices: [String]?
 
     /// That of a job that says nothing.
     package init() {}

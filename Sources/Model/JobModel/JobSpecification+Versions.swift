@@ -38,6 +38,7 @@ extension JobSpecification {
     private var versionOfFields: Int {
         if service != nil || function != nil || after?.contains(where: { $0.on == .ready }) == true { return 10 }
         let setup = container
+        if gang != nil || isExclusive || setup.usesHostNetwork != nil || setup.devices != nil { return 10 }
         let flags = [setup.stopsAllProcesses, setup.stopsAtTimeLimit, setup.requiresCPUs, files.expandsCommand]
         if flags.contains(where: { $0 != nil }) || setup.logFile != nil || isIsolated || isPortable { return 10 }
         if hasFlow || hasTerms || hasFiles || givenContainer != nil || notify != nil { return 9 }

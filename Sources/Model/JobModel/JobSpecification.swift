@@ -58,6 +58,8 @@ package struct JobSpecification: Sendable, Codable, Equatable {
     @Rare package var service: ServiceSettings?
     /// Set for a function and its calls; version 10.
     @Rare package var function: FunctionSettings?
+    /// Set for a job on several nodes and for its members; version 10.
+    @Rare package var gang: GangSettings?
     /// The address of the container's own; nil means that it uses the node's network, as any process of the node does.
     @Rare package var network: Network?
 
@@ -69,7 +71,7 @@ package struct JobSpecification: Sendable, Codable, Equatable {
         case givenConstraints = "constraints"
         case givenSpread = "spread"
         case givenTerms = "terms"
-        case array, schedule, after, ifNever, notify, service, function
+        case array, schedule, after, ifNever, notify, service, function, gang
         case givenArguments = "arguments"
         case givenContainer = "container"
         case givenFiles = "files"

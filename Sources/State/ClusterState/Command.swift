@@ -27,6 +27,7 @@ package indirect enum Command: Sendable, Equatable {
     case invitation(InvitationCommand)
     case service(ServiceCommand)
     case function(FunctionCommand)
+    case gang(GangCommand)
 
     /// What the capability's own rules are given.
     package var content: any SubsystemCommand {
@@ -52,6 +53,7 @@ package indirect enum Command: Sendable, Equatable {
         case .invitation(let command): command
         case .service(let command): command
         case .function(let command): command
+        case .gang(let command): command
         }
     }
 
@@ -66,6 +68,7 @@ package indirect enum Command: Sendable, Equatable {
             reading(Self.migration),
             reading(Self.node), reading(Self.trust), reading(Self.access), reading(Self.sealing),
             reading(Self.secret), reading(Self.invitation), reading(Self.service), reading(Self.function),
+            reading(Self.gang),
         ].joined()
     )
 

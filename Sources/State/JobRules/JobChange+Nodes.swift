@@ -9,6 +9,14 @@ extension JobChange {
             throw refuse("only a queued job is assigned to a node", "There is nothing to do.")
         }
         try requireUngated()
+        guard record.specification.gang == nil else {
+            throw refuse("the members of a job are assigned together", "Wait for the leader's choice.")
+        }
+        try place(on: node, because: reason)
+    }
+
+    /// Assigns the job, if the node can take it.
+    mutating func place(on node: NodeID, because reason: String) throws(Refusal) {
         guard let target = nodes[node] else {
             throw Refusal(.notFound, "There is no node \(node). `godwit node list` shows all nodes.")
         }

@@ -143,6 +143,9 @@ extension JobChange {
         try requireUnended(else: "nothing is left to resize.")
         if record.isParent { try record.requireNoService("resized") }
         try record.requireUnmirrored("resized")
+        guard record.specification.gang == nil else {
+            throw refuse("a job with `nodes` has fixed resources", "Submit it again with others.")
+        }
         var parts: [String] = []
         var numbers: [Decision.Number] = []
         func note(_ name: String, _ value: Double?) { numbers.append(.init(name: name, value: value ?? 0)) }
@@ -192,6 +195,7 @@ extension JobChange {
     mutating func requestCancel(grace: Duration?, by user: UserID) throws(Refusal) {
         let grace = max(.zero, grace ?? record.specification.stopGrace)
         try requireUnended(else: "nothing is left to cancel.")
+        try record.requireNoMember("cancelled")
         if record.isTemplate {
             try record.requireNoService("cancelled")
             throw record.templateRefusal

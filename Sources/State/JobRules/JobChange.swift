@@ -139,6 +139,7 @@ extension JobChange {
             throw refuse("its next try is due in \((notBefore - time).text)", "Begin it then.")
         }
         try requireUngated()
+        guard !record.isGang else { throw refuse("only its members begin", "There is nothing to do.") }
         try requireAssigned(to: node)
         try requireReleased()
         record.node = node
@@ -223,6 +224,7 @@ extension JobChange {
 
     /// Decides what follows now that the container is gone; `cause` is told instead of what the exit says.
     mutating func ended(_ exit: ContainerExit, vcpus: VCPUCount? = nil, cause: String? = nil) {
+        guard !record.isMember else { return memberEnded(exit, cause: cause) }
         let ran = record.incarnationStarted.map { time - $0 }
         let base = record.iterationBase
         record.ledger.settle()
@@ -271,7 +273,7 @@ extension JobChange {
             } else if ExitDiagnosis.isLoss(exit) {
                 recover(exit, ran: ran, cause: cause)
             } else {
-                retry(exit, ran: ran)
+                retry(exit, ran: ran, because: cause)
             }
         }
     }
@@ -427,7 +429,7 @@ extension JobChange {
     /// Notices that the CPU time of the objective is granted; a job may run on after it.
     mutating func checkObjective() {
         guard case .cpuTime(let amount, _) = record.specification.objective, record.metDeadline == nil,
-            record.ledger.total >= amount
+            record.ledger.total >= amount, !record.isGang
         else { return }
         settleDeadline(cpuTime: amount)
     }

@@ -48,6 +48,8 @@ package enum JobGroup: Sendable, Comparable {
     case failedCalls(of: JobID)
     /// Those of them that the leader is to run again.
     case dueCalls(of: JobID)
+    /// Gangs that are placed and do not run yet.
+    case startingGangs
     /// Live parents of which a child has started.
     case begunParents
     /// Those with an environment that is sealed under this key; 0: that is not sealed.
@@ -64,7 +66,11 @@ package enum JobGroup: Sendable, Comparable {
 
 extension JobRecord {
     /// Whether no node has had anything to do with the job yet.
-    package var onlyWaits: Bool { state == .queued && assignment == nil && node == nil && catalog.isEmpty }
+    package var onlyWaits: Bool {
+        state == .queued && assignment == nil && node == nil && catalog.isEmpty && !hasBeenPlaced
+    }
+
+    private var hasBeenPlaced: Bool { specification.gang != nil && (isMember || incarnation.rawValue > 0) }
 
     /// Whether it has ended and nothing needs its record.
     ///
@@ -97,7 +103,8 @@ extension JobRecord {
         if onlyWaits, !isGated, specification.objective != nil { groups.append(.waitingDeadline) }
         if tasks != nil, hasPromise { groups.append(.promisedArray) }
         if needsFiles { groups.append(.needingFiles) }
-        if !onlyWaits, state == .queued, assignment == nil { groups.append(.interrupted) }
+        if !onlyWaits, state == .queued, assignment == nil, !isMember { groups.append(.interrupted) }
+        if isGang, state == .starting || state == .restoring { groups.append(.startingGangs) }
         if address != nil || specification.network?.address != nil { groups.append(.addressed) }
         for case let node? in [node, assignedNode, migration?.source, migration?.destination]
         where !groups.contains(.on(node)) {

@@ -269,6 +269,7 @@ extension JobRecord {
     /// What the agent of `node` must do about this job now.
     package var task: JobTask {
         switch state {
+        case _ where isGang: .none
         case .queued where isGated: .none
         case .queued: .wait(until: notBefore)
         case .starting: .start(incarnation)

@@ -83,7 +83,7 @@ extension JobTable {
     /// How many jobs a group has.
     package func count(of group: JobGroup) -> Int { records.count(of: group) }
 
-    /// How many jobs are in a state.
+    /// How many jobs are in a state, without the members of gangs.
     package func jobCount(in state: JobState) -> Int { records.stateCounts[state] ?? 0 }
 
     /// How many jobs have not ended.

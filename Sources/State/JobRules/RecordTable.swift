@@ -56,8 +56,9 @@ struct RecordTable: Sendable, Equatable {
             submissions.move(id, from: old?.record.submissionKey, to: newValue?.submissionKey)
             textByteCount += (newValue?.textByteCount ?? 0) - (old?.record.textByteCount ?? 0)
             listByteCount += (box?.listByteCount ?? 0) - (old?.listByteCount ?? 0)
-            if let old { stateCounts[old.record.state, default: 0] -= 1 }
-            if let newValue { stateCounts[newValue.state, default: 0] += 1 }
+            // Users see a gang as one job.
+            if let old, !old.record.isMember { stateCounts[old.record.state, default: 0] -= 1 }
+            if let newValue, !newValue.isMember { stateCounts[newValue.state, default: 0] += 1 }
         }
     }
 

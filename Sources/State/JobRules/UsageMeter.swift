@@ -19,7 +19,7 @@ extension JobRecord {
     ///
     /// It is stored only after a cut, so usage is also known below state version 10.
     fileprivate var openMeter: UsageMeter? {
-        guard state.mayHaveContainer, state != .migrating, let started = incarnationStarted else { return nil }
+        guard state.mayHaveContainer, state != .migrating, !isGang, let started = incarnationStarted else { return nil }
         return meter ?? UsageMeter(since: max(started, assignment?.time ?? started), cpuTime: ledger.settled + lost)
     }
 
@@ -72,7 +72,7 @@ extension JobChange {
             usage = old.usage(from: meter, to: now, nodes: nodes, machines: machines)
         }
         record.meter = goesOn && usesVersion10Rules ? now : nil
-        guard record.state.isFinal, old?.state.isFinal != true else { return usage }
+        guard record.state.isFinal, old?.state.isFinal != true, !record.isMember else { return usage }
         var last =
             usage ?? UsageRecord(user: record.submitter, account: record.shareAccount.rawValue, start: time, end: time)
         last.amounts.jobs = 1

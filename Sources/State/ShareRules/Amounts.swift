@@ -24,6 +24,13 @@ package struct Amounts: Sendable, Codable, Hashable, AdditiveArithmetic {
         self.init(vcpus: resources.cpus.rawValue, memory: memory, gpus: Double(resources.gpus), jobs: 1)
     }
 
+    /// What so many members with these amounts hold together; they count as one job.
+    package func ofMembers(_ count: Int) -> Amounts {
+        var total = self * Double(count)
+        total.jobs = jobs
+        return total
+    }
+
     package static func + (left: Self, right: Self) -> Self {
         Amounts(
             vcpus: left.vcpus + right.vcpus,

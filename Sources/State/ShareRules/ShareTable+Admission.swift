@@ -18,7 +18,7 @@ extension ShareTable {
         let isNewAccount = before == nil || before?.account != terms.account
         if isNewAccount { terms.account = try choose(terms.account, for: user, isAdministrator: isAdministrator) }
         let rules = rules(of: terms.account ?? AccountID(rawValue: user.rawValue))
-        if isNewAccount { try requireRoom(for: specification.resources, in: rules) }
+        if isNewAccount { try requireRoom(for: specification, in: rules) }
         if !isAdministrator, terms.priority > max(rules.highestPriority, isNewAccount ? 0 : before?.priority ?? 0) {
             throw Refusal(
                 .invalid,
@@ -51,10 +51,12 @@ extension ShareTable {
             try requireReservation(name, for: specification, openTo: isAdministrator ? nil : rules.name, at: time)
         }
         if before == nil, let run = terms.longestRun, case .cpuTime(let work, _) = specification.objective {
-            let least = work / specification.resources.cpus.rawValue
+            let least = specification.gang?.runTime ?? work / specification.resources.cpus.rawValue
             try require(
                 least <= run,
-                "Its CPU time takes at least \(least.text), and its time limit is \(run.text). Give it more time or vCPUs."
+                specification.gang == nil
+                    ? "Its CPU time takes at least \(least.text), and its time limit is \(run.text). Give it more time or vCPUs."
+                    : "It runs for \(least.text), and its time limit is \(run.text). Give it more time."
             )
         }
         var admitted = specification
@@ -78,12 +80,12 @@ extension ShareTable {
         return wanted
     }
 
-    private func requireRoom(for resources: JobSpecification.Resources, in rules: ShareAccount) throws(Refusal) {
+    private func requireRoom(for job: JobSpecification, in rules: ShareAccount) throws(Refusal) {
         try require(
-            rules.quota.memory == nil || resources.memory != nil,
+            rules.quota.memory == nil || job.resources.memory != nil,
             "Account '\(rules.name)' has a quota of memory. Say what the job needs with `resources.memory`."
         )
-        guard let limit = rules.quota.exceeded(by: Amounts(resources)) else { return }
+        guard let limit = rules.quota.exceeded(by: Amounts(job.resources).ofMembers(job.memberCount)) else { return }
         throw Refusal(
             .invalid,
             "The job could never start: account '\(rules.name)' may have \(limit) at once. Ask for less, or have an "

@@ -46,7 +46,7 @@ extension NodeController {
 
     /// Begins the jobs that were assigned to this node before their room was free.
     func beginAssigned(_ state: ClusterState) {
-        guard state.jobCount(in: .queued) > 0 else { return }
+        guard state.jobCount(in: .queued) > 0 || state.count(of: .startingGangs) > 0 else { return }
         for record in state.jobs(in: .on(node)) where record.state == .queued {
             let runner = runners[record.id]
             if runner?.operation == nil, runner?.container == nil { beginIfRoom(record, state) }

@@ -35,6 +35,7 @@ extension Command {
         case .steer(.frozen(let job, _, _, _)), .flow(.keepOutput(let job, _, _, _)): .job(job)
         case .flow(.warnOfOutput(let job, _, _, _)), .flow(.mirror(let job, _, _, _)): .job(job)
         case .service(.reportHealth(let job, _, _, _)): .job(job)
+        case .gang(.memberReady(let job, _, _, _)): .job(job)
         case .migration(let command): command.claim
         case .machine(.reclaim(let node, _)): .itself(node)
         case .network(.reportNetwork(let report)): .itself(report.node)

@@ -56,7 +56,7 @@ extension Command {
         case .user(let command): command.isOfUsers ? .onCluster : nil
         case .secret(.resealSecret), .invitation(.redeemInvitation): nil
         case .trust, .access, .secret, .invitation: .onCluster
-        case .job, .checkpoint, .copy, .migration, .node, .sealing, .attributed: nil
+        case .job, .checkpoint, .copy, .migration, .node, .sealing, .attributed, .gang: nil
         }
     }
 }

@@ -35,6 +35,8 @@ package struct Flow: Sendable, Codable, Equatable {
     package var function: FunctionStatus?
     /// Of a call of a function.
     package var call: CallStatus?
+    /// Of a member of a gang.
+    package var member: MemberStatus?
 
     /// Ties to nothing.
     package init() {}
@@ -148,9 +150,9 @@ extension JobRecord {
     package var isTemplate: Bool { flow?.isTemplate == true }
     var isSkipped: Bool { flow?.isSkipped == true }
     /// Whether it is a task of an array.
-    package var isTask: Bool { flow?.variables?.contains { $0.name == Self.indexVariable } ?? false }
+    package var isTask: Bool { flow?.variables?.contains { $0.name == Self.indexVariable } == true && !isMember }
     /// Whether no node may begin it whatever the room.
-    package var isGated: Bool { flow != nil && (isParent || isThrottled || awaitsOthers) }
+    package var isGated: Bool { flow != nil && (isParent || isThrottled || awaitsOthers || isMember && !isPlaced) }
 
     static let indexVariable = "GODWIT_TASK_INDEX"
     var isThrottled: Bool { flow?.isThrottled == true }

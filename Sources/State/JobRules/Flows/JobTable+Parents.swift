@@ -9,6 +9,8 @@ extension JobTable {
     package mutating func settle(_ acceptance: inout Acceptance, at time: Timestamp, in cluster: JobContext) {
         let count = acceptance.changed.count
         var (position, isTied, pending) = (0, false, PendingDependents())
+        // How many changes each gang has seen, so that it is not tended once for each member.
+        var tended: [JobID: Int] = [:]
         // The list grows meanwhile: a chain of any length needs no stack.
         while position < acceptance.changed.count || updateNext(of: &pending, at: time, in: cluster, into: &acceptance)
         {
@@ -18,7 +20,11 @@ extension JobTable {
             isTied = isTied || job.flow != nil
             if job.state.isFinal { noteEnd(of: job, for: &pending, at: time, in: cluster, into: &acceptance) }
             if job.state.isFinal { noteEnd(ofCall: job, at: time, in: cluster, into: &acceptance) }
-            if job.parent != nil { report(job, &pending, at: time, in: cluster, into: &acceptance) }
+            if let gang = job.isMember ? job.parent : job.isGang ? job.id : nil, position >= tended[gang] ?? 0 {
+                tended[gang] = acceptance.changed.count
+                tendGang(gang, at: time, in: cluster, into: &acceptance)
+            }
+            if job.parent != nil, !job.isMember { report(job, &pending, at: time, in: cluster, into: &acceptance) }
             if job.isParent { tend(job.id, at: time, in: cluster, into: &acceptance) }
         }
         if isTied || acceptance.changed.count > count { acceptance.changed = Set(acceptance.changed).sorted() }
@@ -128,6 +134,7 @@ extension JobTable {
         in cluster: JobContext
     ) throws(Refusal) -> Acceptance {
         let children = jobs(in: .children(of: id)).filter { $0.index.flatMap(indices.position(of:)) != nil }
+        try children.first?.requireNoMember("cancelled")
         var acceptance = try change(id, at: time, in: cluster) { (change) throws(Refusal) in
             try change.requireUnended(else: "nothing is left to cancel.")
             let tasks = change.record.tasks

@@ -7,6 +7,7 @@ extension JobChange {
     mutating func steer(_ steering: JobControl, shares: ShareTable) throws(Refusal) {
         try requireUnended(else: "nothing is left to \(steering.verb).")
         let name = record.specification.name
+        try record.requireNoMember(steering.verb.past.lowercased())
         if steering.verb != .update { try record.requireNoService(steering.verb.past.lowercased()) }
         if steering.longestRun != nil { try record.requireNoService("given a time limit") }
         switch steering.verb {

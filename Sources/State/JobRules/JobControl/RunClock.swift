@@ -31,9 +31,10 @@ extension JobRecord {
 
     /// vCPUs that go before all deadlines of its node: those held by hand, or all that a task with a promise can use.
     ///
-    /// A task that was paced to the deadline would leave no time to those after it.
+    /// A task that was paced to the deadline would leave no time to those after it. The vCPUs of a member are
+    /// fixed too, since ranks wait for the slowest.
     package var heldAllocation: VCPUCount? {
-        guard pinnedAllocation == nil, isOfPromisedArray else { return pinnedAllocation }
+        guard pinnedAllocation == nil, isOfPromisedArray || specification.gang != nil else { return pinnedAllocation }
         return min(specification.resources.cpus, cpuLimit ?? specification.resources.cpus)
     }
 
@@ -59,10 +60,13 @@ extension JobChange {
         guard countsUsage, time != .epoch else { return }
         if !record.state.mayHaveContainer || record.frozen != record.incarnation { record.frozen = nil }
         if record.state.isFinal { (record.hold, record.pause) = (nil, nil) }
+        // Its members hold the resources, and give it their run time.
+        guard !record.isGang else { return }
         setClock()
         // What a user's own nodes run takes nothing from the others.
         let isCharged = record.state.mayHaveContainer && record.node.flatMap { nodes[$0]?.owner } == nil
-        let charge = isCharged ? record.demand : nil
+        var charge = isCharged ? record.demand : nil
+        if record.member?.number ?? 0 > 0 { charge?.jobs = 0 }
         guard charge != record.charged else { return }
         usage.add((charge ?? .zero) - (record.charged ?? .zero), to: record.shareAccount, at: time)
         record.charged = charge

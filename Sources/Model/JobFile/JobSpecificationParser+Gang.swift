@@ -1,0 +1,94 @@
+import JobModel
+
+// Jobs on several nodes.
+extension JobSpecificationParser {
+    mutating func gang(_ node: DocumentNode) -> GangSettings? {
+        guard case .mapping = node.content, let mapping = reader.mapping(node, path: "nodes") else {
+            return GangSettings(count: reader.integer(node, path: "nodes", in: GangSettings.counts) ?? 1)
+        }
+        let count = required(mapping, "count", "how many members the job has", "2") {
+            $0.reader.integer($1, path: "nodes.count", in: GangSettings.counts)
+        }
+        var gang = GangSettings(count: count ?? 1)
+        gang.ranks = mapping["ranks"].flatMap { reader.integer($0, path: "nodes.ranks", in: 1...4096) }
+        gang.spansSites = mapping["severalSites"].flatMap { reader.flag($0, path: "nodes.severalSites") } ?? false
+        if let node = mapping["startTimeout"],
+            let timeout = reader.duration(node, path: "nodes.startTimeout", in: .seconds(1) ... .seconds(86400))
+        {
+            gang.startTimeout = timeout
+        }
+        return gang
+    }
+
+    mutating func launch(in root: DocumentMapping) {
+        guard let node = root["launch"], let launch: GangSettings.Launch = reader.choice(node, path: "launch") else {
+            return
+        }
+        if job.gang == nil { reader.report(node.place, "launch", "say how many members the job has; add nodes: 2") }
+        job.gang?.launch = launch
+    }
+
+    mutating func devices(_ node: DocumentNode) -> [String]? {
+        let example = "example.com/infiniband=all"
+        let entries = reader.list(node, path: "devices", expected: "a list such as [\(example)]") ?? []
+        if entries.count > 64 { reader.report(node.place, "devices", "name at most 64 devices") }
+        var names = Set<String>()
+        for entry in entries.prefix(64) {
+            guard let name = reader.text(entry, path: "devices") else { continue }
+            let separators = String(
+                name.filter { !($0.isASCII && ($0.isLetter || $0.isNumber || "-_.:".contains($0))) }
+            )
+            if separators != "/=" || name.split(whereSeparator: { "/=".contains($0) }).count != 3 || name.count > 255 {
+                reader.report(entry.place, "devices", "'\(name)' is not a CDI name; write one like \(example)")
+            }
+            names.insert(name)
+        }
+        return names.isEmpty ? nil : names.sorted()
+    }
+
+    /// The running time is also stored as the CPU time of one member, which is how admission measures work.
+    mutating func gangObjective(_ mapping: DocumentMapping) {
+        refuse(
+            mapping,
+            keys: ["cpuTime", "iterations", "iterationTime", "startOverhead"],
+            "does not apply to a job with `nodes`, which has runTime and deadline"
+        )
+        let runTime = required(mapping, "runTime", "how long the job runs", "1h") {
+            $0.reader.duration($1, path: "objective.runTime", in: .seconds(1) ... .seconds(365 * 86400))
+        }
+        let frame = required(mapping, "deadline", "when the job must have ended", "1d") { $0.deadline($1) }
+        guard let runTime, let frame else { return }
+        guard runTime <= frame else {
+            let problem = "impossible: it runs for \(runTime.text), and its deadline is in \(frame.text)"
+            return reader.report(mapping.place, "objective.deadline", "\(problem); choose a later deadline")
+        }
+        let vcpus = min(job.resources.cpus, job.resources.cpuLimit ?? job.resources.cpus)
+        job.gang?.runTime = runTime
+        job.objective = .cpuTime(amount: runTime * vcpus.rawValue, frame: frame)
+    }
+
+    /// Refuses what members cannot have, and gives them their addresses.
+    mutating func checkGang(_ root: DocumentMapping) {
+        guard !job.isMirrored else {
+            return refuse(root, keys: ["nodes", "exclusive", "hostNetwork", "devices"], "is a matter of #SBATCH lines")
+        }
+        guard job.service == nil, job.function == nil else {
+            return refuse(root, keys: ["nodes", "exclusive", "hostNetwork"], "is for jobs, not services or functions")
+        }
+        let usesHostNetwork = job.container.usesHostNetwork == true
+        if usesHostNetwork { refuse(root, keys: ["network"], "contradicts `hostNetwork: true`") }
+        guard let gang = job.gang else { return }
+        refuse(root, keys: ["hostname"], "cannot be set with `nodes`, as each member has its own")
+        if job.container.isAttended == true {
+            refuse(root, keys: ["attended"], "cannot be combined with `nodes` (`godwit job exec` enters a member)")
+        }
+        if job.onPartition == .continue {
+            refuse(root, keys: ["onPartition"], "would let members of two attempts run at once")
+        }
+        if job.network?.address != nil {
+            refuse(root, keys: ["network"], "cannot name an address with `nodes`, as each member gets its own")
+        }
+        if gang.count > 1, !usesHostNetwork { job.network = JobSpecification.Network() }
+        job.checkpoint.tcpEstablished = true
+    }
+}

@@ -1,0 +1,17 @@
+package import JobModel
+
+// What can be read of jobs on several nodes.
+extension ClusterState {
+    /// The members of a gang by number; empty before its first placement, and for other jobs.
+    package func members(of gang: JobID) -> [JobRecord] { jobTable.members(of: gang) }
+
+    /// The gang of a member; nil for other jobs.
+    package func gang(of member: JobRecord) -> JobRecord? { member.isMember ? member.parent.flatMap(job) : nil }
+
+    /// What a leader proposes for the gangs whose start timeout has passed.
+    package func expiredStarts(at now: Timestamp) -> [Command] {
+        jobs(in: .startingGangs).filter { $0.stateSince + ($0.specification.gang?.startTimeout ?? .zero) <= now }.map {
+            .gang(.expireStart(job: $0.id, attempt: $0.incarnation, time: now))
+        }
+    }
+}

@@ -1,0 +1,86 @@
+import JobModel
+
+// How an attempt ends: all members stop, and then one cause decides what follows.
+extension GangChange {
+    /// Whether the commands that end the job have succeeded.
+    var hasSucceeded: Bool {
+        members.prefix(settings.launch == .mpi ? 1 : members.count).allSatisfy {
+            $0.record.member?.end?.isSuccess == true
+        }
+    }
+
+    /// The member whose failure ended the attempt.
+    ///
+    /// A loss outranks an earlier exit, because programs notice a dead peer before the cluster does.
+    var failure: (member: JobRecord, end: MemberEnd)? {
+        let failed = members.compactMap { change in
+            change.record.member?.end.flatMap { $0.isFailure ? (member: change.record, end: $0) : nil }
+        }
+        let lost = failed.filter { ExitDiagnosis.isLoss($0.end.exit) }
+        return (lost.isEmpty ? failed : lost).min { $0.end.time < $1.end.time }
+    }
+
+    /// A member that lost its node without a failure, as in a drain.
+    private var displaced: JobRecord? {
+        members.first { !$0.record.isPlaced && $0.record.member?.end?.isSuccess != true }?.record
+    }
+
+    /// Stops all members if the attempt cannot go on.
+    mutating func stopIfOver() {
+        let grace = gang.record.specification.stopGrace
+        if gang.record.state == .stopping {
+            if let request = gang.record.request { stop(grace: request.grace ?? .zero, gang.record.message) }
+        } else if hasSucceeded {
+            stop(grace: grace, "Its command has ended.")
+        } else if let (member, end) = failure {
+            stop(grace: ExitDiagnosis.isLoss(end.exit) ? .zero : grace, member.diagnosis(of: end))
+        } else if let leaving = members.first(where: { $0.record.state == .stopping })?.record ?? displaced {
+            stop(grace: leaving.request?.grace ?? .zero, "\(leaving.memberTitle): \(leaving.message)")
+        }
+    }
+
+    /// Ends the attempt; ``concludeAttempt()`` follows when no member has a container.
+    mutating func stop(grace: Duration, _ message: String) {
+        gang.enter(.stopping, message)
+        for number in members.indices { members[number].stopMember(grace: grace) }
+    }
+
+    /// Completes, fails or requeues the gang by the rules of any job.
+    mutating func concludeAttempt() {
+        let first = members[0].record
+        gang.record.outputWarning = members.compactMap(\.record.outputWarning).first
+        if members.contains(where: { $0.record.member?.isReleased == true && $0.record.firstStarted != nil }) {
+            // A short program may end before the last member's start is reported.
+            gang.record.firstStarted = gang.record.firstStarted ?? members.compactMap(\.record.firstStarted).min()
+        }
+        if gang.record.state == .stopping, gang.record.request?.endsAttempt == true {
+            gang.ended(first.member?.end?.exit ?? .lost)
+        } else if hasSucceeded {
+            gang.record.keptOutput = members.compactMap(\.record.keptOutput).first
+            gang.ended(.exited(code: 0))
+        } else if let (member, end) = failure {
+            gang.trigger = end.cause == nil ? end.exit.reason(on: member.node) : Reason(.nodeLost, node: member.node)
+            gang.trigger?.job = member.id
+            gang.ended(end.exit, cause: member.diagnosis(of: end))
+        } else {
+            gang.record.request = nil
+            let event = JobEvent.reported(.queued, "\(gang.record.message) All members are placed again.")
+            gang.requeue(event, notBefore: members.compactMap(\.record.notBefore).max())
+        }
+        guard gang.record.state == .queued else { return }
+        for number in members.indices { members[number].restartMember() }
+    }
+}
+
+extension PendingRequest {
+    fileprivate var endsAttempt: Bool { if case .checkpoint = self { false } else { true } }
+}
+
+extension JobRecord {
+    /// The start of a sentence about a member.
+    var memberTitle: String { "Member \(member?.number ?? 0)" + (node.map { " on node \($0)" } ?? "") }
+
+    func diagnosis(of end: MemberEnd) -> String {
+        "\(memberTitle): \(end.cause ?? ExitDiagnosis(end.exit, of: self).sentence)"
+    }
+}

@@ -1,0 +1,98 @@
+import JobModel
+import StateCore
+
+/// One transition of a gang and its members, which are stored together.
+struct GangChange {
+    var gang: JobChange
+    /// By number.
+    var members: [JobChange]
+
+    var time: Timestamp { gang.time }
+    var settings: GangSettings { gang.record.specification.gang ?? GangSettings(count: members.count) }
+    private var isStarting: Bool { gang.record.state == .starting || gang.record.state == .restoring }
+
+    /// Brings the gang and its members in line with each other; a second call changes nothing.
+    mutating func tend() {
+        if !gang.record.state.isFinal { sumUp() }
+        if gang.record.state.mayHaveContainer {
+            stopIfOver()
+            if isStarting { release() }
+            if gang.record.state == .stopping, !members.contains(where: \.record.isPlaced) { concludeAttempt() }
+        }
+        for number in members.indices { members[number].follow(gang: gang.record) }
+    }
+
+    mutating func assign(to nodes: [NodeID], because reason: String, in cluster: JobContext) throws(Refusal) {
+        guard gang.record.state == .queued, gang.record.notBefore ?? time <= time else {
+            throw gang.refuse("it does not wait for nodes", "There is nothing to do.")
+        }
+        try gang.requireUngated()
+        try gang.requireReleased()
+        guard nodes.count == settings.count else {
+            throw Refusal(.invalid, "Job \(gang.record.id) has \(settings.count) members, not \(nodes.count).")
+        }
+        if members.isEmpty {
+            members = nodes.indices.map { JobChange(gang.record.newMember($0), at: time, in: cluster) }
+        }
+        let attempt = gang.record.takeIncarnation()
+        for (number, node) in zip(members.indices, nodes) {
+            members[number].record.flow?.member = MemberStatus(number: number, attempt: attempt)
+            members[number].record.notBefore = nil
+            try members[number].place(on: node, because: "It is member \(number) of attempt \(attempt).")
+        }
+        gang.record.notBefore = nil
+        gang.enter(
+            members.contains { $0.record.resumption != nil } ? .restoring : .starting,
+            .reported(.placed, reason)
+        )
+    }
+
+    /// Lets the programs start when all members are ready, and the gang run when all have started.
+    private mutating func release() {
+        for number in members.indices where members[number].record.state == .restoring {
+            members[number].record.flow?.member?.isReady = true
+        }
+        let readyCount = members.count { $0.record.member?.isReady == true }
+        guard readyCount == members.count else {
+            return gang.enter(gang.record.state, "\(readyCount) of \(members.count) members are ready.")
+        }
+        for number in members.indices { members[number].record.flow?.member?.isReleased = true }
+        guard members.allSatisfy({ $0.record.incarnationStarted != nil || $0.record.member?.end != nil }) else {
+            return
+        }
+        // It refuses only another incarnation or state.
+        try? gang.started(gang.record.incarnation)
+    }
+
+    mutating func expireStart(of attempt: Incarnation) throws(Refusal) {
+        try gang.require(attempt)
+        let late =
+            members.firstIndex { $0.record.member?.isReady != true }
+            ?? members.firstIndex { $0.record.isPlaced && $0.record.incarnationStarted == nil }
+        guard isStarting, let late else { throw Refusal(.stale, "Job \(gang.record.id) is not starting.") }
+        let reason =
+            "it was not ready within \(settings.startTimeout.text) (`nodes.startTimeout`). Its last state: "
+            + members[late].record.message
+        members[late].record.node = members[late].record.assignedNode
+        let end = MemberEnd(exit: .notStarted(reason: reason), time: time, wasStopped: false)
+        members[late].record.flow?.member?.end = end
+    }
+
+    /// Gives the gang the totals of its members.
+    mutating func sumUp() {
+        let (records, time) = (members.map(\.record), time)
+        gang.record.ledger.rollBack(to: records.reduce(.zero) { $0 + $1.ledger.total })
+        gang.record.lost = records.reduce(.zero) { $0 + $1.lost }
+        let running = records.filter(\.state.mayHaveContainer)
+        gang.record.allocation = running.reduce(.zero) { $0 + $1.allocation }
+        let isFrozen = !running.isEmpty && running.allSatisfy { $0.frozen != nil }
+        gang.record.frozen = isFrozen ? gang.record.incarnation : nil
+        // The time that members take to stop must not turn a failure into a timeout.
+        guard gang.record.state != .stopping || gang.record.clock?.since != nil else { return }
+        let spent = records.map { $0.runTime(at: time) }.max() ?? .zero
+        let runs = gang.record.state != .stopping && records.contains { $0.clock?.since != nil }
+        if spent != gang.record.runTime(at: time) || runs != (gang.record.clock?.since != nil) {
+            gang.record.clock = RunClock(spent: spent, since: runs ? time : nil)
+        }
+    }
+}

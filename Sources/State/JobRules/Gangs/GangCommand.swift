@@ -1,0 +1,70 @@
+package import JobModel
+package import StateCore
+
+/// Starts jobs that run on several nodes.
+package enum GangCommand: SubsystemCommand {
+    /// Begins an attempt: gives every member its node, by number, or none.
+    case assignGang(job: JobID, nodes: [NodeID], reason: String, time: Timestamp)
+    /// A member's node has all that the program needs; a restored member is ready without this.
+    case memberReady(job: JobID, incarnation: Incarnation, port: UInt16?, time: Timestamp)
+    /// Fails an attempt whose members were not all ready within the start timeout.
+    case expireStart(job: JobID, attempt: Incarnation, time: Timestamp)
+
+    /// The names in the stored form.
+    package enum CodingKeys: String, CodingKey, CaseIterable {
+        case assignGang, memberReady, expireStart
+    }
+
+    package var requiredVersion: Int { 10 }
+
+    package var time: Timestamp? {
+        switch self {
+        case .assignGang(_, _, _, let time), .memberReady(_, _, _, let time), .expireStart(_, _, let time): time
+        }
+    }
+}
+
+extension JobTable {
+    /// Carries a command out, or refuses it and changes nothing.
+    package mutating func apply(_ command: GangCommand, in cluster: JobContext) throws(Refusal) -> Acceptance {
+        var acceptance = Acceptance()
+        switch command {
+        case .assignGang(let job, let nodes, let reason, let time):
+            var change = try gangChange(job, at: time, in: cluster)
+            try change.assign(to: nodes, because: reason, in: cluster)
+            take(change, into: &acceptance)
+        case .expireStart(let job, let attempt, let time):
+            var change = try gangChange(job, at: time, in: cluster)
+            try change.expireStart(of: attempt)
+            take(change, into: &acceptance)
+        case .memberReady(let job, let incarnation, let port, let time):
+            return try change(job, at: time, in: cluster) { (change) throws(Refusal) in
+                try change.memberReady(incarnation, port: port)
+            }
+        }
+        return acceptance
+    }
+
+    /// The start of a transition of a gang with all its members.
+    func gangChange(_ id: JobID, at time: Timestamp, in cluster: JobContext) throws(Refusal) -> GangChange {
+        guard let gang = records[id] ?? unborn(id), gang.isGang else {
+            throw Refusal(.notFound, "There is no job \(id) with `nodes`.")
+        }
+        return GangChange(
+            gang: JobChange(gang, at: time, in: cluster),
+            members: members(of: id).map { JobChange($0, at: time, in: cluster) }
+        )
+    }
+
+    mutating func take(_ change: GangChange, into acceptance: inout Acceptance) {
+        for member in change.members { take(member, into: &acceptance) }
+        take(change.gang, into: &acceptance)
+    }
+
+    /// Draws the consequences of a change of a gang, or of one of its members, for all of them.
+    mutating func tendGang(_ id: JobID, at time: Timestamp, in cluster: JobContext, into acceptance: inout Acceptance) {
+        guard var change = try? gangChange(id, at: time, in: cluster), !change.members.isEmpty else { return }
+        change.tend()
+        take(change, into: &acceptance)
+    }
+}

@@ -1,0 +1,74 @@
+import JobModel
+import StateCore
+
+// One member of a gang. It keeps its record, address and checkpoints until the gang ends.
+extension JobChange {
+    mutating func memberReady(_ incarnation: Incarnation, port: UInt16?) throws(Refusal) {
+        try require(incarnation)
+        guard record.isMember, record.state.mayHaveContainer else {
+            throw Refusal(.stale, "Job \(record.id) is not a member that is starting.")
+        }
+        record.flow?.member?.isReady = true
+        record.flow?.member?.port = port
+    }
+
+    /// Notes the end of the container, and leaves the member suspended until its gang decides.
+    mutating func memberEnded(_ exit: ContainerExit, cause: String?) {
+        let wasStopped = cause == nil && isResultOfStop(exit)
+        let end = record.member?.end ?? MemberEnd(exit: exit, time: time, cause: cause, wasStopped: wasStopped)
+        record.flow?.member?.end = end
+        record.ledger.settle()
+        record.lastExit = exit
+        (record.request, record.openCheckpoint, record.incarnationStarted) = (nil, nil, nil)
+        let plain = end.wasStopped ? "Stopped with the other members." : "Its command has completed."
+        enter(.suspended, end.isFailure ? end.cause ?? ExitDiagnosis(end.exit, of: record).sentence : plain)
+    }
+
+    private func isResultOfStop(_ exit: ContainerExit) -> Bool {
+        guard record.state == .stopping else { return false }
+        // A node also reports a container as lost that it was told to stop before it had made it.
+        if exit.isInterruption { return record.incarnationStarted == nil }
+        // A stop kills only after its grace; half of that allows for clocks that differ.
+        let delay = ExitDiagnosis.isLoss(exit) ? (record.request?.grace ?? .zero) / 2 : .zero
+        return time >= record.stateSince + delay
+    }
+
+    /// Takes the member's node or stops its container; a second call can only shorten the grace.
+    mutating func stopMember(grace: Duration) {
+        guard record.state.mayHaveContainer else {
+            if record.assignment != nil { enter(.suspended, "Stopped with the other members.") }
+            return
+        }
+        if record.state == .stopping, record.request?.grace ?? .zero <= grace { return }
+        let requested = record.state == .stopping ? record.stateSince : time
+        record.request = .move(grace: grace, requested: requested, by: record.submitter)
+        let open = record.openCheckpoint.take()
+        enter(.stopping, "Is being stopped with the other members.")
+        if let exit = open?.exit { ended(exit) }
+    }
+
+    /// Lets the member wait for an attempt that starts from the beginning.
+    mutating func restartMember() {
+        fallBack(to: Duration.zero)
+        (record.resumption, record.keptOutput, record.outputWarning) = (nil, nil, nil)
+        retireAll()
+        requeue("Waits for the next attempt.")
+    }
+
+    /// Takes over what users have done to the gang, and ends with it.
+    mutating func follow(gang: JobRecord) {
+        guard !record.state.isFinal else { return }
+        record.specification.terms = gang.specification.terms
+        // A member that is frozen before all run would keep the others from starting.
+        record.pause = gang.incarnationStarted != nil && record.state.mayHaveContainer ? gang.pause : nil
+        guard gang.state.isFinal else { return }
+        let end = record.member?.end
+        if gang.state == .completed || end?.isSuccess == true {
+            finish(.completed(record, after: record.runTime(at: time)))
+        } else if gang.state == .failed, end?.isFailure == true {
+            finish(.reported(.failed, record.message))
+        } else {
+            finish(.reported(.cancelled, "Stopped with the other members."))
+        }
+    }
+}

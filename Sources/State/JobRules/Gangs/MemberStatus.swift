@@ -1,0 +1,78 @@
+package import JobModel
+package import StateCore
+
+/// What a member of a gang has beyond the record of any job.
+package struct MemberStatus: Sendable, Codable, Equatable {
+    /// From 0; the same in every attempt.
+    package let number: Int
+    /// The incarnation of its gang in which it was last placed.
+    package let attempt: Incarnation
+    /// Whether its node has all that the program needs.
+    package internal(set) var isReady = false
+    /// Where it takes requests to start processes, if its node has chosen that.
+    package internal(set) var port: UInt16?
+    /// Whether all members are ready, so that its program may start.
+    package internal(set) var isReleased = false
+    /// How its container of this attempt ended.
+    package internal(set) var end: MemberEnd?
+}
+
+/// The end of a member's container; what follows is decided for the whole gang.
+package struct MemberEnd: Sendable, Codable, Equatable {
+    package var exit: ContainerExit
+    package var time: Timestamp
+    /// What happened to its node, if that is the reason.
+    package var cause: String?
+    /// Whether it ended only because it was told to stop.
+    package var wasStopped: Bool
+
+    /// Whether the program finished its work.
+    package var isSuccess: Bool { exit.isSuccess && !wasStopped }
+    /// Whether it failed or was lost.
+    package var isFailure: Bool { !exit.isSuccess && !wasStopped }
+}
+
+extension JobRecord {
+    /// Set for a member of a gang.
+    package var member: MemberStatus? { flow?.member }
+    /// Whether it is one container of a gang.
+    package var isMember: Bool { member != nil }
+
+    /// Whether it is a job with members.
+    ///
+    /// A gang has the states of any job, but no node and no container. Its incarnation counts its attempts.
+    package var isGang: Bool { specification.gang != nil && !isMember && !isParent }
+
+    /// The IDs of a gang's members by number; empty before its first placement, and for other jobs.
+    package var memberIDs: [JobID] {
+        isGang && incarnation.rawValue > 0 ? (0..<specification.memberCount).map { id.child($0) } : []
+    }
+
+    /// Whether it has a container, or a node that is to make one.
+    var isPlaced: Bool { state.mayHaveContainer || assignment != nil }
+
+    /// Refuses for a member what can only be done to its gang.
+    package func requireNoMember(_ action: String) throws(Refusal) {
+        guard isMember, let gang = splitIndex(specification.name)?.parent else { return }
+        throw Refusal(
+            .conflict,
+            "'\(specification.name)' is a member, and cannot be \(action) alone. Name the whole job, '\(gang)'."
+        )
+    }
+
+    /// The first record of a gang's member.
+    package func newMember(_ number: Int) -> JobRecord {
+        var member = child(number, id: id.child(number), variables: [])
+        member.flow?.member = MemberStatus(number: number, attempt: incarnation)
+        // The deadline and the notifications are the gang's.
+        (member.specification.objective, member.specification.notify, member.admission) = (nil, nil, nil)
+        member.specification.gang?.runTime = nil
+        member.metDeadline = nil
+        return member
+    }
+}
+
+extension JobTable {
+    /// The members of a gang by number; empty before its first placement.
+    package func members(of gang: JobID) -> [JobRecord] { records[gang]?.memberIDs.compactMap(job) ?? [] }
+}
