@@ -8,6 +8,8 @@ extension Fleet {
     package struct Course: Sendable {
         /// Of the last task; infinity when one never starts.
         package var end = 0.0
+        /// When that task starts.
+        package var start = Double.infinity
         /// By machine: when it is done with its part.
         package var lastUse: [Int: Double] = [:]
     }
@@ -15,7 +17,7 @@ extension Fleet {
     /// Starts that are rehearsed for one array, those of other jobs included; about a fifth of a second.
     package static var courseLimit: Int { 20_000 }
 
-    /// Rehearses the queue until so many more tasks of an array have started.
+    /// Rehearses the queue until so many more tasks of an array have started, or one job by itself.
     ///
     /// Nil when more than ``courseLimit`` starts come first although the tasks of large arrays are bundled.
     package func course(of array: JobID, tasks: Int, _ whole: Demand, now: Double) -> Course? {
@@ -26,14 +28,15 @@ extension Fleet {
             (seat: seats[$0], time: max(readiness(of: $0, now: now), now + pace))
         }.sorted { $0.time > $1.time }
         var (rehearsal, left, count) = (rehearsal(of: demand, now: now), tasks - (saved ?? 0), 0)
-        var (end, ends) = (now, [Int: Double]())
+        var (last, end, ends) = (now, now, [Int: Double]())
         for arrival in coming { rehearsal.wake(at: arrival.time) }
         while left > 0, let starts = rehearsal.step() {
             count += starts.count
             guard count <= Self.courseLimit else { return nil }
-            for start in starts where start.ticket.array == array {
+            for start in starts where start.ticket.array ?? start.ticket.id == array {
                 let done = start.time + rehearsal.line.expected(of: start.ticket)
-                (left, end, ends[start.node]) = (left - 1, max(end, done), done)
+                if start.member == 0 { left -= 1 }
+                (last, end, ends[start.node]) = (start.time, max(end, done), done)
             }
             while let (seat, time) = coming.last, time <= rehearsal.now {
                 coming.removeLast()
@@ -41,7 +44,7 @@ extension Fleet {
                 rehearsal.wake(at: time)
             }
         }
-        var course = Course(end: left > 0 ? .infinity : end)
+        var course = left > 0 ? Course(end: .infinity) : Course(end: end, start: last)
         for (number, seat) in seats.enumerated() { course.lastUse[number] = ends[seat.node] }
         return course
     }

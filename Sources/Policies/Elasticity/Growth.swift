@@ -23,12 +23,14 @@ struct Growth {
 
     /// What a rehearsal has shown.
     struct Forecast {
-        /// By machine: the jobs that start on it the moment it is ready.
+        /// By machine: the jobs that start on it the moment it is ready, and the gangs that it waits for.
         var served: [Int: [Rehearsal.Start]] = [:]
         /// By machine: when it first gets a job.
         var firstUse: [Int: Double] = [:]
         /// By source: the rehearsal when its machines would be ready, if a job waits then.
         var moments: [Int: Rehearsal] = [:]
+        /// The gangs that start.
+        var gangs: Set<JobID> = []
     }
 
     let classes: [MachineClass]
@@ -62,8 +64,34 @@ struct Growth {
             allowances[source.kind] -= count
             forecast = rehearse(coming + chosen, sources)
         }
+        let more = machinesForGangs(from: sources, allowances, beside: coming + chosen, forecast)
+        if !more.isEmpty {
+            chosen += more
+            forecast = rehearse(coming + chosen, sources)
+        }
         // Quick machines that were chosen later may have done the work of slow ones before these are ready.
         return (chosen.filter { forecast.served[$0.machine] != nil }, forecast)
+    }
+
+    /// The machines for gangs that are too large for any one source.
+    private func machinesForGangs(
+        from sources: [Source],
+        _ allowances: [Int],
+        beside others: [Arrival],
+        _ forecast: Forecast
+    ) -> [Arrival] {
+        guard sources.count > 1, forecast.moments.values.contains(where: \.line.hasWaitingGang) else { return [] }
+        var (all, allowances) = ([Arrival](), allowances)
+        for source in sources {
+            let machines = source.machines.prefix(allowances[source.kind])
+            all += machines.map { Arrival(machine: $0, kind: source.kind, group: source.group, time: source.ready) }
+            allowances[source.kind] -= machines.count
+        }
+        let served = rehearse(others + all, []).served
+        return all.filter { arrival in
+            served[arrival.machine]?.contains { $0.ticket.gang != nil && !forecast.gangs.contains($0.ticket.id) }
+                == true
+        }
     }
 
     /// For each machine of a source that would get jobs, what a vCPU in use costs on it; ascending.
@@ -86,13 +114,18 @@ struct Growth {
 
     /// Runs the queue up to the horizon, with machines that join on the way.
     private func rehearse(_ arrivals: [Arrival], _ sources: [Source]) -> Forecast {
-        var (rehearsal, forecast) = (rehearsal, Forecast())
+        var (rehearsal, forecast, arrived) = (rehearsal, Forecast(), Set<Int>())
         let joining = Dictionary(grouping: arrivals, by: \.time)
         func advance(to moment: Double) -> [Rehearsal.Start] {
             rehearsal.wake(at: moment)
             var all: [Rehearsal.Start] = []
             repeat { all += rehearsal.step() ?? [] } while rehearsal.now < moment && !rehearsal.isOver
             for start in all where forecast.firstUse[start.node] == nil { forecast.firstUse[start.node] = start.time }
+            for start in all where start.ticket.gang != nil {
+                forecast.gangs.insert(start.ticket.id)
+                // A machine waits for those of the other members.
+                if arrived.contains(start.node) { forecast.served[start.node, default: []].append(start) }
+            }
             return all
         }
         for moment in Set(joining.keys).union(sources.map(\.ready) + [horizon]).sorted() where !rehearsal.isOver {
@@ -103,6 +136,7 @@ struct Growth {
                 for start in advance(to: moment) where numbers.contains(start.node) {
                     forecast.served[start.node, default: []].append(start)
                 }
+                arrived.formUnion(numbers)
             }
             for source in sources.indices where sources[source].ready == moment && rehearsal.line.waitingCount > 0 {
                 forecast.moments[source] = rehearsal

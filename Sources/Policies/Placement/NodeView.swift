@@ -82,6 +82,13 @@ package struct NodeView: Sendable {
         return views
     }
 
+    /// The same node without its jobs.
+    var emptied: NodeView {
+        var view = NodeView(record, isSuspect: isSuspect)
+        (view.reservations, view.freeAddresses) = (reservations, freeAddresses)
+        return view
+    }
+
     /// Promises the node's means to a job.
     package mutating func add(_ job: PlacementCandidate) {
         jobCount += 1
@@ -157,6 +164,8 @@ struct NodeMeans: Sendable {
     let seed: UInt64
     /// Whether it ends with an allocation.
     var isPilot = false
+    /// Whether it has an exclusive job.
+    private(set) var isExclusive = false
     /// Promised bytes.
     private(set) var memory: Int64 = 0
     private(set) var devices = 0
@@ -186,13 +195,14 @@ struct NodeMeans: Sendable {
     mutating func add(_ job: PlacementCandidate) {
         memory += job.memory.rawValue
         devices += job.devices
+        isExclusive = isExclusive || job.specification.isExclusive
         promised += job.rate
         if job.isBestEffort { unpromised += min(job.width, vcpus) }
     }
 
     /// Whether it is open and has room, whatever the job's constraints say.
     func hasRoom(for job: PlacementCandidate) -> Bool {
-        isOpen && (job.memory == .zero || job.memory.rawValue <= memoryLimit - memory)
+        isOpen && !isExclusive && (job.memory == .zero || job.memory.rawValue <= memoryLimit - memory)
             && (job.devices == 0 || job.devices <= deviceLimit - devices)
             && (job.pinned.map { $0.rawValue <= vcpus } ?? true)
     }

@@ -57,7 +57,7 @@ package struct PlacementCandidate: Sendable {
         view.cpuLimit = record.cpuLimit
         view.pinnedAllocation = record.heldAllocation
         view.started = record.firstStarted
-        view.consumed = record.ledger.total
+        view.consumed = record.progress(at: now)
         view.completedIterations = record.completedIterations
         view.iterations = record.measuredIterations.map {
             MeasuredIteration(duration: $0.duration, vcpus: $0.vcpus, consumed: $0.consumed)
@@ -128,7 +128,7 @@ package struct PlacementCandidate: Sendable {
             && specification.constraints == JobSpecification.Constraints()
             && specification.terms.queue == nil && specification.resources.gpuKind == nil
             && specification.container.addedCapabilities == nil && specification.container.disk == nil
-            && specification.requiredCPUs == nil && !specification.isMirrored
+            && specification.requiredCPUs == nil && !specification.isMirrored && !specification.isExclusive
     }
 
     /// The same job after a time in which it does not run; nil when its deadline passes meanwhile.
@@ -139,6 +139,13 @@ package struct PlacementCandidate: Sendable {
         var copy = self
         (copy.demand, copy.now) = (demand, now + pause)
         copy.rate = min(demand.limit, demand.work / demand.deadline)
+        return copy
+    }
+
+    /// The same job, as if it had no deadline to keep.
+    var withoutDemand: PlacementCandidate {
+        var copy = self
+        copy.demand = nil
         return copy
     }
 

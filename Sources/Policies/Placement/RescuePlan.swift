@@ -122,7 +122,12 @@ package struct RescuePlan: Sendable {
             inTrouble.insert(trouble)
             guard isDue(trouble, at: now), !situation.scenes[index].isBeingHelped else { continue }
             learn(from: state)
-            if let option = relief(of: index, excess: excess, situation) { take(option, &steps, &situation.scenes) }
+            let option =
+                relief(of: index, excess: excess, situation)
+                ?? situation.scenes[index].jobs.lazy.compactMap { [situation] in
+                    Self.preemption(for: $0.record, on: index, situation)
+                }.first
+            if let option { take(option, &steps, &situation.scenes) }
         }
         let waiting = (state.activeJobs + state.jobs(in: .waitingDeadline).prefix(1000)).filter { record in
             record.state == .queued && record.assignment == nil && record.deadline.map { $0 > now } == true
@@ -149,7 +154,9 @@ package struct RescuePlan: Sendable {
         let (terms, account) = (job.specification.terms, job.shareAccount)
         return !job.isOnHold && !job.isGated && terms.queue.flatMap(state.shares.queue)?.isStopped != true
             && terms.reservation.flatMap(state.shares.reservation)?.end ?? now <= now
-            && state.shares.rules(of: account).quota.exceeded(by: state.usage.held(by: account) + job.demand) == nil
+            && state.shares.rules(of: account).quota.exceeded(
+                by: state.usage.held(by: account) + job.demand.ofMembers(job.specification.memberCount)
+            ) == nil
     }
 
     private static func scenes(of state: ClusterState, suspects: Set<NodeID>, now: Timestamp) -> [Scene] {
@@ -161,7 +168,9 @@ package struct RescuePlan: Sendable {
             let candidate = PlacementCandidate(record, now: now)
             let origin = scenes[index].view.record
             scenes[index].jobs.append((record, record.state.mayHaveContainer ? candidate.leaving(origin) : candidate))
-            let isLeaving = record.migration != nil || record.request?.isMovingAway == true || record.state == .stopping
+            let isLeaving =
+                record.migration != nil || record.request?.isMovingAway == true || record.state == .stopping
+                || state.gang(of: record)?.request?.isMovingAway == true
             if isLeaving { scenes[index].isBeingHelped = true }
         }
         return scenes
@@ -176,7 +185,8 @@ package struct RescuePlan: Sendable {
     private func take(_ option: Option, _ steps: inout [Step], _ scenes: inout [Scene]) {
         steps += option.steps
         for step in option.steps {
-            for index in scenes.indices where scenes[index].jobs.contains(where: { $0.record.id == step.job }) {
+            for index in scenes.indices
+            where scenes[index].jobs.contains(where: { $0.record.id == step.job || $0.record.parent == step.job }) {
                 scenes[index].isBeingHelped = true
                 // Another node's trouble must not count on the same room.
                 if case .move(let node) = step.way,
@@ -267,12 +277,14 @@ package struct RescuePlan: Sendable {
         var best: Option?
         for index in scenes.indices where !scenes[index].view.isSuspect {
             switch UnschedulableReason.first(to: job, on: scenes[index].view) {
-            case .memory, .devices: break
+            case .memory, .devices, .exclusive: break
             default: continue
             }
             // Somebody is leaving: perhaps for this job.
             if scenes[index].isBeingHelped || freesInTime(scenes[index], for: job, now: situation.now) { return nil }
-            guard let option = room(for: record, job, on: index, situation) else { continue }
+            let isExclusive = scenes[index].view.means.isExclusive || job.specification.isExclusive
+            let single = isExclusive ? nil : room(for: record, job, on: index, situation)
+            guard let option = single ?? Self.preemption(for: record, on: index, situation) else { continue }
             if best.map({ option.isBetter(than: $0) }) ?? true { best = option }
         }
         return best
@@ -359,6 +371,21 @@ package struct RescuePlan: Sendable {
         }
         guard Self.excess(left + [delayed], on: scene.view) <= Self.excess(left, on: scene.view) else { return nil }
         return option
+    }
+
+    /// The gangs to preempt on a node, so that an admitted deadline is kept there.
+    private static func preemption(for record: JobRecord, on index: Int, _ situation: Situation) -> Option? {
+        let (view, state) = (situation.scenes[index].view, situation.state)
+        guard record.hasPromise,
+            let found = GangPreemption(
+                for: PlacementCandidate(record, now: situation.now),
+                on: view,
+                in: state,
+                isUnderWay: true
+            )
+        else { return nil }
+        let steps = found.steps(for: record, on: view.record.node, in: state)
+        return Option(steps: steps, excess: 0, preemptions: found.cost, pause: found.pause)
     }
 
     // MARK: What it costs

@@ -78,6 +78,12 @@ package enum ReservationPlan {
             let reason = "\(why) The job migrates to node \(to) and keeps running."
             return .migration(.beginMigration(MigrationOrder(job: job.id, to: to, by: nil, reason: reason, time: now)))
         }
+        // A member that cannot migrate takes its whole gang with it.
+        return eviction(of: state.gang(of: job) ?? job, why: why, isDue: isDue, now: now)
+    }
+
+    private static func eviction(of job: JobRecord, why: String, isDue: Bool, now: Timestamp) -> Command? {
+        guard job.state == .running, job.request == nil else { return nil }
         if job.mayMoveAway(at: now), job.specification.resources.gpus == 0, !isDue || job.failedCheckpoints ?? 0 == 0 {
             let reason = "\(why) It is preempted with a checkpoint and resumes when capacity is free."
             return .migration(.makeWay(job: job.id, checkpoints: true, reason: reason, time: now))
@@ -103,7 +109,8 @@ package enum ReservationPlan {
         }
         let jobs = state.activeJobs(on: node.node).filter { job in
             // Its clock starts a moment after it was placed.
-            let end = job.isPaused ? nil : job.runTimeLeft(at: now).map { now + $0 - .seconds(1) }
+            let left = state.gang(of: job)?.declaredRunTimeLeft(at: now) ?? job.runTimeLeft(at: now)
+            let end = job.isPaused ? nil : left.map { now + $0 - .seconds(1) }
             let isDone =
                 end.map { $0 <= reservation.start } == true
                 || job.deadline.map { $0 > now && $0 <= reservation.start } == true

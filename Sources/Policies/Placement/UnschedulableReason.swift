@@ -8,6 +8,8 @@ package enum UnschedulableReason: Sendable, Equatable {
     case suspect, cordoned, draining
     /// A reservation is near or under way that leaves no room for the job.
     case reserved
+    /// It has jobs, and one of them or the new one is exclusive.
+    case exclusive
     /// The job asks for other sites, roles, nodes or labels.
     case site, role, name
     /// It belongs to a user, and the job is not one that it may have.
@@ -51,7 +53,7 @@ package enum UnschedulableReason: Sendable, Equatable {
     /// Whether it can pass by itself, when another job ends or the node comes back.
     package var isPassing: Bool {
         switch self {
-        case .absent, .suspect, .fullDisk, .addresses, .reserved: true
+        case .absent, .suspect, .fullDisk, .addresses, .reserved, .exclusive: true
         case .memory(_, let total, let wanted), .disk(_, let total, let wanted): wanted <= total
         case .devices(_, let total, let wanted): wanted <= total
         case .cordoned, .draining, .owned, .site, .role, .name, .label, .takesNoJobs, .checkpoint, .platform, .vcpus,
@@ -69,6 +71,7 @@ package enum UnschedulableReason: Sendable, Equatable {
         case .cordoned: "cordoned"
         case .draining: "draining"
         case .reserved: "reserved"
+        case .exclusive: "exclusive"
         case .owned: "owned"
         case .site: "site"
         case .role: "role"
@@ -103,6 +106,7 @@ package enum UnschedulableReason: Sendable, Equatable {
         case .suspect: "is suspect (it does not answer)"
         case .cordoned: "is cordoned"
         case .reserved: "is reserved"
+        case .exclusive: "is in use, and this job or the one there is exclusive"
         case .draining: "is being drained"
         case .owned: "takes only its owner's jobs, and no services"
         case .site: "is at a site that the job does not allow"
@@ -141,6 +145,7 @@ package enum UnschedulableReason: Sendable, Equatable {
         case .suspect: "not answering"
         case .cordoned: "cordoned"
         case .reserved: "reserved"
+        case .exclusive: "in use, while a job is exclusive"
         case .draining: "being drained"
         case .owned: "taking only their owners' jobs"
         case .site: "at other sites"
@@ -293,6 +298,7 @@ package enum UnschedulableReason: Sendable, Equatable {
         let kept = others.reduce(Amounts.zero) { $0 + ($1.each ?? .zero) }
         if job.memory > .zero, Double((free - job.memory).rawValue) < kept.memory { return .reserved }
         if wanted > 0, Double(devices - wanted) < kept.gpus { return .reserved }
+        if node.means.isExclusive || job.specification.isExclusive && node.jobCount > 0 { return .exclusive }
         // Last: nodes come back, and what one lacks it lacks whether or not it is there.
         if record.state == .lost { return .absent(.lost) }
         return node.isSuspect ? .suspect : nil

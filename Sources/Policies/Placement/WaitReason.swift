@@ -15,6 +15,10 @@ package indirect enum WaitReason: Sendable {
     case vcpus(needed: VCPUCount, free: VCPUCount, on: NodeID)
     case guaranteedVCPUs
     case jobLimit(NodeID)
+    case members(MemberShortage)
+    /// The job is exclusive.
+    case emptyNode
+    case exclusiveJob(NodeID)
     /// The job that the free capacity is kept for, if that is known.
     case priority(keptFor: (job: JobID, name: String, node: NodeID)?)
     case machineForDeadline
@@ -35,6 +39,7 @@ package indirect enum WaitReason: Sendable {
         case .vcpus, .guaranteedVCPUs: "No node has enough vCPUs for it\(explanation)"
         case .obstacles(let nodes) where nodes.shortage != nil: "No node has enough \(subject) for it\(explanation)"
         case .obstacles, .jobLimit: "No node can run it\(explanation)"
+        case .members(let shortage) where !shortage.isPossible: "There are too few nodes for it\(explanation)"
         case .machine: "No node can run it now\(explanation)"
         case .scalingBlocked(let shortage, let status): shortage.refusal + status.sentences
         default: message
@@ -50,7 +55,7 @@ package indirect enum WaitReason: Sendable {
     /// Whether one more node would end the wait.
     var lacksCapacity: Bool {
         switch self {
-        case .vcpus, .guaranteedVCPUs, .jobLimit: true
+        case .vcpus, .guaranteedVCPUs, .jobLimit, .members, .emptyNode, .exclusiveJob: true
         case .obstacles(let nodes): nodes.shortage != nil
         default: false
         }
@@ -64,7 +69,9 @@ package indirect enum WaitReason: Sendable {
         case .queueStopped: "its queue"
         case .quota: "its quota"
         case .vcpus, .guaranteedVCPUs: "vCPUs"
-        case .jobLimit, .machine: "a node"
+        case .jobLimit, .machine, .exclusiveJob: "a node"
+        case .members: "nodes"
+        case .emptyNode: "an empty node"
         case .priority: "a job ahead of it"
         case .machineForDeadline: "a machine to meet its deadline"
         case .scalingBlocked(let shortage, _): shortage.subject
@@ -87,6 +94,9 @@ package indirect enum WaitReason: Sendable {
         case .vcpus(let needed, let free, let node): ": it needs \(needed); \(node) has the most free, \(free)."
         case .guaranteedVCPUs: ": jobs with admitted deadlines need the vCPUs that it would hold."
         case .jobLimit(let node): ": \(node) has reached its limit of jobs."
+        case .members(let shortage): ": \(shortage.explanation)"
+        case .emptyNode: ": it is exclusive."
+        case .exclusiveJob(let node): ": \(node) runs an exclusive job."
         case .priority(nil): ": the free capacity is kept for a job that comes first in the queue."
         case .priority(let other?):
             ": the free capacity on \(other.node) is kept for '\(other.name)', which this job might delay."
@@ -121,6 +131,9 @@ package indirect enum WaitReason: Sendable {
             return Reason(.insufficientVCPUs, node: node, numbers: amounts)
         case .guaranteedVCPUs: return Reason(.guaranteedVCPUs)
         case .jobLimit(let node): return Reason(.nodeJobLimit, node: node)
+        case .members(let shortage): return shortage.reason
+        case .emptyNode: return Reason(.insufficientNodes)
+        case .exclusiveJob(let node): return Reason(.nodeExclusive, node: node)
         case .priority(let other):
             return Reason(.priority, node: other?.node, job: other?.job, names: other.map { ["job": $0.name] } ?? [:])
         case .machineForDeadline: return Reason(.machineForDeadline)
@@ -175,7 +188,8 @@ extension Reason {
             }
         // The next task of an array, or the next of some numbered jobs, is no news.
         case .priority: essence = Reason(code, names: names.mapValues { $0.filter { !$0.isNumber } })
-        case .nodeJobLimit: essence.node = nil
+        case .nodeJobLimit, .nodeExclusive: essence.node = nil
+        case .insufficientNodes: essence.numbers["fittingMembers"] = nil
         default: break
         }
         return essence

@@ -83,5 +83,7 @@ struct NodeSet: Sendable {
         return nil
     }
 
+    var count: Int { words.reduce(0) { $0 + $1.nonzeroBitCount } }
+
     func meets(_ other: NodeSet) -> Bool { zip(words, other.words).contains { $0 & $1 != 0 } }
 }

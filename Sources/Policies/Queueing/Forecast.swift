@@ -48,7 +48,9 @@ package struct Forecast: Sendable {
             estimates.reserveCapacity(rehearsal.line.waitingCount)
         }
         while count < limit, !rehearsal.isOver, let starts = rehearsal.step() {
-            for start in starts { note(start.ticket, start: start.time, isRough: rehearsal.hasGuessed) }
+            for start in starts where start.member == 0 {
+                note(start.ticket, start: start.time, isRough: rehearsal.hasGuessed)
+            }
             if let wanted, estimates[wanted] != nil { return }
         }
         if wanted == nil { extrapolate(rehearsal) }
@@ -81,7 +83,7 @@ package struct Forecast: Sendable {
             jobs += stride(from: 0, to: rest.count, by: part).map { (rest.ticket, min(part, rest.count - $0)) }
         }
         func work(_ index: Int) -> Usage {
-            Usage(jobs[index].ticket.need, for: line.expected(of: jobs[index].ticket) * Double(jobs[index].times))
+            Usage(jobs[index].ticket.load, for: line.expected(of: jobs[index].ticket) * Double(jobs[index].times))
         }
         var turns = jobs.indices.map { index in
             let key = Lane.Key(jobs[index].ticket)
@@ -149,7 +151,7 @@ extension Line {
         var sums = lanes.filter { $0.count > 0 }.map {
             (key: $0.key, work: $0.work(guessing: guess(for: $0.key.account)), count: $0.count)
         }
-        sums += rests.map { (Lane.Key($0), Usage($0.need, for: expected(of: $0) * Double($1)), $1) }
+        sums += rests.map { (Lane.Key($0), Usage($0.load, for: expected(of: $0) * Double($1)), $1) }
         sums.removeAll { $0.key.priority < key.priority || !pools[$0.key.pool].nodes.meets(pool.nodes) }
         var (higher, equal) = (accounts.map(\.used), accounts.map { _ in Usage() })
         for sum in sums {

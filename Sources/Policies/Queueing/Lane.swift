@@ -1,6 +1,6 @@
 import ClusterModel
 
-/// The waiting jobs whose order among each other never changes: those of one account, priority and pool.
+/// The waiting jobs whose order among each other never changes: those of one account, priority, pool and gang size.
 struct Lane: Sendable {
     struct Key: Hashable {
         var account: Int
@@ -8,11 +8,16 @@ struct Lane: Sendable {
         var priority: Int
         var pool: Int
         var holdsCPU: Bool
+        var isExclusive: Bool
+        var gang: Ticket.Gang?
 
         init(_ ticket: Ticket) {
             (account, pool, holdsCPU) = (ticket.account, ticket.pool, ticket.holdsCPU)
             priority = ticket.isPromised ? .max : ticket.priority
+            (isExclusive, gang) = (ticket.isExclusive, ticket.gang)
         }
+
+        func need(_ size: Room) -> Room { Ticket.need(size, holdsCPU: holdsCPU, isExclusive: isExclusive) }
     }
 
     let key: Key
@@ -26,7 +31,7 @@ struct Lane: Sendable {
 
     mutating func tally(_ ticket: Ticket, times: Int) {
         count += times
-        let usage = Usage(ticket.need, for: Double(times))
+        let usage = Usage(ticket.load, for: Double(times))
         if ticket.expected == Ticket.unknownLength { unknown += usage } else { known += usage * ticket.expected }
     }
 

@@ -6,10 +6,14 @@ package struct Pass: Sendable {
     package struct Offer: Sendable {
         package var ticket: Ticket
         /// Where it can start without delaying anybody who has room booked; never empty.
+        ///
+        /// For a gang the preferred come first, and a node occurs once for each member that it can take.
         package var nodes: [Int]
+        /// For a gang: the same in other sites.
+        package var alternatives: [[Int]] = []
     }
 
-    /// Room that is kept for a job which cannot start yet.
+    /// Room that is kept for a job which cannot start yet; a gang has one for each member.
     package struct Booked: Sendable, Equatable {
         package var job: JobID
         /// By its number.
@@ -19,7 +23,7 @@ package struct Pass: Sendable {
     }
 
     /// Promises, and pools, for which one pass books room at most: each costs a look at every node.
-    static let bookingLimit = 32
+    package static let bookingLimit = 32
 
     /// No job of a lane comes before this.
     fileprivate struct Cursor: Comparable {
@@ -89,7 +93,7 @@ extension Line {
                 pass.offered = cursor
                 return offer
             }
-            if !isWithinQuota(ticket.size, ticket.length, of: key.account, now: pass.now) {
+            if !isWithinQuota(ticket.total, ticket.length, of: key.account, now: pass.now) {
                 // No node is kept idle for an account that has all it may have.
                 if let start = quotaStart(of: ticket, from: pass.now, now: pass.now) {
                     bookQuota(ticket, from: start, until: start + ticket.length, in: &pass)
@@ -116,8 +120,13 @@ extension Line {
         for account in pass.bookedAccounts { accounts[account].quota.unbook() }
     }
 
+    /// The nodes that a job takes of an offer.
+    package func preferredNodes(of offer: Pass.Offer) -> [Int] {
+        offer.ticket.gang.map { Array(offer.nodes.prefix($0.count)) } ?? [emptiest(of: offer)]
+    }
+
     /// The least busy node of an offer; those with GPUs come last for a job that needs none.
-    package func emptiest(of offer: Pass.Offer) -> Int {
+    private func emptiest(of offer: Pass.Offer) -> Int {
         var best = (node: offer.nodes[0], load: Double.infinity)
         for node in offer.nodes {
             let all = nodes[node].capacity
@@ -157,6 +166,7 @@ extension Line {
                 let until = nodes[node].window(for: need, makesWay: shapes[shape].key.makesWay, now: pass.now)
                 guard until > pass.now else { continue }
                 if free.millis == nodes[node].capacity.millis { free.millis = Room.unlimited.millis }
+                if free.jobs == nodes[node].capacity.jobs { free.jobs = Room.unlimited.jobs }
                 (opening.room, opening.until, isOpen) = (opening.room.most(free), max(opening.until, until), true)
                 // Room for every job of the shape: no other node can add to that.
                 if until == .infinity, shapes[shape].most.fits(free) { break }
@@ -168,7 +178,9 @@ extension Line {
 
     /// Whether some node and the quota would do if nothing else ran.
     func isPossible(_ size: Room, _ key: Lane.Key) -> Bool {
-        size.fits(accounts[key.account].quota.capacity) && pools[key.pool].kinds.contains { size.fits($0) }
+        guard Ticket.total(size, gang: key.gang).fits(accounts[key.account].quota.capacity) else { return false }
+        if let gang = key.gang { return density(of: gang, key.need(size), pool: key.pool) != nil }
+        return pools[key.pool].kinds.contains { size.fits($0) }
     }
 
     private func head(of lane: Int) -> (shelf: Int, rank: Rank)? {
@@ -189,10 +201,21 @@ extension Line {
             let opening = openings[shape]
             guard now + least.length <= opening.until else { continue }
             func fits(_ size: Room, _ length: Double) -> Bool {
-                let need = Ticket.need(size, holdsCPU: key.holdsCPU)
-                return now + length <= opening.until && need.fits(opening.room)
-                    && isWithinQuota(size, length, of: key.account, now: now)
-                    && node(for: need, length, shapes[shape].key.makesWay, among: shapes[shape].roomy, now: now) != nil
+                let need = key.need(size)
+                guard now + length <= opening.until, need.fits(opening.room),
+                    isWithinQuota(Ticket.total(size, gang: key.gang), length, of: key.account, now: now)
+                else { return false }
+                if let gang = key.gang {
+                    return !choices(
+                        for: gang,
+                        need,
+                        length: length,
+                        pool: key.pool,
+                        among: shapes[shape].roomy,
+                        now: now
+                    ).isEmpty
+                }
+                return node(for: need, length, shapes[shape].key.makesWay, among: shapes[shape].roomy, now: now) != nil
             }
             guard fits(least.size, least.length) else { continue }
             if let rank = shelves[shelf].first(before: best?.rank, where: fits) { best = (shelf, rank) }
@@ -222,8 +245,12 @@ extension Line {
     }
 
     private func offer(_ ticket: Ticket, shape: Int? = nil, now: Double) -> Pass.Offer? {
-        guard isWithinQuota(ticket.size, ticket.length, of: ticket.account, now: now) else { return nil }
+        guard isWithinQuota(ticket.total, ticket.length, of: ticket.account, now: now) else { return nil }
         let set = shape.map { shapes[$0].roomy } ?? pools[ticket.pool].nodes
+        if let gang = ticket.gang {
+            let all = choices(for: gang, ticket.need, length: ticket.length, pool: ticket.pool, among: set, now: now)
+            return all.first.map { Pass.Offer(ticket: ticket, nodes: $0, alternatives: Array(all.dropFirst())) }
+        }
         var found: [Int] = []
         while let next = node(
             for: ticket.need,
@@ -243,49 +270,55 @@ extension Line {
 
     /// Keeps the earliest room that a node and the quota have at the same time.
     private mutating func book(_ ticket: Ticket, in pass: inout Pass) {
-        guard let (node, start) = earliest(for: ticket, now: pass.now) else { return }
+        guard let (places, start) = earliest(for: ticket, now: pass.now) else { return }
         // Where that is too late for a promise, others will make way: nobody may settle there meanwhile.
         let from = ticket.isPromised ? min(start, ticket.deadline - ticket.expected) : start
-        nodes[node].book(Booking(nodes[node].clamped(ticket.need), from: from, until: start + ticket.length))
+        for node in places {
+            nodes[node].book(Booking(nodes[node].clamped(ticket.need), from: from, until: start + ticket.length))
+            pass.booked.append(Pass.Booked(job: ticket.id, node: node, start: start))
+        }
         bookQuota(ticket, from: from, until: start + ticket.length, in: &pass)
-        pass.booked.append(Pass.Booked(job: ticket.id, node: node, start: start))
         pass.openings.removeAll(keepingCapacity: true)
     }
 
-    func earliest(for ticket: Ticket, now: Double) -> (node: Int, start: Double)? {
-        let (need, length, makesWay, set) = (ticket.need, ticket.length, ticket.makesWay, pools[ticket.pool].nodes)
+    func earliest(for ticket: Ticket, now: Double) -> (nodes: [Int], start: Double)? {
         var allowed = quotaStart(of: ticket, from: now, now: now)
         // Each round begins at a later end of something.
-        while let from = allowed {
-            var (best, last) = ((node: -1, start: Double.infinity), -1)
-            while best.start > from, let node = set.next(after: last) {
-                last = node
-                let need = nodes[node].clamped(need)
-                if nodes[node].isTooFull(for: need, before: best.start) { continue }
-                let gap = nodes[node].gap(
-                    for: need,
-                    length: length,
-                    makesWay: makesWay,
-                    from: from,
-                    before: best.start,
-                    now: now
-                )
-                if let gap { best = (node, gap.from) }
-            }
-            guard best.node >= 0 else { break }
+        while let from = allowed, let best = earliest(for: ticket, from: from, now: now) {
             allowed = quotaStart(of: ticket, from: best.start, now: now)
             if allowed == best.start { return best }
         }
         return nil
     }
 
+    private func earliest(for ticket: Ticket, from: Double, now: Double) -> (nodes: [Int], start: Double)? {
+        if let gang = ticket.gang { return earliest(for: gang, ticket, from: from, now: now) }
+        let (need, length, makesWay, set) = (ticket.need, ticket.length, ticket.makesWay, pools[ticket.pool].nodes)
+        var (best, last) = ((node: -1, start: Double.infinity), -1)
+        while best.start > from, let node = set.next(after: last) {
+            last = node
+            let need = nodes[node].clamped(need)
+            if nodes[node].isTooFull(for: need, before: best.start) { continue }
+            let gap = nodes[node].gap(
+                for: need,
+                length: length,
+                makesWay: makesWay,
+                from: from,
+                before: best.start,
+                now: now
+            )
+            if let gap { best = (node, gap.from) }
+        }
+        return best.node >= 0 ? ([best.node], best.start) : nil
+    }
+
     private func quotaStart(of ticket: Ticket, from: Double, now: Double) -> Double? {
-        accounts[ticket.account].quota.gap(for: ticket.size, length: ticket.length, from: from, now: now)?.from
+        accounts[ticket.account].quota.gap(for: ticket.total, length: ticket.length, from: from, now: now)?.from
     }
 
     private mutating func bookQuota(_ ticket: Ticket, from: Double, until: Double, in pass: inout Pass) {
         guard accounts[ticket.account].hasQuota else { return }
-        accounts[ticket.account].quota.book(Booking(ticket.size, from: from, until: until))
+        accounts[ticket.account].quota.book(Booking(ticket.total, from: from, until: until))
         pass.bookedAccounts.append(ticket.account)
     }
 }
@@ -301,18 +334,21 @@ extension Line {
         case nodes
         /// The node that lacks nothing else and has most vCPUs free, in thousandths.
         case vcpus(node: Int, free: Int64)
-        /// The node runs as many jobs as it may.
+        /// The node runs as many jobs as it may, or this job or one there is exclusive.
         case jobs(node: Int)
         /// The node has room, which is reserved from some moment on.
         case reservation(node: Int, from: Double)
         /// These nodes have room, which jobs before it need.
         case turn([Int])
+        /// Only so many members of a gang have capacity now or, if it is not possible, on empty nodes.
+        case members(Int, isPossible: Bool)
     }
 
     /// Why a job did not start in the last pass.
     package func hindrance(to ticket: Ticket, now: Double) -> Hindrance {
         let account = accounts[ticket.account]
-        guard ticket.size.fits(account.quota.free) else { return .quota(account.held + ticket.size) }
+        guard ticket.total.fits(account.quota.free) else { return .quota(account.held + ticket.total) }
+        if let gang = ticket.gang { return hindrance(to: gang, ticket, now: now) }
         var (found, roomy, last, mostFree) = (Hindrance.nodes, [Int](), -1, Int64.min)
         while let node = pools[ticket.pool].nodes.next(after: last) {
             last = node
@@ -324,7 +360,7 @@ extension Line {
                 (found, mostFree) = (.reservation(node: node, from: max(now, until)), .max)
             } else if Room(bytes: need.bytes, gpus: need.gpus).fits(free), free.millis > mostFree {
                 mostFree = free.millis
-                found = free.jobs > 0 ? .vcpus(node: node, free: max(0, free.millis)) : .jobs(node: node)
+                found = free.jobs >= need.jobs ? .vcpus(node: node, free: max(0, free.millis)) : .jobs(node: node)
             }
         }
         return roomy.isEmpty ? found : .turn(roomy)

@@ -14,11 +14,19 @@ package struct Line: Sendable {
         var quota = Timeline()
     }
 
+    /// Nodes that are alike to a gang.
+    struct NodeKind: Hashable {
+        var site: Int
+        var capacity: Room
+    }
+
     struct Pool {
         var nodes = NodeSet()
         var capacity = Room()
         /// Each kind of its nodes once; a job may ask for any number of vCPUs.
         var kinds: [Room] = []
+        /// How many nodes it has of each kind.
+        var census: [NodeKind: Int] = [:]
     }
 
     struct Run {
@@ -46,6 +54,8 @@ package struct Line: Sendable {
     /// Jobs that wait.
     package private(set) var waitingCount = 0
     var nodes: [Timeline] = []
+    /// By node.
+    private(set) var sites: [Int] = []
     var accounts: [Account] = []
     var shapes: [Shape] = []
     private(set) var pools: [Pool] = []
@@ -66,10 +76,14 @@ package struct Line: Sendable {
     // MARK: Nodes and accounts
 
     /// Adds or changes a node; set the pools that have it afterwards.
-    package mutating func setNode(_ node: Int, capacity: Room, reserved: [Booking] = []) {
+    package mutating func setNode(_ node: Int, capacity: Room, site: Int = 0, reserved: [Booking] = []) {
         while nodes.count <= node { nodes.append(Timeline()) }
+        while sites.count <= node { sites.append(0) }
+        sites[node] = site
         nodes[node].set(capacity, reserved: reserved)
     }
+
+    private func nodeKind(_ node: Int) -> NodeKind { NodeKind(site: sites[node], capacity: nodes[node].capacity) }
 
     /// Says on which nodes the jobs of a pool may start now.
     package mutating func setPool(_ number: Int, nodes members: some Sequence<Int>) {
@@ -78,6 +92,7 @@ package struct Line: Sendable {
             var kind = nodes[node].capacity
             pool.nodes[node] = true
             pool.capacity += kind
+            pool.census[nodeKind(node), default: 0] += 1
             kind.millis = Room.unlimited.millis
             if kinds.insert(kind).inserted { pool.kinds.append(kind) }
         }
@@ -93,6 +108,7 @@ package struct Line: Sendable {
         for number in numbers where !pools[number].nodes[node] {
             pools[number].nodes[node] = true
             pools[number].capacity += nodes[node].capacity
+            pools[number].census[nodeKind(node), default: 0] += 1
             if !pools[number].kinds.contains(kind) { pools[number].kinds.append(kind) }
         }
         for shape in shapes.indices where pools[shapes[shape].key.pool].nodes[node] { shapes[shape].roomy[node] = true }
@@ -103,6 +119,7 @@ package struct Line: Sendable {
         for number in pools.indices where pools[number].nodes[node] {
             pools[number].nodes[node] = false
             pools[number].capacity -= nodes[node].capacity
+            pools[number].census[nodeKind(node)]? -= 1
         }
         for shape in shapes.indices { shapes[shape].roomy[node] = false }
     }
@@ -114,6 +131,9 @@ package struct Line: Sendable {
     package func hasWaiting(in numbers: [Int]) -> Bool {
         shapes.contains { $0.count > 0 && numbers.contains($0.key.pool) }
     }
+
+    /// Whether a job with several members waits.
+    package var hasWaitingGang: Bool { lanes.contains { $0.count > 0 && $0.key.gang != nil } }
 
     /// Adds an account, and gives its number.
     @discardableResult
@@ -184,7 +204,7 @@ package struct Line: Sendable {
         waitingCount += 1
     }
 
-    /// Gives a job room on nodes, whether they have it or not; one that moves has two.
+    /// Gives a job room on nodes, whether they have it or not; one that moves has two, a gang one for each member.
     package mutating func run(_ ticket: Ticket, on numbers: [Int], since: Double) {
         remove(ticket.id)
         let end = min(since + ticket.length, ticket.deadline > since + ticket.expected ? ticket.deadline : .infinity)
@@ -195,8 +215,8 @@ package struct Line: Sendable {
             since: since
         )
         for (node, room) in run.places { nodes[node].take(room, until: end) }
-        accounts[ticket.account].held += ticket.size
-        if accounts[ticket.account].hasQuota { accounts[ticket.account].quota.take(ticket.size, until: end) }
+        accounts[ticket.account].held += ticket.total
+        if accounts[ticket.account].hasQuota { accounts[ticket.account].quota.take(ticket.total, until: end) }
         runs[ticket.id] = run
     }
 
@@ -209,7 +229,7 @@ package struct Line: Sendable {
             lanes[place.lane].tally(ticket, times: -1)
             waitingCount -= 1
         } else if let run = runs.remove(id) {
-            let (account, size) = (run.ticket.account, run.ticket.size)
+            let (account, size) = (run.ticket.account, run.ticket.total)
             accounts[account].held -= size
             if accounts[account].hasQuota { accounts[account].quota.giveBack(size, takenUntil: run.end) }
             for (node, room) in run.places {

@@ -2,13 +2,15 @@ import ClusterModel
 
 /// A copy of the line that runs ahead in virtual time, by the same passes: each job takes as long as expected.
 package struct Rehearsal: Sendable {
-    /// A job gets room.
+    /// A job, or one member of a gang, gets room.
     package struct Start: Sendable {
         package var ticket: Ticket
         /// By its number.
         package var node: Int
         /// Seconds.
         package var time: Double
+        /// From 0.
+        package var member = 0
     }
 
     /// The tasks of an array that are not in the line yet.
@@ -87,10 +89,12 @@ package struct Rehearsal: Sendable {
         }
         var (pass, starts) = (line.beginPass(now: now), [Start]())
         while let offer = line.next(in: &pass) {
-            let (ticket, node) = (offer.ticket, line.emptiest(of: offer))
-            line.run(ticket, on: [node], since: now)
+            let (ticket, nodes) = (offer.ticket, line.preferredNodes(of: offer))
+            line.run(ticket, on: nodes, since: now)
             events.push(Event(time: now + line.expected(of: ticket), job: ticket.id))
-            starts.append(Start(ticket: ticket, node: node, time: now))
+            for (member, node) in nodes.enumerated() {
+                starts.append(Start(ticket: ticket, node: node, time: now, member: member))
+            }
             if let array = ticket.array { beget(array) }
         }
         line.end(pass)

@@ -27,6 +27,24 @@ package struct Room: Sendable, Hashable {
     package static func += (left: inout Room, right: Room) { left = left + right }
     package static func -= (left: inout Room, right: Room) { left = left - right }
 
+    static func * (room: Room, times: Int) -> Room {
+        room.combined(with: room) { amount, _ in min(amount, (1 << 61) / Int64(times)) * Int64(times) }
+    }
+
+    /// A job that could use more vCPUs than a node has takes all of them, and an exclusive one all its places for jobs.
+    func clamped(to capacity: Room) -> Room {
+        var need = self
+        if need.millis > capacity.millis { need.millis = capacity.millis }
+        if need.jobs == Self.unlimited.jobs { need.jobs = max(1, capacity.jobs) }
+        return need
+    }
+
+    /// How many times it fits.
+    func count(in room: Room, atMost limit: Int) -> Int {
+        let counts = room.combined(with: self) { $1 > 0 ? $0 / $1 : .max }
+        return Int(min(counts.millis, counts.bytes, counts.gpus, counts.jobs, Int64(limit)))
+    }
+
     func least(_ other: Room) -> Room { combined(with: other) { $0 < $1 ? $0 : $1 } }
     func most(_ other: Room) -> Room { combined(with: other) { $0 > $1 ? $0 : $1 } }
 

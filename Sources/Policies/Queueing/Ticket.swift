@@ -4,13 +4,26 @@ package import ClusterModel
 ///
 /// Moments and lengths are seconds.
 package struct Ticket: Sendable {
+    /// Members that start together, each with the ticket's size.
+    package struct Gang: Sendable, Hashable {
+        /// How many members.
+        package let count: Int
+        let spansSites: Bool
+        /// Whether members may share nodes when the pool has too few.
+        let sharesNodes: Bool
+
+        package init(count: Int, spansSites: Bool = false, sharesNodes: Bool = false) {
+            (self.count, self.spansSites, self.sharesNodes) = (count, spansSites, sharesNodes)
+        }
+    }
+
     /// The length of a job that names none: a year, so that it ends after all that began before it.
     package static var unknownLength: Double { 365 * 86400 }
 
     package var id: JobID
     /// The array whose task it is.
     package var array: JobID?
-    /// What counts against its account.
+    /// What it asks for; of a gang, what each member does.
     package var size: Room
     /// It runs no longer; back-filling relies on that.
     package var length = Ticket.unknownLength
@@ -31,14 +44,38 @@ package struct Ticket: Sendable {
     package var holdsCPU = true
     /// Whether it may start in the way of a reservation that is still far.
     package var makesWay = false
+    /// Whether it needs nodes without other jobs.
+    package var isExclusive = false
+    /// False for all running members of a gang but the first, since a quota counts them as one job.
+    package var countsAsJob = true
+    /// Nil for a job on one node.
+    package var gang: Gang?
 
     package init(id: JobID, size: Room) { (self.id, self.size) = (id, size) }
 
     /// What it takes of a node.
-    package var need: Room { Self.need(size, holdsCPU: holdsCPU) }
+    package var need: Room { Self.need(size, holdsCPU: holdsCPU, isExclusive: isExclusive) }
 
-    static func need(_ size: Room, holdsCPU: Bool) -> Room {
-        Room(millis: holdsCPU ? size.millis : 0, bytes: size.bytes, gpus: size.gpus, jobs: size.jobs)
+    /// What counts against its account.
+    var total: Room { Self.total(size, gang: gang, countsAsJob: countsAsJob) }
+
+    /// What it uses of all its nodes together.
+    var load: Room { Self.need(total, holdsCPU: holdsCPU, isExclusive: false) }
+
+    static func total(_ size: Room, gang: Gang?, countsAsJob: Bool = true) -> Room {
+        var total = size
+        if let gang { total = size * gang.count }
+        total.jobs = countsAsJob ? size.jobs : 0
+        return total
+    }
+
+    static func need(_ size: Room, holdsCPU: Bool, isExclusive: Bool) -> Room {
+        Room(
+            millis: holdsCPU ? size.millis : 0,
+            bytes: size.bytes,
+            gpus: size.gpus,
+            jobs: isExclusive ? Room.unlimited.jobs : size.jobs
+        )
     }
 
     var isGuessed: Bool { length == Self.unknownLength }

@@ -45,12 +45,7 @@ struct Timeline: Sendable {
         reserved = changes
     }
 
-    /// A job that could use more vCPUs than a node has takes all of them.
-    func clamped(_ need: Room) -> Room {
-        var need = need
-        if need.millis > capacity.millis { need.millis = capacity.millis }
-        return need
-    }
+    func clamped(_ need: Room) -> Room { need.clamped(to: capacity) }
 
     /// Whether so much is free now, whatever is booked.
     func hasRoom(for need: Room) -> Bool { clamped(need).fits(free) }

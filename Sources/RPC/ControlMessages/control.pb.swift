@@ -2721,6 +2721,24 @@ package nonisolated struct WireJobSummary: @unchecked Sendable {
   /// Clears the value of `waitReason`. Subsequent reads from it will return its default value.
   package mutating func clearWaitReason() {_uniqueStorage()._waitReason = nil}
 
+  /// of a job on several nodes; else 0
+  package var memberCount: UInt32 {
+    get {_storage._memberCount}
+    set {_uniqueStorage()._memberCount = newValue}
+  }
+
+  /// where its members run or last ran, each node once
+  package var memberNodes: [String] {
+    get {_storage._memberNodes}
+    set {_uniqueStorage()._memberNodes = newValue}
+  }
+
+  /// one container of such a job, which parent_id names
+  package var isMember: Bool {
+    get {_storage._isMember}
+    set {_uniqueStorage()._isMember = newValue}
+  }
+
   /// its node does not answer, so the state is the last one known
   package var nodeSuspect: Bool {
     get {_storage._nodeSuspect}
@@ -2883,6 +2901,12 @@ package nonisolated struct WireJobShowReply: @unchecked Sendable {
   // SwiftProtobuf.Message conformance is added in an extension below. See the
   // `Message` and `Message+*Additions` files in the SwiftProtobuf library for
   // methods supported on all messages.
+
+  /// of a job on several nodes, by number; empty before its first placement
+  package var members: [WireJobSummary] {
+    get {_storage._members}
+    set {_uniqueStorage()._members = newValue}
+  }
 
   package var job: WireJobSummary {
     get {_storage._job ?? WireJobSummary()}
@@ -3675,9 +3699,21 @@ package nonisolated struct WireLogLine: Sendable {
 
   package var isPartial: Bool = false
 
+  /// who wrote it, in the merged output of a job on several nodes
+  package var member: UInt32 {
+    get {_member ?? 0}
+    set {_member = newValue}
+  }
+  /// Returns true if `member` has been explicitly set.
+  package var hasMember: Bool {self._member != nil}
+  /// Clears the value of `member`. Subsequent reads from it will return its default value.
+  package mutating func clearMember() {self._member = nil}
+
   package var unknownFields = SwiftProtobuf.UnknownStorage()
 
   package init() {}
+
+  fileprivate var _member: UInt32? = nil
 }
 
 package nonisolated struct WireJobCheckpointRequest: Sendable {
@@ -8467,7 +8503,7 @@ nonisolated extension WireAdmission.Verdict: SwiftProtobuf._ProtoNameProviding {
 
 nonisolated extension WireJobSummary: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
   package static let protoMessageName: String = _protobuf_package + ".JobSummary"
-  package static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}id\0\u{1}name\0\u{1}kind\0\u{1}state\0\u{1}node\0\u{1}policy\0\u{3}submitted_unix_seconds\0\u{3}started_unix_seconds\0\u{3}ended_unix_seconds\0\u{3}deadline_unix_seconds\0\u{3}predicted_end_unix_seconds\0\u{3}slack_seconds\0\u{1}progress\0\u{3}consumed_cpu_seconds\0\u{3}desired_cpu_seconds\0\u{3}allocation_vcpus\0\u{3}usage_vcpus\0\u{3}memory_bytes\0\u{1}condition\0\u{1}message\0\u{1}incarnation\0\u{1}user\0\u{3}completed_iterations\0\u{3}total_iterations\0\u{3}checkpoint_count\0\u{1}retries\0\u{1}address\0\u{3}waits_for\0\u{2}\u{c}estimate\0\u{2}\u{a}account\0\u{1}queue\0\u{1}reservation\0\u{1}priority\0\u{3}longest_run_seconds\0\u{3}run_seconds\0\u{1}halt\0\u{2}\u{e}counts\0\u{3}parent_id\0\u{4}\u{13}output_warning\0\u{4}\u{a}wait_reason\0\u{4}\u{a}state_reason\0\u{4}\u{a}node_suspect\0")
+  package static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}id\0\u{1}name\0\u{1}kind\0\u{1}state\0\u{1}node\0\u{1}policy\0\u{3}submitted_unix_seconds\0\u{3}started_unix_seconds\0\u{3}ended_unix_seconds\0\u{3}deadline_unix_seconds\0\u{3}predicted_end_unix_seconds\0\u{3}slack_seconds\0\u{1}progress\0\u{3}consumed_cpu_seconds\0\u{3}desired_cpu_seconds\0\u{3}allocation_vcpus\0\u{3}usage_vcpus\0\u{3}memory_bytes\0\u{1}condition\0\u{1}message\0\u{1}incarnation\0\u{1}user\0\u{3}completed_iterations\0\u{3}total_iterations\0\u{3}checkpoint_count\0\u{1}retries\0\u{1}address\0\u{3}waits_for\0\u{2}\u{c}estimate\0\u{2}\u{a}account\0\u{1}queue\0\u{1}reservation\0\u{1}priority\0\u{3}longest_run_seconds\0\u{3}run_seconds\0\u{1}halt\0\u{2}\u{e}counts\0\u{3}parent_id\0\u{4}\u{13}output_warning\0\u{4}\u{a}wait_reason\0\u{3}member_count\0\u{3}member_nodes\0\u{3}is_member\0\u{4}\u{7}state_reason\0\u{4}\u{a}node_suspect\0")
 
   fileprivate class _StorageClass {
     var _id: String = String()
@@ -8509,6 +8545,9 @@ nonisolated extension WireJobSummary: SwiftProtobuf.Message, SwiftProtobuf._Mess
     var _waitsFor: String = String()
     var _estimate: WireEstimate? = nil
     var _waitReason: WireReason? = nil
+    var _memberCount: UInt32 = 0
+    var _memberNodes: [String] = []
+    var _isMember: Bool = false
     var _nodeSuspect: Bool = false
     var _outputWarning: String = String()
     var _stateReason: WireReason? = nil
@@ -8561,6 +8600,9 @@ nonisolated extension WireJobSummary: SwiftProtobuf.Message, SwiftProtobuf._Mess
       _waitsFor = source._waitsFor
       _estimate = source._estimate
       _waitReason = source._waitReason
+      _memberCount = source._memberCount
+      _memberNodes = source._memberNodes
+      _isMember = source._isMember
       _nodeSuspect = source._nodeSuspect
       _outputWarning = source._outputWarning
       _stateReason = source._stateReason
@@ -8622,6 +8664,9 @@ nonisolated extension WireJobSummary: SwiftProtobuf.Message, SwiftProtobuf._Mess
         case 71: try { try decoder.decodeSingularStringField(value: &_storage._parentID) }()
         case 90: try { try decoder.decodeSingularStringField(value: &_storage._outputWarning) }()
         case 100: try { try decoder.decodeSingularMessageField(value: &_storage._waitReason) }()
+        case 101: try { try decoder.decodeSingularUInt32Field(value: &_storage._memberCount) }()
+        case 102: try { try decoder.decodeRepeatedStringField(value: &_storage._memberNodes) }()
+        case 103: try { try decoder.decodeSingularBoolField(value: &_storage._isMember) }()
         case 110: try { try decoder.decodeSingularMessageField(value: &_storage._stateReason) }()
         case 120: try { try decoder.decodeSingularBoolField(value: &_storage._nodeSuspect) }()
         default: break
@@ -8756,6 +8801,15 @@ nonisolated extension WireJobSummary: SwiftProtobuf.Message, SwiftProtobuf._Mess
       try { if let v = _storage._waitReason {
         try visitor.visitSingularMessageField(value: v, fieldNumber: 100)
       } }()
+      if _storage._memberCount != 0 {
+        try visitor.visitSingularUInt32Field(value: _storage._memberCount, fieldNumber: 101)
+      }
+      if !_storage._memberNodes.isEmpty {
+        try visitor.visitRepeatedStringField(value: _storage._memberNodes, fieldNumber: 102)
+      }
+      if _storage._isMember != false {
+        try visitor.visitSingularBoolField(value: _storage._isMember, fieldNumber: 103)
+      }
       try { if let v = _storage._stateReason {
         try visitor.visitSingularMessageField(value: v, fieldNumber: 110)
       } }()
@@ -8810,6 +8864,9 @@ nonisolated extension WireJobSummary: SwiftProtobuf.Message, SwiftProtobuf._Mess
         if _storage._waitsFor != rhs_storage._waitsFor {return false}
         if _storage._estimate != rhs_storage._estimate {return false}
         if _storage._waitReason != rhs_storage._waitReason {return false}
+        if _storage._memberCount != rhs_storage._memberCount {return false}
+        if _storage._memberNodes != rhs_storage._memberNodes {return false}
+        if _storage._isMember != rhs_storage._isMember {return false}
         if _storage._nodeSuspect != rhs_storage._nodeSuspect {return false}
         if _storage._outputWarning != rhs_storage._outputWarning {return false}
         if _storage._stateReason != rhs_storage._stateReason {return false}
@@ -9077,9 +9134,10 @@ nonisolated extension WireJobShowRequest: SwiftProtobuf.Message, SwiftProtobuf._
 
 nonisolated extension WireJobShowReply: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
   package static let protoMessageName: String = _protobuf_package + ".JobShowReply"
-  package static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}job\0\u{3}specification_json\0\u{1}checkpoints\0\u{3}recent_decisions\0\u{1}exit\0\u{1}speed\0\u{3}throttled_seconds\0\u{3}cpu_pressure\0\u{1}admission\0\u{3}memory_limit_bytes\0\u{3}memory_peak_bytes\0\u{3}age_seconds\0\u{1}migration\0\u{4}9failed_tasks\0\u{4}\u{a}exit_reason\0")
+  package static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}job\0\u{3}specification_json\0\u{1}checkpoints\0\u{3}recent_decisions\0\u{1}exit\0\u{1}speed\0\u{3}throttled_seconds\0\u{3}cpu_pressure\0\u{1}admission\0\u{3}memory_limit_bytes\0\u{3}memory_peak_bytes\0\u{3}age_seconds\0\u{1}migration\0\u{4}9failed_tasks\0\u{4}\u{a}exit_reason\0\u{2}\u{15}members\0")
 
   fileprivate class _StorageClass {
+    var _members: [WireJobSummary] = []
     var _job: WireJobSummary? = nil
     var _specificationJson: String = String()
     var _failedTasks: [WireFailedTasks] = []
@@ -9105,6 +9163,7 @@ nonisolated extension WireJobShowReply: SwiftProtobuf.Message, SwiftProtobuf._Me
     private init() {}
 
     init(copying source: _StorageClass) {
+      _members = source._members
       _job = source._job
       _specificationJson = source._specificationJson
       _failedTasks = source._failedTasks
@@ -9153,6 +9212,7 @@ nonisolated extension WireJobShowReply: SwiftProtobuf.Message, SwiftProtobuf._Me
         case 13: try { try decoder.decodeSingularMessageField(value: &_storage._migration) }()
         case 70: try { try decoder.decodeRepeatedMessageField(value: &_storage._failedTasks) }()
         case 80: try { try decoder.decodeSingularMessageField(value: &_storage._exitReason) }()
+        case 101: try { try decoder.decodeRepeatedMessageField(value: &_storage._members) }()
         default: break
         }
       }
@@ -9210,6 +9270,9 @@ nonisolated extension WireJobShowReply: SwiftProtobuf.Message, SwiftProtobuf._Me
       try { if let v = _storage._exitReason {
         try visitor.visitSingularMessageField(value: v, fieldNumber: 80)
       } }()
+      if !_storage._members.isEmpty {
+        try visitor.visitRepeatedMessageField(value: _storage._members, fieldNumber: 101)
+      }
     }
     try unknownFields.traverse(visitor: &visitor)
   }
@@ -9219,6 +9282,7 @@ nonisolated extension WireJobShowReply: SwiftProtobuf.Message, SwiftProtobuf._Me
       let storagesAreEqual: Bool = withExtendedLifetime((lhs._storage, rhs._storage)) { (_args: (_StorageClass, _StorageClass)) in
         let _storage = _args.0
         let rhs_storage = _args.1
+        if _storage._members != rhs_storage._members {return false}
         if _storage._job != rhs_storage._job {return false}
         if _storage._specificationJson != rhs_storage._specificationJson {return false}
         if _storage._failedTasks != rhs_storage._failedTasks {return false}
@@ -10517,7 +10581,7 @@ nonisolated extension WireJobLogsReply: SwiftProtobuf.Message, SwiftProtobuf._Me
 
 nonisolated extension WireLogLine: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
   package static let protoMessageName: String = _protobuf_package + ".LogLine"
-  package static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{3}time_unix_seconds\0\u{3}is_stderr\0\u{1}text\0\u{3}is_partial\0")
+  package static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{3}time_unix_seconds\0\u{3}is_stderr\0\u{1}text\0\u{3}is_partial\0\u{2}a\u{1}member\0")
 
   package mutating func decodeMessage<D: SwiftProtobuf.Decoder>(decoder: inout D) throws {
     while let fieldNumber = try decoder.nextFieldNumber() {
@@ -10529,12 +10593,17 @@ nonisolated extension WireLogLine: SwiftProtobuf.Message, SwiftProtobuf._Message
       case 2: try { try decoder.decodeSingularBoolField(value: &self.isStderr) }()
       case 3: try { try decoder.decodeSingularBytesField(value: &self.text) }()
       case 4: try { try decoder.decodeSingularBoolField(value: &self.isPartial) }()
+      case 101: try { try decoder.decodeSingularUInt32Field(value: &self._member) }()
       default: break
       }
     }
   }
 
   package func traverse<V: SwiftProtobuf.Visitor>(visitor: inout V) throws {
+    // The use of inline closures is to circumvent an issue where the compiler
+    // allocates stack space for every if/case branch local when no optimizations
+    // are enabled. https://github.com/apple/swift-protobuf/issues/1034 and
+    // https://github.com/apple/swift-protobuf/issues/1182
     if self.timeUnixSeconds.bitPattern != 0 {
       try visitor.visitSingularDoubleField(value: self.timeUnixSeconds, fieldNumber: 1)
     }
@@ -10547,6 +10616,9 @@ nonisolated extension WireLogLine: SwiftProtobuf.Message, SwiftProtobuf._Message
     if self.isPartial != false {
       try visitor.visitSingularBoolField(value: self.isPartial, fieldNumber: 4)
     }
+    try { if let v = self._member {
+      try visitor.visitSingularUInt32Field(value: v, fieldNumber: 101)
+    } }()
     try unknownFields.traverse(visitor: &visitor)
   }
 
@@ -10555,6 +10627,7 @@ nonisolated extension WireLogLine: SwiftProtobuf.Message, SwiftProtobuf._Message
     if lhs.isStderr != rhs.isStderr {return false}
     if lhs.text != rhs.text {return false}
     if lhs.isPartial != rhs.isPartial {return false}
+    if lhs._member != rhs._member {return false}
     if lhs.unknownFields != rhs.unknownFields {return false}
     return true
   }

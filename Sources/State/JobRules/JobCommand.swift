@@ -103,9 +103,7 @@ extension JobTable {
             try change(job, at: time, in: cluster) { (change) throws(Refusal) in try change.wait(because: reason, cause)
             }
         case .assign(let job, let node, let reason, let time):
-            try change(job, at: time, in: cluster) { (change) throws(Refusal) in
-                try change.assign(to: node, because: reason)
-            }
+            try assign(job, to: node, because: reason, at: time, in: cluster)
         case .unassign(let job, let reason, let time, let cause):
             try change(job, at: time, in: cluster) { (change) throws(Refusal) in
                 try change.unassign(because: reason, cause)

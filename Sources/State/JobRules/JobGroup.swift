@@ -48,7 +48,9 @@ package enum JobGroup: Sendable, Comparable {
     case failedCalls(of: JobID)
     /// Those of them that the leader is to run again.
     case dueCalls(of: JobID)
-    /// Gangs that are placed and do not run yet.
+    /// Gangs whose members have nodes.
+    case placedGangs
+    /// Those of them that do not run yet.
     case startingGangs
     /// Live parents of which a child has started.
     case begunParents
@@ -104,6 +106,7 @@ extension JobRecord {
         if tasks != nil, hasPromise { groups.append(.promisedArray) }
         if needsFiles { groups.append(.needingFiles) }
         if !onlyWaits, state == .queued, assignment == nil, !isMember { groups.append(.interrupted) }
+        if isGang, state.mayHaveContainer { groups.append(.placedGangs) }
         if isGang, state == .starting || state == .restoring { groups.append(.startingGangs) }
         if address != nil || specification.network?.address != nil { groups.append(.addressed) }
         for case let node? in [node, assignedNode, migration?.source, migration?.destination]

@@ -64,6 +64,12 @@ extension Reason.Code {
     package static let reservationFull = Self(rawValue: "reservationFull")
     /// The node that could run it is reserved for others.
     package static let nodeReserved = Self(rawValue: "nodeReserved")
+    /// Too few nodes have capacity for the members of a gang, or none is empty for an exclusive job.
+    package static let insufficientNodes = Self(rawValue: "insufficientNodes")
+    /// The eligible nodes could not hold all members even if they were empty.
+    package static let tooFewNodes = Self(rawValue: "tooFewNodes")
+    /// An exclusive job has the node that could run it.
+    package static let nodeExclusive = Self(rawValue: "nodeExclusive")
     /// Too few vCPUs are free.
     package static let insufficientVCPUs = Self(rawValue: "insufficientVCPUs")
     /// Too little memory is free.

@@ -12,6 +12,30 @@ extension JobTable {
         }
     }
 
+    mutating func assign(
+        _ job: JobID,
+        to node: NodeID,
+        because reason: String,
+        at time: Timestamp,
+        in cluster: JobContext
+    ) throws(Refusal) -> Acceptance {
+        if cluster.usesVersion10Rules, let record = records[job] ?? unborn(job) {
+            try requireSharing(node, with: record)
+        }
+        return try change(job, at: time, in: cluster) { (change) throws(Refusal) in
+            try change.assign(to: node, because: reason)
+        }
+    }
+
+    /// Refuses a second job on a node if either is exclusive; a submission and the scheduler may choose it at once.
+    func requireSharing(_ node: NodeID, with job: JobRecord) throws(Refusal) {
+        // An exclusive job is alone, so the first one tells.
+        guard let other = jobs(in: .on(node)).first(where: { $0.id != job.id && $0.occupiedNodes.contains(node) }),
+            other.specification.isExclusive || job.specification.isExclusive
+        else { return }
+        throw Refusal(.conflict, "Node \(node) is in use, and one of the jobs is exclusive. Choose another node.")
+    }
+
     /// The nodes that alone have the checkpoint with which a queued job waits; empty when one of them is there, or it
     /// waits with none.
     package func absentHolders(for job: JobRecord, in cluster: JobContext) -> [NodeID] {
@@ -239,7 +263,9 @@ extension JobRecord {
 
     /// Whether it has not begun, and has a deadline of its own that nobody has judged.
     package var awaitsAdmission: Bool {
-        guard admission?.verdict == .bestEffort, admission?.deadline == nil, onlyWaits, !isTask else { return false }
+        guard admission?.verdict == .bestEffort, admission?.deadline == nil, onlyWaits, !isTask,
+            specification.gang == nil
+        else { return false }
         // Any other array was judged when it was submitted.
         let isLate = parent != nil || flow?.awaited != nil
         return deadline != nil || deadlineOfTasks != nil && isLate && mayBeget && firstStarted == nil
@@ -247,8 +273,9 @@ extension JobRecord {
 
     /// Whether its deadline was admitted with a machine that was still to come, and it has no node yet.
     ///
-    /// Tasks wait for no machine in particular.
+    /// Tasks and gangs wait for no machine in particular.
     package var awaitsMachine: Bool {
         state == .queued && assignment == nil && admission?.verdict == .feasibleAfterScaling && !isOfPromisedArray
+            && !isGang
     }
 }

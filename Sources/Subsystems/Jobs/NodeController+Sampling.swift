@@ -142,7 +142,9 @@ extension NodeController {
     private func jobsHere(among records: [JobRecord]) -> [JobRecord] {
         records.filter { record in
             // The objective of a schedule or an array is that of its children.
-            guard record.state != .suspended, record.state != .queued || !record.isGated else { return false }
+            guard !record.isGang, record.state != .suspended, record.state != .queued || !record.isGated else {
+                return false
+            }
             return record.state.mayHaveContainer ? record.node == node : isHere(record)
         }
     }

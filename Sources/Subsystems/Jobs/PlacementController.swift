@@ -48,3 +48,11 @@ struct ReservationController: LeaderController {
         return ReservationPlan.commands(view.state, suspects: view.doubted, now: view.now).map { .propose($0) }
     }
 }
+
+/// Fails the attempts of gangs whose members do not become ready.
+struct GangStartController: LeaderController {
+    let name = "gang.timeout"
+    let period = Duration.seconds(1)
+
+    func steps(_ view: LeaderView) -> [LeaderStep] { view.state.expiredStarts(at: view.now).map { .propose($0) } }
+}

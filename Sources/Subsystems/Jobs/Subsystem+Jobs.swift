@@ -6,7 +6,7 @@ extension Subsystem {
     package static func jobs(controller: NodeController) -> Subsystem {
         Subsystem(
             "jobs",
-            controllers: [PlacementController(controller: controller), ReservationController()],
+            controllers: [PlacementController(controller: controller), ReservationController(), GangStartController()],
             services: [ControllerService(controller: controller), controller.estimator]
         )
     }

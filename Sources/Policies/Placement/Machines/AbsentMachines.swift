@@ -28,6 +28,12 @@ struct AbsentMachines: Sendable {
         return .machine(classes: classes, status: Array(classes.compactMap { status[$0] }.prefix(3)))
     }
 
+    /// For a gang that the present nodes cannot hold: the classes that have machines for its other members.
+    func reason(for job: PlacementCandidate, lacking shortage: MemberShortage) -> WaitReason {
+        let count = machines.count { UnschedulableReason.first(to: job, on: $0.view) == nil }
+        return (count >= shortage.missing ? reason(for: job, beside: []) : nil) ?? .members(shortage)
+    }
+
     /// A pilot that is not running and would take the job if its allocation were longer; none if a present one is such.
     func pilots(tooShortFor job: PlacementCandidate, beside present: [NodeView]) -> [NodeView] {
         let isTooShort = { (view: NodeView) in

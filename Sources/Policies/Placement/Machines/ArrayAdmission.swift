@@ -80,7 +80,9 @@ extension Placement {
             )
         }
         // Rehearsals know nothing of disks.
-        if mayPromise, array.specification.container.disk == nil, mayAdmitArray(in: state, now: now) {
+        if mayPromise, array.specification.container.disk == nil, array.specification.gang == nil,
+            mayAdmitArray(in: state, now: now)
+        {
             let after = entered(as: .feasibleAfterScaling)
             var first = Growth(after, suspects: suspects, now: now)
             if let promise = summary(.feasibleAfterScaling, &first),
@@ -122,7 +124,7 @@ extension Placement {
     }
 
     /// The machines of a state with the work for them, to be rehearsed.
-    private struct Growth {
+    struct Growth {
         private(set) var inventory: MachineInventory
         private let demand: Demand
 
@@ -139,6 +141,10 @@ extension Placement {
         }
 
         func course(of array: JobRecord) -> Fleet.Course? { inventory.course(of: array, demand) }
+
+        func course(ofJob id: JobID) -> Fleet.Course? {
+            inventory.fleet.course(of: id, tasks: 1, demand, now: inventory.now.seconds)
+        }
 
         func isSurely(_ end: Double, before deadline: Timestamp) -> Bool {
             MachineInventory.stretched(end - inventory.now.seconds) <= (deadline - inventory.now).inSeconds

@@ -28,7 +28,11 @@ extension Scheduler {
                 }
             }
         }
-        var demand = Demand(line: promisedArrays.isEmpty ? line : lineWithoutGuesses(), pools: [], upcoming: upcoming)
+        var demand = Demand(
+            line: promisedArrays.isEmpty && !waitingGangs.values.contains(true) ? line : lineWithoutGuesses(),
+            pools: [],
+            upcoming: upcoming
+        )
         (demand.line.packs, demand.rests) = (true, rests)
         var groups: [[Int]: Int] = [:]
         demand.seats = machines.map { name in
@@ -46,7 +50,7 @@ extension Scheduler {
         var copy = self
         for record in state.activeJobs + state.jobs(in: .waitingDeadline) {
             if let ticket = line.waiting(record.id) {
-                let held = besidePromisedArrays(ticket, of: record)
+                let held = holdingPromisedCPUs(ticket, of: record)
                 guard held.holdsCPU != ticket.holdsCPU else { continue }
                 copy.line.remove(record.id)
                 copy.line.add(held, like: ticket)

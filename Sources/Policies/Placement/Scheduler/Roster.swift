@@ -57,6 +57,7 @@ struct Roster: Sendable {
     private var jobs: [[Guest]] = []
     private var places: [JobID: [Int]] = [:]
     private var viewNumbers: [NodeID: Int] = [:]
+    private var siteNumbers: [SiteID: Int] = [:]
     private var partNumbers: [Part: Int] = [:]
     private var pools: [Wish: (number: Int, job: PlacementCandidate)] = [:]
     private var shares = ShareTable()
@@ -111,6 +112,8 @@ struct Roster: Sendable {
 
     private mutating func setParts(of view: Int, _ all: Room, line: inout Line, now: Timestamp) {
         let reservations = shares.reservations.filter { $0.nodes.contains(views[view].record.node) }
+        let site = siteNumbers[views[view].record.site] ?? siteNumbers.count
+        siteNumbers[views[view].record.site] = site
         for own in [nil] + reservations {
             let part = Part(view: view, reservation: own?.name)
             if partNumbers[part] == nil {
@@ -130,7 +133,7 @@ struct Roster: Sendable {
                     isFar: $0.start - now > ReservationPlan.horizon
                 )
             }
-            line.setNode(partNumbers[part] ?? 0, capacity: capacity, reserved: bookings)
+            line.setNode(partNumbers[part] ?? 0, capacity: capacity, site: site, reserved: bookings)
         }
     }
 
@@ -191,7 +194,7 @@ struct Roster: Sendable {
             let node = views[view].record
             guard node.deviceCount >= wish.gpus, !wish.avoided.contains(node.node) else { return false }
             switch UnschedulableReason.first(to: job, on: views[view]) {
-            case nil, .memory, .devices, .addresses: return views[view].means.isOpen
+            case nil, .memory, .devices, .addresses, .exclusive: return views[view].means.isOpen
             case .disk(_, let total, let wanted): return wanted <= total && views[view].means.isOpen
             default: return false
             }

@@ -95,6 +95,7 @@ extension Scheduler {
         var copy = self
         copy.probe = record
         copy.read(id, record)
+        if copy.promisesHoldCPUs != promisesHoldCPUs { copy.readRunningPromises() }
         var unpassed = copy
         let (starts, booked) = copy.pass(limit: 512)
         var prospect = DryRun(start: starts.first { $0.job == id }, needsPass: isCounted(record))
@@ -106,6 +107,9 @@ extension Scheduler {
                 .map {
                     roster.views[$0].record.node
                 }
+            if case .members(_, isPossible: false) = copy.line.hindrance(to: ticket, now: now.seconds) {
+                prospect.later = nil
+            }
             prospect.isBound = copy.line.hindrance(to: ticket, now: now.seconds) != .nodes
             prospect.lacksOnlyNodes = RescuePlan.lacksOnlyRoom(record, state, now: now)
             var estimate = line.roughEstimate(

@@ -23,6 +23,13 @@ extension Scheduler {
         package var node: NodeID
         /// One sentence: why this node.
         package var reason: String
+        /// Of a gang, by member.
+        var memberNodes: [NodeID]?
+
+        func command(at time: Timestamp) -> Command {
+            memberNodes.map { .gang(.assignGang(job: job, nodes: $0, reason: reason, time: time)) }
+                ?? .job(.assign(job: job, node: node, reason: reason, time: time))
+        }
     }
 
     /// Exact questions about deadlines that one pass asks at most.
@@ -39,7 +46,7 @@ extension Scheduler {
         if let array, array.isPromise { return [array.command] }
         let (starts, booked) = pass(limit: limit) { [unjudgedArrays] in $0.parent.map(unjudgedArrays.contains) != true }
         var commands = array.map { [$0.command] } ?? []
-        commands += starts.map { Command.job(.assign(job: $0.job, node: $0.node, reason: $0.reason, time: now)) }
+        commands += starts.map { $0.command(at: now) }
         let judged = admissions(after: commands)
         guard judged.isEmpty else { return commands + judged }
         // Why the others wait is told when all is placed that can be: the next plan would say the same.
@@ -67,7 +74,7 @@ extension Scheduler {
                 line.decline(in: &pass)
                 continue
             }
-            run(record, on: [start.node])
+            run(record, on: start.memberNodes ?? [start.node])
             unsettled.append(record.id)
             // It keeps its place until its deadline is judged.
             guard !unkept.contains(record.id) else {
@@ -102,12 +109,19 @@ extension Scheduler {
         beside booked: [Pass.Booked],
         budget: inout Int
     ) -> Start? {
+        if record.specification.gang != nil { return choose(forGang: record, offer, beside: booked) }
         let job = PlacementCandidate(record, in: state, now: now)
         let offered = offer.nodes.map { roster.parts[$0].view }
         roster.refresh(job.spread == .sites ? roster.present : offered, for: job, state, now: now)
         let views = job.pinned == nil ? offered : offered.filter { !isInTheWayOfPromises(job, on: $0, booked) }
         let selection = Placement.select(job, among: roster.views, only: views, exactBudget: &budget)
         if record.awaitsMachine, selection?.keepsDeadline == false { return nil }
+        if selection?.keepsDeadline == false, record.hasPromise,
+            let (node, _) = GangPreemption.cheapest(for: job, among: views.map { roster.views[$0] }, in: state)
+        {
+            let reason = "Goes to \(node), where a job on several nodes is preempted for its deadline."
+            return Start(job: record.id, node: node, reason: reason)
+        }
         if selection?.keepsDeadline == false, awaitsAdmission(record) { unkept.insert(record.id) }
         return selection.map {
             Start(
@@ -119,11 +133,16 @@ extension Scheduler {
     }
 
     /// Whether admitted deadlines that a node has, or has room booked for, need the vCPUs that are held for a job.
-    private func isInTheWayOfPromises(_ job: PlacementCandidate, on number: Int, _ booked: [Pass.Booked]) -> Bool {
+    func isInTheWayOfPromises(
+        _ job: PlacementCandidate,
+        on number: Int,
+        as view: NodeView? = nil,
+        _ booked: [Pass.Booked]
+    ) -> Bool {
         guard job.pinned != nil else { return false }
-        var before = roster.views[number]
+        var before = view ?? roster.views[number]
         for booking in booked where roster.parts[booking.node].view == number && booking.job != job.id {
-            guard let other = record(booking.job), other.hasPromise, !other.isTask else { continue }
+            guard let other = record(booking.job), other.hasPromise, !other.isTask, !other.isGang else { continue }
             let waiting = PlacementCandidate(other, now: now)
             before.add(waiting.paused(for: .seconds(min(1e9, max(0, booking.start - now.seconds)))) ?? waiting)
         }
@@ -188,7 +207,7 @@ extension Scheduler {
         if let node = state.exhaustedNodes(for: record).first {
             return .vcpus(needed: state.guarantee(of: record) ?? .zero, free: .zero, on: node)
         }
-        let (ticket, job) = (ticket(for: record), PlacementCandidate(record, now: now))
+        let (ticket, job) = (ticket(for: record), PlacementCandidate(representative(of: record), now: now))
         let hindrance = line.hindrance(to: ticket, now: now.seconds)
         switch hindrance {
         case .quota(let room):
@@ -203,7 +222,14 @@ extension Scheduler {
         case .vcpus(let node, let free):
             let needed = VCPUCount(record.demand.vcpus)
             return .vcpus(needed: needed, free: VCPUCount(Double(free) / 1000), on: roster.node(node))
-        case .jobs(let node): return .jobLimit(roster.node(node))
+        case .jobs(let part):
+            let node = roster.node(part)
+            if ticket.isExclusive { return .emptyNode }
+            return state.jobsLeft(on: node).contains(where: \.specification.isExclusive)
+                ? .exclusiveJob(node) : .jobLimit(node)
+        case .members(let count, let isPossible):
+            let shortage = MemberShortage(record.specification, fitting: count, isPossible: isPossible)
+            return isPossible || own != nil ? .members(shortage) : machines().reason(for: job, lacking: shortage)
         case .reservation(let part, let from):
             let node = roster.node(part)
             let others = state.shares.reservations.filter { $0.nodes.contains(node) && $0.end.seconds > from }
@@ -214,7 +240,9 @@ extension Scheduler {
         roster.refresh(roster.present, for: job, state, now: now)
         let views = roster.present.map { roster.views[$0] }.filter { own?.nodes.contains($0.record.node) ?? true }
         guard views.contains(where: { UnschedulableReason.first(to: job, on: $0) == nil }) else {
-            if let nodes = IncompatibleNodes(for: job, of: record, among: views) { return .incompatibleNodes(nodes) }
+            if let nodes = IncompatibleNodes(for: job, of: representative(of: record), among: views) {
+                return .incompatibleNodes(nodes)
+            }
             guard own == nil else { return .obstacles(NodeObstacles(to: job, among: views)) }
             let absent = machines()
             return absent.reason(for: job, beside: views)

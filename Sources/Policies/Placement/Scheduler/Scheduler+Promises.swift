@@ -84,7 +84,7 @@ extension Scheduler {
     /// Whether `RescuePlan` takes a job out of the way of a deadline of this weight; it frees no quota.
     private func makesWay(_ record: JobRecord, for weight: Double) -> Bool {
         let job = record.specification
-        return record.deadline == nil && record.pinnedAllocation == nil && job.weight <= weight
+        return record.deadline == nil && record.heldAllocation == nil && job.weight <= weight
             && job.checkpoint.recovery == .restore && job.resources.gpus == 0 && job.terms.reservation == nil
             && Room(state.shares.rules(of: record.shareAccount).quota) == .unlimited
     }
@@ -94,7 +94,7 @@ extension Scheduler {
 
     /// Lets a job that has room keep it for longer than anybody looks ahead.
     mutating func standStill(_ record: JobRecord) {
-        var ticket = besidePromisedArrays(ticket(for: record), of: record)
+        var ticket = holdingPromisedCPUs(ticket(for: record), of: record)
         // Long, and yet no length that a rehearsal would replace by a guess.
         (ticket.length, ticket.expected) = (Ticket.unknownLength / 2, Ticket.unknownLength / 2)
         line.remove(record.id)

@@ -28,6 +28,8 @@ package struct Scheduler: Sendable {
     private(set) var promisedArrays: Set<JobID> = []
     /// Those of them that have become ready, and whose deadlines are still to be judged.
     var unjudgedArrays: Set<JobID> = []
+    /// The gangs that could start if there were room, and whether their deadlines were admitted.
+    private(set) var waitingGangs: [JobID: Bool] = [:]
     private(set) var explained: Set<JobID> = []
     /// Those of them whose reason may be news.
     var untold: Set<JobID> = []
@@ -83,7 +85,7 @@ package struct Scheduler: Sendable {
         if !changed.isEmpty, now - lastTold > .seconds(10) { (untold, lastTold) = (explained, now) }
         if new.machines.revision != old.machines.revision { untold = explained }
         absentMachines = nil
-        let hadPromisedArray = !promisedArrays.isEmpty
+        let heldBefore = promisesHoldCPUs
         var promises: [JobRecord] = []
         for id in changed {
             let record = new.job(id)
@@ -92,11 +94,18 @@ package struct Scheduler: Sendable {
         }
         // Their order depends on who was there first.
         for record in promises.sorted(by: { $0.mark < $1.mark }) { read(record.id, record) }
-        if hadPromisedArray == promisedArrays.isEmpty {
-            for record in new.activeJobs where line.isRunning(record.id) { read(record.id, record) }
-        }
+        if heldBefore != promisesHoldCPUs { readRunningPromises() }
         line.halfLife = new.usage.halfLife.inSeconds
         if accounts.count > 1 { for (account, number) in accounts { readUsage(of: account, number) } }
+    }
+
+    /// Whether the line counts the vCPUs that running deadlines need, since an array or a gang plans with the rest.
+    var promisesHoldCPUs: Bool { !promisedArrays.isEmpty || !waitingGangs.isEmpty }
+
+    mutating func readRunningPromises() {
+        for record in state.jobs(in: .active) where record.hasPromise || record.pinnedAllocation != nil {
+            if line.isRunning(record.id) { read(record.id, record) }
+        }
     }
 
     mutating func read(_ id: JobID, _ record: JobRecord?) {
@@ -107,6 +116,7 @@ package struct Scheduler: Sendable {
         explained.remove(id)
         promisedArrays.remove(id)
         alarms[id] = nil
+        waitingGangs[id] = nil
         guard let record, !record.state.isFinal else {
             arrays.removeValue(forKey: id)
             return
@@ -117,6 +127,7 @@ package struct Scheduler: Sendable {
         if let deadline = record.deadline, deadline > now { wake(id, at: deadline) }
         guard nodes.isEmpty else { return run(record, on: nodes) }
         guard isReady(record) else { return }
+        if record.isGang { waitingGangs[id] = record.hasPromise }
         if record.assignment != nil || !record.isTask && explained.count < explainedLimit {
             explained.insert(id)
             untold.insert(id)
@@ -128,7 +139,7 @@ package struct Scheduler: Sendable {
 
     /// Gives a job room.
     mutating func run(_ record: JobRecord, on nodes: [NodeID]) {
-        let ticket = besidePromisedArrays(ticket(for: record), of: record)
+        let ticket = holdingPromisedCPUs(ticket(for: record), of: record)
         let since = ticket.length != Ticket.unknownLength ? now : record.incarnationStarted ?? now
         line.run(ticket, on: roster.add(record, to: nodes, in: state, now: now), since: since.seconds)
     }
@@ -136,6 +147,7 @@ package struct Scheduler: Sendable {
     /// Whether a job lacks nothing but its moment and room; one that waits for a lost node was told so then.
     func isReady(_ record: JobRecord) -> Bool {
         record.state == .queued && !record.isGated && !record.isOnHold && state.absentHolders(for: record).isEmpty
+            && (!record.isGang || state.members(of: record.id).allSatisfy { state.absentHolders(for: $0).isEmpty })
     }
 
     /// The moment of a job's next try or of its reservation, while that is to come.
@@ -152,6 +164,8 @@ package struct Scheduler: Sendable {
 
     /// What a job holds where it has not begun and cannot stay counts against nobody.
     func occupiedNodes(_ job: JobRecord) -> [NodeID] {
+        // A member is not placed again by itself.
+        if job.isMember { return job.occupiedNodes }
         guard job.state == .queued else { return job.state.mayHaveContainer ? job.occupiedNodes : [] }
         guard let node = job.assignedNode, !roster.suspects.contains(node), let record = state.node(node),
             record.acceptsAssignments, !UnschedulableReason.isRefused(job.specification, by: record),
@@ -168,11 +182,17 @@ package struct Scheduler: Sendable {
         ticket.array = record.isTask ? record.parent : record.specification.array.map { _ in record.id }
         if record.specification.function != nil { ticket.array = record.parent ?? record.id }
         ticket.account = number(of: record.shareAccount)
-        ticket.pool = roster.pool(of: record, avoiding: state.exhaustedNodes(for: record), line: &line, now: now)
+        ticket.pool = roster.pool(
+            of: representative(of: record),
+            avoiding: state.exhaustedNodes(for: record),
+            line: &line,
+            now: now
+        )
         ticket.priority = state.shares.priority(of: record.specification)
         (ticket.rank.weight, ticket.rank.submitted) = (record.specification.weight, record.submitted.rawValue)
         ticket.rank.index = record.index ?? 0
         ticket.holdsCPU = record.holdsCPU
+        ticket.isExclusive = record.specification.isExclusive
         ticket.makesWay =
             record.specification.terms.longestRun == nil && !ticket.holdsCPU && ticket.size.gpus == 0
             && (record.specification.checkpoint.recovery == .restore || record.instance != nil)
@@ -181,6 +201,7 @@ package struct Scheduler: Sendable {
             ticket.expected = ticket.length
         }
         if let array = ticket.array, case let usual?? = arrays[array] { ticket.expected = min(ticket.length, usual) }
+        if let gang = record.specification.gang { return gangTicket(ticket, for: record, gang) }
         guard let deadline = record.deadline ?? record.deadlineOfTasks else { return ticket }
         ticket.deadline = deadline.seconds
         guard !record.isPaused, let demand = PlacementCandidate(record, now: now).work else { return ticket }
@@ -192,9 +213,9 @@ package struct Scheduler: Sendable {
         return ticket
     }
 
-    /// Lets a job hold the vCPUs that it must have while the deadline of an array counts on the rest.
-    func besidePromisedArrays(_ ticket: Ticket, of record: JobRecord) -> Ticket {
-        guard !promisedArrays.isEmpty, !ticket.holdsCPU, ticket.isPromised || record.pinnedAllocation != nil else {
+    /// Lets a job hold the vCPUs that it must have while an array or a gang counts on the rest.
+    func holdingPromisedCPUs(_ ticket: Ticket, of record: JobRecord) -> Ticket {
+        guard promisesHoldCPUs, !ticket.holdsCPU, ticket.isPromised || record.pinnedAllocation != nil else {
             return ticket
         }
         var held = ticket
@@ -222,7 +243,9 @@ package struct Scheduler: Sendable {
 
     /// Takes note of how long a job had its room.
     private mutating func learn(from record: JobRecord) {
-        guard let ended = record.ended, let started = record.firstStarted, record.incarnation.rawValue == 1 else {
+        guard let ended = record.ended, let started = record.firstStarted, record.incarnation.rawValue == 1,
+            !record.isMember
+        else {
             return
         }
         // Making and removing its container takes about a tenth of a second.
@@ -236,12 +259,13 @@ package struct Scheduler: Sendable {
 extension JobRecord {
     /// Whether it waits for vCPUs of its own.
     ///
-    /// Tasks and calls do, and jobs without a deadline that have any terms or require their CPUs;
-    /// an instance of a service shares them, like a job with a deadline, unless it requires them.
+    /// Tasks, calls, gangs and exclusive jobs do, and jobs without a deadline that have any terms or require their
+    /// CPUs; an instance of a service shares them, like a job with a deadline, unless it requires them.
     var holdsCPU: Bool {
         guard specification.hasContainer else { return false }
         guard instance == nil else { return specification.requiredCPUs != nil }
         return isTask || specification.array != nil || specification.function != nil
+            || specification.gang != nil || specification.isExclusive
             || specification.objective == nil
                 && (specification.terms != SchedulingOptions() || specification.requiredCPUs != nil)
     }

@@ -42,16 +42,59 @@ package struct SubmissionForecast: Sendable {
             // Whether a machine comes in time for a deadline is decided next.
             wait(because: reason, mayPass: prospect.later != nil || job.objective == nil && reason.expectsMachine)
         }
-        if admission.verdict == .infeasible { addMachine(for: job, of: user, in: state, suspects: suspects, now: now) }
+        guard job.objective != nil else {
+            if job.gang != nil, obstacle == nil { admission.reason = "No deadline: each member has fixed vCPUs." }
+            return
+        }
+        let gangs = GangAdmission(state: state, suspects: suspects, now: now)
+        var submission = Submission(id: JobID(rawValue: "candidate"), specification: job, submitter: user, time: now)
+        if job.gang != nil {
+            take(gangs.verdict(on: submission))
+        } else if admission.verdict == .infeasible {
+            addMachine(for: job, of: user, in: state, suspects: suspects, now: now)
+            if admission.verdict == .infeasible { preemptGangs(for: submission, in: state, suspects: suspects) }
+        }
+        submission.admission = admission
+        if admission.verdict.isPromise, job.gang == nil, gangs.isGangDelayed(by: submission, on: prospect.start?.node) {
+            take(AdmissionSummary(verdict: .infeasible, reason: GangAdmission.conflict, deadline: admission.deadline))
+        }
         guard admission.verdict.isPromise, !state.promisedArrays(at: now).isEmpty else { return }
         var after = state
-        let id = JobID(rawValue: "candidate")
-        let submission = Submission(id: id, specification: job, submitter: user, time: now, admission: admission)
         _ = after.apply(.job(.submit(submission)))
         guard let array = Placement.array(lateIn: after, since: state, suspects: suspects, now: now) else { return }
         (admission.verdict, admission.predictedEnd, isLate, obstacle) = (.infeasible, nil, true, nil)
         let name = state.mayName(array, to: JobRecord(submission)) ? "'\(array.specification.name)'" : "another job"
         admission.reason = "The admitted deadline of \(name) needs the vCPUs that it would take."
+    }
+
+    /// Replaces the node's verdict; the obstacle still comes first in the reason.
+    private mutating func take(_ verdict: AdmissionSummary) {
+        (admission, isLate, addendum) = (verdict, verdict.verdict == .infeasible, " \(verdict.reason)")
+        if let obstacle { admission.reason = obstacle.message + addendum }
+    }
+
+    /// Admits a deadline that lacks only what gangs without one hold.
+    private mutating func preemptGangs(for submission: Submission, in state: ClusterState, suspects: Set<NodeID>) {
+        guard state.count(of: .placedGangs) > 0, prospect.rivals.isEmpty,
+            prospect.start != nil || prospect.lacksOnlyNodes
+        else { return }
+        let job = PlacementCandidate(JobRecord(submission), now: submission.time)
+        let nodes = NodeView.all(of: state, suspects: suspects, now: submission.time).filter {
+            $0.record.node == prospect.start?.node ?? $0.record.node
+        }
+        guard let (node, preemption) = GangPreemption.cheapest(for: job, among: nodes, in: state) else { return }
+        let reason =
+            "On time on node \(node), after up to \(preemption.pause.text) for preempting a job on several nodes."
+        let (needed, all) = (VCPUCount(job.rate), state.node(node)?.vcpus ?? .zero)
+        take(
+            AdmissionSummary(
+                verdict: .feasible,
+                reason: reason,
+                deadline: job.deadline,
+                required: needed,
+                available: all
+            )
+        )
     }
 
     private mutating func addMachine(
@@ -85,6 +128,11 @@ package struct SubmissionForecast: Sendable {
         defer { admission.reason = reason.message + addendum }
         admission.predictedEnd = nil
         if !mayPass { admission.verdict = .infeasible }
+        if admission.verdict.isPromise, prospect.end == nil,
+            [.nodeExclusive, .insufficientNodes].contains(reason.reason.code)
+        {
+            (admission.verdict, addendum) = (.infeasible, " It is not known when a node will be free for it.")
+        }
         guard !isLate, let deadline = admission.deadline, let end = prospect.end else { return }
         // Other jobs may make way, and then nobody knows when it ends.
         if end <= deadline || prospect.isBound { admission.predictedEnd = end }

@@ -37,6 +37,8 @@ package struct Flow: Sendable, Codable, Equatable {
     package var call: CallStatus?
     /// Of a member of a gang.
     package var member: MemberStatus?
+    /// Of a gang: where its members run or last ran, sorted.
+    package var memberNodes: [NodeID]?
 
     /// Ties to nothing.
     package init() {}

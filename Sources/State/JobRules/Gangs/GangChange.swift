@@ -82,6 +82,8 @@ struct GangChange {
     mutating func sumUp() {
         let (records, time) = (members.map(\.record), time)
         gang.record.ledger.rollBack(to: records.reduce(.zero) { $0 + $1.ledger.total })
+        gang.record.flow = gang.record.flow ?? Flow()
+        gang.record.flow?.memberNodes = Set(records.compactMap { $0.assignedNode ?? $0.node }).sorted()
         gang.record.lost = records.reduce(.zero) { $0 + $1.lost }
         let running = records.filter(\.state.mayHaveContainer)
         gang.record.allocation = running.reduce(.zero) { $0 + $1.allocation }

@@ -31,6 +31,7 @@ extension JobTable {
         switch command {
         case .assignGang(let job, let nodes, let reason, let time):
             var change = try gangChange(job, at: time, in: cluster)
+            for node in nodes { try requireSharing(node, with: change.gang.record) }
             try change.assign(to: nodes, because: reason, in: cluster)
             take(change, into: &acceptance)
         case .expireStart(let job, let attempt, let time):

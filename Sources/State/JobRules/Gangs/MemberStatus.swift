@@ -48,6 +48,16 @@ extension JobRecord {
         isGang && incarnation.rawValue > 0 ? (0..<specification.memberCount).map { id.child($0) } : []
     }
 
+    /// What is left of the running time that a gang has declared for its deadline.
+    package func declaredRunTimeLeft(at time: Timestamp) -> Duration? {
+        specification.gang?.runTime.map { max(.zero, $0 - runTime(at: time)) }
+    }
+
+    /// The CPU time that counts towards its objective; for a gang, what one member's vCPUs give in its running time.
+    package func progress(at time: Timestamp) -> Duration {
+        isGang ? runTime(at: time) * (heldAllocation?.rawValue ?? 0) : ledger.total
+    }
+
     /// Whether it has a container, or a node that is to make one.
     var isPlaced: Bool { state.mayHaveContainer || assignment != nil }
 

@@ -1,0 +1,86 @@
+import JobModel
+import ClusterState
+import Elasticity
+import Queueing
+
+/// Admits the deadlines of gangs by their running time, and keeps later admissions from delaying them.
+///
+/// The queue is rehearsed without guesses: a job that has no time limit is taken to stay.
+struct GangAdmission {
+    let state: ClusterState
+    let suspects: Set<NodeID>
+    let now: Timestamp
+
+    /// The verdict on a gang that is not submitted yet.
+    func verdict(on submission: Submission) -> AdmissionSummary {
+        var (after, promised) = (state, submission)
+        promised.admission = AdmissionSummary(verdict: .feasible, reason: "")
+        // It may be planned under a name that is taken.
+        promised.specification.name = "(candidate)"
+        _ = after.apply(.job(.submit(promised)))
+        let (job, deadline) = (submission.specification, JobRecord(submission).deadline ?? now)
+        var summary = AdmissionSummary(verdict: .infeasible, reason: "", deadline: deadline)
+        summary.required = VCPUCount(job.resources.cpus.rawValue * Double(job.memberCount))
+        guard waitingPromises.count < Pass.bookingLimit else {
+            summary.reason = "\(Pass.bookingLimit) admitted deadlines already wait for nodes. Try again later."
+            return summary
+        }
+        var growth = Placement.Growth(after, suspects: suspects, now: now)
+        let new = growth.startMachines()
+        guard let course = growth.course(ofJob: submission.id), course.start < now.seconds + Ticket.unknownLength / 4
+        else {
+            summary.reason = "It is not known when enough nodes will be free for it."
+            return summary
+        }
+        let end = Timestamp(seconds: course.end)
+        let plan = "It runs for \((job.gang?.runTime ?? .zero).text), and ends by \(end.secondsText)"
+        summary.predictedEnd = end
+        if !growth.isSurely(course.end, before: deadline) {
+            let needed = Duration.seconds(MachineInventory.stretched(course.end - now.seconds).rounded(.up))
+            summary.reason = "\(plan). With a margin for its start it needs a deadline of at least \(needed.text)."
+        } else if promise(delayedIn: after, among: waitingPromises) != nil {
+            summary.reason = Self.conflict
+        } else {
+            let machines = new.compactMap { machine in course.lastUse[machine].map { (machine, $0 - now.seconds) } }
+            (summary.verdict, summary.available) = (
+                machines.isEmpty ? .feasible : .feasibleAfterScaling, summary.required
+            )
+            summary.reason = plan + (machines.isEmpty ? "." : " with \(growth.inventory.offer(machines)).")
+        }
+        return summary
+    }
+
+    /// Why a deadline is refused that would delay an admitted one.
+    static let conflict = "The admitted deadline of a waiting job needs the capacity that it would take."
+
+    /// Whether a gang's admitted deadline would suffer from a job that is submitted, and starts on a node or waits.
+    func isGangDelayed(by submission: Submission, on node: NodeID?) -> Bool {
+        let gangs = waitingPromises.filter(\.isGang)
+        guard !gangs.isEmpty else { return false }
+        var after = state
+        _ = after.apply(.job(.submit(submission)))
+        if let node { _ = after.apply(.job(.assign(job: submission.id, node: node, reason: "", time: now))) }
+        return promise(delayedIn: after, among: gangs) != nil
+    }
+
+    private var waitingPromises: [JobRecord] {
+        [JobGroup.waitingDeadline, .interrupted].flatMap { group in
+            state.jobs(in: group).filter { $0.hasPromise && !$0.isTask && $0.deadline ?? now > now }
+        }
+    }
+
+    private func promise(delayedIn new: ClusterState, among promises: [JobRecord]) -> JobRecord? {
+        guard !promises.isEmpty else { return nil }
+        var before = Placement.Growth(state, suspects: suspects, now: now)
+        var after = Placement.Growth(new, suspects: suspects, now: now)
+        _ = (before.startMachines(), after.startMachines())
+        return promises.first { job in
+            guard let deadline = job.deadline, let was = before.course(ofJob: job.id), was.start < deadline.seconds
+            else {
+                return false
+            }
+            guard let course = after.course(ofJob: job.id) else { return true }
+            return course.start > was.start + 0.001 && !after.isSurely(course.end, before: deadline)
+        }
+    }
+}

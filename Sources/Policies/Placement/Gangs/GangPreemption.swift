@@ -1,0 +1,88 @@
+import JobModel
+import ClusterState
+
+/// Finds the gangs that have to leave a node for an admitted deadline.
+///
+/// A member cannot be slowed down like other jobs without a deadline, so its whole gang is checkpointed and waits.
+struct GangPreemption {
+    /// The smallest first, since all members of each stand still.
+    let gangs: [JobRecord]
+    /// How long the deadline waits for them.
+    let pause: Duration
+
+    /// Nil when the job keeps its deadline without any leaving, or not even when all that may have left.
+    ///
+    /// With `isUnderWay` the job has been admitted, and has already waited for a part of the pause.
+    init?(for job: PlacementCandidate, on node: NodeView, in state: ClusterState, isUnderWay: Bool = false) {
+        let (name, now) = (node.record.node, job.now)
+        guard job.demand != nil, state.count(of: .placedGangs) > 0 else { return nil }
+        let present = state.jobsLeft(on: name).filter { $0.id != job.id }
+        let candidates = Set(present.filter(\.isMember).compactMap(\.parent)).compactMap(state.job)
+            .filter { Self.mayYield($0, to: job, in: state) }
+            .sorted { ($0.specification.memberCount, $1.mark) < ($1.specification.memberCount, $0.mark) }
+        func isEnough(_ gangs: [JobRecord]) -> Bool {
+            let pause = isUnderWay ? .zero : Self.pause(of: gangs)
+            var view = node.emptied
+            for other in present where !gangs.contains(where: { $0.id == other.parent }) {
+                guard other.hasPromise || other.deadline == nil || !isUnderWay else {
+                    view.add(PlacementCandidate(other, now: now).withoutDemand)
+                    continue
+                }
+                guard let paused = PlacementCandidate(other, now: now).paused(for: pause) else { return false }
+                view.add(paused)
+            }
+            guard let later = job.paused(for: pause), view.keepsDeadline(of: later) else { return false }
+            return state.job(job.id)?.occupiedNodes == [name] || UnschedulableReason.first(to: later, on: view) == nil
+        }
+        guard !candidates.isEmpty, isEnough(candidates) else { return nil }
+        var needed = candidates
+        for gang in candidates.reversed() where isEnough(needed.filter { $0.id != gang.id }) {
+            needed.removeAll { $0.id == gang.id }
+        }
+        guard !needed.isEmpty else { return nil }
+        (gangs, pause) = (needed, Self.pause(of: needed))
+    }
+
+    /// The node on which the fewest members would stand still.
+    static func cheapest(
+        for job: PlacementCandidate,
+        among nodes: [NodeView],
+        in state: ClusterState
+    ) -> (node: NodeID, preemption: GangPreemption)? {
+        nodes.compactMap { view in GangPreemption(for: job, on: view, in: state).map { (view.record.node, $0) } }
+            .min { $0.1.cost < $1.1.cost }
+    }
+
+    /// How many members stand still.
+    var cost: Int { gangs.reduce(0) { $0 + $1.specification.memberCount } }
+
+    /// The requests that are still to be made.
+    func steps(for job: JobRecord, on node: NodeID, in state: ClusterState) -> [RescuePlan.Step] {
+        gangs.filter { $0.state == .running && $0.request == nil }.map { gang in
+            let cause = state.mayName(job, to: gang) ? "\(job.specification.name) (\(job.id))" : "Another job"
+            return RescuePlan.Step(
+                job: gang.id,
+                way: .preempt(for: job.id),
+                reason: "\(cause) has a deadline and needs the capacity that this job, which has none, uses on node "
+                    + "\(node). All members are preempted with a checkpoint and resume when capacity is free."
+            )
+        }
+    }
+
+    private static func mayYield(_ gang: JobRecord, to job: PlacementCandidate, in state: ClusterState) -> Bool {
+        if gang.request?.isMovingAway == true { return true }
+        let own = gang.specification
+        return gang.deadline == nil && own.weight <= job.specification.weight && own.terms.reservation == nil
+            && (gang.mayMoveAway(at: job.now) || gang.state == .checkpointing && own.checkpoint.recovery == .restore)
+            && own.resources.gpus == 0 && own.container.devices == nil && (own.network != nil || own.memberCount == 1)
+            && state.members(of: gang.id).allSatisfy {
+                $0.state.mayHaveContainer && $0.node.flatMap(state.node)?.hasCheckpointFeature(for: own) == true
+            }
+    }
+
+    /// Time for the leader to act, and for a dump at 50 MiB/s.
+    private static func pause(of gangs: [JobRecord]) -> Duration {
+        let bytes = gangs.reduce(0) { $0 + Double(($1.memoryLimit ?? .gibibytes(1)).rawValue) }
+        return gangs.isEmpty ? .zero : .seconds(10 + bytes / Double(50 << 20))
+    }
+}

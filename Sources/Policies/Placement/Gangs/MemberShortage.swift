@@ -1,0 +1,33 @@
+import JobModel
+import ClusterState
+
+/// How far the nodes are from holding all members of a gang.
+package struct MemberShortage: Sendable {
+    private let needed: Int
+    private let fitting: Int
+    private let spansSites: Bool
+    /// Whether the nodes would hold it if they were empty; if not, `fitting` counts for empty nodes.
+    let isPossible: Bool
+
+    init(_ job: JobSpecification, fitting: Int, isPossible: Bool) {
+        (needed, spansSites) = (job.memberCount, job.gang?.spansSites == true)
+        (self.fitting, self.isPossible) = (fitting, isPossible)
+    }
+
+    var missing: Int { needed - fitting }
+
+    var explanation: String {
+        let fit =
+            "\(fitting) of its \(needed) members \(fitting == 1 ? "fits" : "fit")\(spansSites ? "" : " in one site")"
+        guard !isPossible else { return "\(fit) now, and all start together." }
+        return "only \(fit), even on empty nodes. Ask for fewer or smaller members"
+            + (spansSites ? ", or add nodes." : ", add nodes, or set `nodes.severalSites`.")
+    }
+
+    var reason: Reason {
+        Reason(
+            isPossible ? .insufficientNodes : .tooFewNodes,
+            numbers: ["neededMembers": Double(needed), "fittingMembers": Double(fitting)]
+        )
+    }
+}

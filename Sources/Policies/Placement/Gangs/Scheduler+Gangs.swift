@@ -1,0 +1,83 @@
+import JobModel
+import ClusterState
+import Queueing
+
+// Places the members of a gang. A waiting gang has one ticket; once it is placed, each member has its own.
+extension Scheduler {
+    /// Completes the ticket of a gang, of an array or schedule of gangs, or of a member.
+    func gangTicket(_ plain: Ticket, for record: JobRecord, _ settings: GangSettings) -> Ticket {
+        var ticket = plain
+        let gang = state.gang(of: record) ?? record
+        if let member = record.member {
+            ticket.countsAsJob = member.number == 0
+            ticket.array = member.number == 0 && gang.isTask ? gang.parent : nil
+        } else {
+            let sharesNodes = record.specification.membersMayShareNodes
+            ticket.gang = Ticket.Gang(count: settings.count, spansSites: settings.spansSites, sharesNodes: sharesNodes)
+        }
+        guard !gang.isPaused, let left = gang.declaredRunTimeLeft(at: now), left > .zero else { return ticket }
+        ticket.length = min(ticket.length, left.inSeconds)
+        ticket.expected = ticket.length
+        guard let deadline = record.deadline ?? record.deadlineOfTasks else { return ticket }
+        (ticket.deadline, ticket.isPromised) = (deadline.seconds, record.hasPromise)
+        return ticket
+    }
+
+    /// The record that says which nodes suit a job: the members of a gang have its checkpoints and addresses.
+    func representative(of record: JobRecord) -> JobRecord {
+        guard record.isGang, let first = state.job(record.id.child(0)) else { return record }
+        // Files that cannot be copied tie each member to another node.
+        let isTied = first.resumption.flatMap { first.checkpoint($0.generation) }.map { $0.seal == nil } ?? false
+        return isTied ? record : first
+    }
+
+    /// A node for every member, or nil.
+    mutating func choose(forGang record: JobRecord, _ offer: Pass.Offer, beside booked: [Pass.Booked]) -> Start? {
+        let (placed, count) = (state.members(of: record.id), record.specification.memberCount)
+        let members =
+            placed.isEmpty
+            ? Array(repeating: PlacementCandidate(record.newMember(0), now: now), count: count)
+            : placed.map { PlacementCandidate($0, now: now) }
+        var choices = ([offer.nodes] + offer.alternatives).map { $0.map { roster.parts[$0].view } }
+        roster.refresh(Set(choices.joined()).sorted(), for: members[0], state, now: now)
+        if let holders = members[0].checkpoint?.holders {
+            let near = choices.filter { $0.contains { holders.contains(roster.views[$0].record.node) } }
+            choices = near + choices.filter { !near.contains($0) }
+        }
+        for slots in choices {
+            guard let nodes = match(members, to: slots, beside: booked) else { continue }
+            let names = Set(nodes).sorted()
+            let list = names.prefix(8).map(\.rawValue).joined(separator: ", ")
+            let reason =
+                "Goes to \(list)\(names.count > 8 ? " and \(names.count - 8) more nodes" : "")."
+                + (names.count < count ? " Its \(count) members share nodes, since too few suit it." : "")
+            return Start(job: record.id, node: nodes[0], reason: reason, memberNodes: nodes)
+        }
+        return nil
+    }
+
+    /// Gives each member the best slot that is left, minding what the queue does not know: disks, addresses, checkpoints.
+    private func match(_ members: [PlacementCandidate], to slots: [Int], beside booked: [Pass.Booked]) -> [NodeID]? {
+        var (views, free, nodes) = (roster.views, slots, [NodeID]())
+        // Admitted deadlines of gangs were rehearsed with the queue's own order of nodes.
+        let sparesBestEffort = !waitingGangs.values.contains(true)
+        for member in members {
+            func rank(_ view: Int) -> (Int, Double, Int) {
+                let means = views[view].means
+                let isBusy = sparesBestEffort && means.promised + means.unpromised + member.width > means.vcpus + 1e-9
+                let distance = member.checkpoint?.distance(to: views[view].record) ?? 0
+                return (views[view].jobCount - roster.views[view].jobCount, distance, isBusy ? 1 : 0)
+            }
+            let ranks = free.map(rank)
+            let best = free.indices.sorted { ranks[$0] < ranks[$1] }.first {
+                UnschedulableReason.first(to: member, on: views[free[$0]]) == nil
+                    && !isInTheWayOfPromises(member, on: free[$0], as: views[free[$0]], booked)
+            }
+            guard let best else { return nil }
+            let view = free.remove(at: best)
+            views[view].add(member)
+            nodes.append(views[view].record.node)
+        }
+        return nodes
+    }
+}
