@@ -48,7 +48,7 @@ struct JobFilesTests {
             ("files", [["from": "a", "to": "/a"], ["text": "b", "to": "/a"]], "/a is the destination of two"),
             ("files", ["from": "ftp://example.org/a", "to": "/a"], "https://HOST/PATH"),
             ("files", ["from": "https://ada:hunter2@example.org/a", "to": "/a"], "a user only in `login`"),
-            ("files", ["from": "s3://bucket/folder/", "to": "/a", "login": "s3"], "of one object"),
+            ("files", ["from": "s3://bucket/folder/", "to": "/a", "login": "s3", "unpack": true], "no effect"),
             ("files", ["from": "s3://bucket/a", "to": "/a"], "storage needs `login`"),
             ("files", ["from": "a", "to": "/a", "sha256": "abc"], "64"),
             ("files", ["text": "a", "to": "/a", "unpack": true], "has no effect here"),

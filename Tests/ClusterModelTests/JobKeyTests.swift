@@ -52,6 +52,7 @@ struct JobKeyTests {
             "health": ["tcp": true], "liveness": ["command": ["true"]], "instances": "everyNode",
             "checkpoint": ["tcpEstablished": false, "recovery": "restore"],
         ],
+        StagingTests.whole,
         ["name": "a", "batchScript": "#!/bin/sh hunter2"],
         ["name": "a", "image": "/i", "stdin": "/in"], ["name": "a", "image": "/i", "stdin": ["text": "hunter2"]],
         ["name": "a", "image": "/i", "stdin": ["from": "https://example.org/a?hunter2"]],
@@ -140,7 +141,7 @@ struct JobKeyTests {
         for value in refused { #expect(parse(plain.with("stdin", value)) == nil) }
         #expect(parse(plain.with("stdin", "/in").with("attended", true)) == nil)
         let files = Sketch.list(
-            (0..<JobFiles.entryLimit).map { ["folder": true, "to": .scalar("/\($0)", isQuoted: true)] }
+            (0..<JobFiles.fileLimit).map { ["folder": true, "to": .scalar("/\($0)", isQuoted: true)] }
         )
         #expect(parse(plain.with("files", files)) != nil)
         #expect(parse(plain.with("files", files).with("stdin", ["text": "a"])) == nil, "it could not be read back")

@@ -44,10 +44,10 @@ import Testing
 
     @Test func `An input file goes with the other options, and with a program that gets no init`() {
         let (path, below) = (InitProcess.path, [InitProcess.path, "/bin/a", "a"])
-        #expect(InitProcess.redirecting(below, from: "/in") == [path, "--stdin=/in", "/bin/a", "a"])
-        let stopping = InitProcess.redirecting(InitProcess.stoppingAll(below, with: 2), from: "/in")
+        #expect(InitProcess.redirecting(below, "stdin", to: "/in") == [path, "--stdin=/in", "/bin/a", "a"])
+        let stopping = InitProcess.redirecting(InitProcess.stoppingAll(below, with: 2), "stdin", to: "/in")
         #expect(stopping == [path, "--stop-all=2", "--stdin=/in", "/bin/a", "a"])
-        #expect(InitProcess.redirecting(["tini"], from: "/in") == [path, "--stdin=/in", "--exec", "tini"])
+        #expect(InitProcess.redirecting(["tini"], "stdin", to: "/in") == [path, "--stdin=/in", "--exec", "tini"])
     }
 
     @Test func `Only what can surely be run gets an init before it`() throws {

@@ -6,6 +6,8 @@ extension InputFile {
             switch source {
             case .upload(let text), .url(let text): ("from", .text(text))
             case .storage(let place): ("from", .text(place.description))
+            case .storageFolder(let place): ("from", .text("\(place)/"))
+            case .node(let path): ("from", .text("file://" + path))
             case .text(let text): ("text", .text(text))
             case .folder: ("folder", .flag(true))
             }

@@ -2,14 +2,15 @@ import JobModel
 
 extension JobKey {
     static let files: [JobKey] = [
-        JobKey("files", "a list of at most 64", default: "none").since(9)
+        JobKey("files", "a list of at most 4096", default: "none").since(9)
             .help("input files and folders, placed in the container before it starts")
             .field(\.files.inputs, read: { $0.inputs($1) }, write: { $0.map { .list($0.map(\.document)) } }),
-        JobKey("files[].from", "a path, an http or https URL, or `s3://BUCKET/KEY`").private()
+        JobKey("files[].from", "a path, an http, https or file URL, or `s3://BUCKET/KEY`").private()
             .help(
-                "a path is a file or folder of the submitting machine; a relative one starts at the folder of the job file"
+                "a path is a file or folder of the submitting machine; a relative one starts at the folder of the job file. "
+                    + "`file:///PATH` is one of the node, and `s3://BUCKET/PREFIX/` a folder"
             ),
-        JobKey("files[].text", "a text of at most 64 KiB").private().help("the file's content, instead of `from`"),
+        JobKey("files[].text", "a text of at most 256 KiB").private().help("the file's content, instead of `from`"),
         JobKey("files[].folder", "`true`").help("creates an empty folder, instead of `from`"),
         JobKey("files[].to", "absolute path in the container, not in a mount").help("the destination"),
         JobKey("files[].sha256", "64 hexadecimal digits", default: "none")
@@ -121,8 +122,8 @@ extension JobSpecificationParser {
         guard let input else { return nil }
         let target = "/.godwit-stdin"
         let others = (job.files.inputs ?? []).filter { $0.target != target }
-        if others.count == JobFiles.entryLimit {
-            reader.report(node.place, path, "it counts among the \(JobFiles.entryLimit) `files`; remove one of those")
+        if others.count == JobFiles.fileLimit {
+            reader.report(node.place, path, "it counts among the \(JobFiles.fileLimit) `files`; remove one of those")
         }
         job.files.inputs = others + [InputFile(input, target: target)]
         return target

@@ -27,6 +27,7 @@ extension JobSpecificationParser {
         "reservation": "name one of the site in an #SBATCH line",
         "workingDirectory": "it starts in a folder of its own",
         "stdin": "redirect the input in the script",
+        "stdout": "use #SBATCH --output", "stderr": "use #SBATCH --error",
         "stop": "the batch system stops it",
         "onPartition": "it always runs on",
         "mounts": noContainer, "user": noContainer, "network": noContainer, "hostname": noContainer,
@@ -75,8 +76,8 @@ extension JobSpecificationParser {
         if case .storage = source { reader.report(node.place, key, "name a file, or an http or https URL") }
         guard let source else { return }
         let others = inputs.filter { $0.target != target }
-        if others.count == JobFiles.entryLimit {
-            reader.report(node.place, key, "it counts among the \(JobFiles.entryLimit) `files`; remove one of those")
+        if others.count == JobFiles.fileLimit {
+            reader.report(node.place, key, "it counts among the \(JobFiles.fileLimit) `files`; remove one of those")
         }
         job.files.inputs = others + [InputFile(source, target: target)]
     }

@@ -64,6 +64,9 @@ extension JobKey {
         JobKey("labels", "keys of 1 to 63 characters, values of at most 1024", default: "none")
             .help("metadata for selecting jobs, for example with `job list --label`")
             .field(\.labels, .labels(example: "labels: {project: climate}")),
+        JobKey("annotation", "a text", default: "none")
+            .help("kept with the job for the program that submitted it; everybody who sees the job can read it")
+            .extra(since: 10, .text { $0.reader.text($1, path: $2) }),
         JobKey("hostname", "1 to 63 letters, digits, `-`, `_` and `.`", default: "the job's name").since(9)
             .help("the container's host name; it is not registered in DNS")
             .optionalField(\.container.hostname, .text { $0.hostname($1, $2) }),

@@ -2,7 +2,9 @@ import JobModel
 
 // Files in and out, secrets, and how the image is fetched.
 extension JobSpecificationParser {
-    mutating func inputs(_ node: DocumentNode) -> [InputFile]? { entries(node, "files") { $0.input($1, $2) } }
+    mutating func inputs(_ node: DocumentNode) -> [InputFile]? {
+        entries(node, "files", limit: JobFiles.fileLimit) { $0.input($1, $2) }
+    }
 
     mutating func secrets(_ node: DocumentNode) -> [SecretUse]? { entries(node, "secrets") { $0.secret($1, $2) } }
 
@@ -27,7 +29,8 @@ extension JobSpecificationParser {
         }
         let targets =
             (files.inputs ?? []).filter { !$0.unpacks }.map(\.target) + (files.secrets ?? []).compactMap(\.target)
-        if let twice = targets.first(where: { target in targets.count { $0 == target } > 1 }) {
+        var seen: Set<String> = []
+        if let twice = targets.first(where: { !seen.insert($0).inserted }) {
             reader.report(
                 (root["files"] ?? root["secrets"])?.place ?? root.place,
                 "files",
@@ -52,16 +55,17 @@ extension JobSpecificationParser {
     mutating func entries<Entry>(
         _ node: DocumentNode?,
         _ path: String,
+        limit: Int = JobFiles.entryLimit,
         _ read: (inout Self, DocumentNode, String) -> Entry?
     ) -> [Entry]? {
         guard let node else { return nil }
         var elements = [node]
         if case .sequence(let nodes) = node.content { elements = nodes }
-        if elements.count > JobFiles.entryLimit {
+        if elements.count > limit {
             let remedy = ["files", "output.paths"].contains(path) ? "name a folder in place of several" : "remove some"
-            reader.report(node.place, path, "there are more than \(JobFiles.entryLimit); \(remedy)")
+            reader.report(node.place, path, "there are more than \(limit); \(remedy)")
         }
-        let all = elements.prefix(JobFiles.entryLimit).enumerated().compactMap { read(&self, $1, "\(path)[\($0)]") }
+        let all = elements.prefix(limit).enumerated().compactMap { read(&self, $1, "\(path)[\($0)]") }
         return all.isEmpty ? nil : all
     }
 
@@ -82,11 +86,11 @@ extension JobSpecificationParser {
             return nil
         }
         var source: InputFile.Source? = .folder
-        if let node = mapping["from"] { source = self.source(node, "\(path).from") }
+        if let node = mapping["from"] { source = stagedSource(node, "\(path).from") }
         if let node = mapping["text"] {
             let text = reader.text(node, path: "\(path).text") ?? ""
-            if text.utf8.count > InputFile.textLimit {
-                reader.report(node.place, "\(path).text", "it is longer than 64 KiB; name a file in `from`")
+            if text.utf8.count > InputFile.inlineLimit {
+                reader.report(node.place, "\(path).text", "it is longer than 256 KiB; name a file in `from`")
             }
             source = .text(text)
         }
@@ -98,10 +102,12 @@ extension JobSpecificationParser {
         input.isExecutable = flag("executable", &reader)
         var idle = input.unpacks ? ["template", "executable"] : []
         switch source {
-        case .folder: idle = ["sha256", "login", "unpack", "template", "executable"]
+        case .folder, .node: idle = ["sha256", "login", "unpack", "template", "executable"]
         case .text: idle = ["sha256", "login", "unpack"]
         case .upload: idle.append("login")
-        case .storage where mapping["login"] == nil: reader.report(node.place, "\(path).login", Self.storageNeedsLogin)
+        case .storage where mapping["login"] == nil, .storageFolder where mapping["login"] == nil:
+            reader.report(node.place, "\(path).login", Self.storageNeedsLogin)
+        case .storageFolder: idle = ["sha256", "unpack", "template"]
         case .storage, .url: break
         }
         for key in idle {
@@ -200,7 +206,7 @@ extension JobSpecificationParser {
     }
 
     /// A path among the container's own files: nothing is mounted over it.
-    private mutating func ownPath(_ node: DocumentNode, _ path: String) -> String? {
+    mutating func ownPath(_ node: DocumentNode, _ path: String) -> String? {
         guard let text = containerPath(node, path) else { return nil }
         let covered =
             job.mounts.map(\.target) + ["/proc", "/sys", "/dev", "/etc/hosts", "/etc/hostname", "/etc/resolv.conf"]

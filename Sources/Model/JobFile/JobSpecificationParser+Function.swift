@@ -11,7 +11,7 @@ extension JobSpecificationParser {
     /// Keys that describe a container, which a warm function does not have.
     static let containerKeys = [
         "image", "command", "arguments", "env", "envFile", "mounts", "files", "secrets", "resources", "network",
-        "workingDirectory", "user", "stdin", "batch", "checkpoint",
+        "workingDirectory", "user", "stdin", "stdout", "stderr", "batch", "checkpoint",
     ]
 
     /// Makes the file a function, with a function's defaults; the keys that follow may change them.

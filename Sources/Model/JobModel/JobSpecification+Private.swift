@@ -6,15 +6,23 @@ extension JobSpecification {
     /// Setting them keeps their number and order, so they can be taken out and put back.
     package var privateParts: [String] {
         get {
-            (files.inputs ?? []).compactMap(\.privatePart)
+            let ofFiles =
+                (files.inputs ?? []).compactMap(\.privatePart) + (files.stageOut ?? []).compactMap(\.privatePart)
+            return ofFiles
                 + [notify?.url.flatMap(Self.webhookParts)?.hidden].compactMap(\.self)
                 + privateExtraPaths.compactMap { extraKeys[$0]?.text } + (files.call?.inputs.map(\.name) ?? [])
         }
         set {
             var rest = newValue[...]
+            // A copy, since each change through `files` would copy all entries.
+            var changed = files
             for (index, input) in (files.inputs ?? []).enumerated() where input.privatePart != nil {
-                files.inputs?[index].privatePart = rest.popFirst()
+                changed.inputs?[index].privatePart = rest.popFirst()
             }
+            for (index, output) in (files.stageOut ?? []).enumerated() where output.privatePart != nil {
+                changed.stageOut?[index].privatePart = rest.popFirst()
+            }
+            files = changed
             if let url = notify?.url.flatMap(Self.webhookParts) { notify?.url = url.visible + (rest.popFirst() ?? "") }
             for path in privateExtraPaths { extraKeys[path]?.text = rest.popFirst() ?? "" }
             guard var call = files.call else { return }
@@ -63,7 +71,7 @@ extension InputFile {
             switch source {
             case .text(let text): text
             case .url(let url): url.firstIndex(of: "?").map(url.cut)?.hidden
-            case .upload, .storage, .folder: nil
+            case .upload, .storage, .folder, .node, .storageFolder: nil
             }
         }
         set {

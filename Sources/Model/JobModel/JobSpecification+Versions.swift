@@ -41,6 +41,7 @@ extension JobSpecification {
         if gang != nil || isExclusive || setup.usesHostNetwork != nil || setup.devices != nil { return 10 }
         let flags = [setup.stopsAllProcesses, setup.stopsAtTimeLimit, setup.requiresCPUs, files.expandsCommand]
         if flags.contains(where: { $0 != nil }) || setup.logFile != nil || isIsolated || isPortable { return 10 }
+        if files.usesStaging { return 10 }
         if hasFlow || hasTerms || hasFiles || givenContainer != nil || notify != nil { return 9 }
         if retries.finalExitCodes != nil { return 9 }
         if !arguments.isEmpty { return 7 }

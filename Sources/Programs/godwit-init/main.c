@@ -1,7 +1,8 @@
 /* godwit-init PATH PROGRAM ARGUMENT...: the first process of a container. It runs PATH with the arguments that follow, hands signals on to it, and
    reaps what others leave behind. With --attended for PATH it starts nothing: the agent starts the program beside it, on a user's terminal.
    With --stop-all=N before PATH, signal 42 makes it send signal N to every process, and then stay until all of them have ended.
-   With --stdin=FILE after that, the program reads FILE as its standard input. With --exec for PATH, this process is replaced by PROGRAM.
+   With --stdin=FILE, --stdout=FILE and --stderr=FILE after that, in this order, the program has those files as its standard streams.
+   With --exec for PATH, this process is replaced by PROGRAM.
    With --search for PATH, PROGRAM is looked for as with --exec, and run as a child.
    With --portable first it starts a second init that does the rest; CRIU, run inside the container, dumps that one with all below it.
    With --adopt first it starts nothing, and waits for the second init that CRIU restores. With --criu first it runs CRIU.
@@ -75,6 +76,14 @@ static void redirect(const char *input) {
         : error == -EACCES ? " for `stdin`: the job's user may not read it\n"
                            : " for `stdin`\n");
     quit(1);
+}
+
+/* Makes a file the descriptor 1 or 2. Standard error shares the position of standard output if `output` is the same file. */
+static void redirect_output(long descriptor, const char *path, const char *output) {
+    long file = output && is(output, path) ? call(dup, 1) : call(openat, AT_FDCWD, path, O_WRONLY | O_CREAT | O_TRUNC | O_NOCTTY, 0666);
+    if (file < 0) fail(1, "godwit-init: cannot write ", path, descriptor == 1 ? " for `stdout`: " : " for `stderr`: ", error_text(file));
+    call(dup3, file, descriptor);
+    call(close, file);
 }
 
 /* The number of the second init. The lower ones stay free for the runc and CRIU that restore it: the kernel gives none below 300 twice. */
@@ -226,6 +235,10 @@ __attribute__((used, noreturn)) void begin(long *stack) {
     }
     const char *input = arguments[2] && arguments[3] ? after("--stdin=", arguments[1]) : 0;
     if (input) arguments++;
+    const char *output = arguments[2] && arguments[3] ? after("--stdout=", arguments[1]) : 0;
+    if (output) arguments++;
+    const char *errors = arguments[2] && arguments[3] ? after("--stderr=", arguments[1]) : 0;
+    if (errors) arguments++;
     int isReplaced = is("--exec", arguments[1]), isSearched = isReplaced || is("--search", arguments[1]);
     long program = isReplaced ? 0 : call(clone, SIGCHLD, 0, 0, 0);
     if (program == 0) {
@@ -235,6 +248,8 @@ __attribute__((used, noreturn)) void begin(long *stack) {
         if (!isReplaced) call(setpgid, 0, 0, 0, 0);
         call(rt_sigprocmask, SIG_SETMASK, &before, 0, sizeof before);
         if (input) redirect(input);
+        if (output) redirect_output(1, output, 0);
+        if (errors) redirect_output(2, errors, output);
         long error = isSearched ? search(arguments + 2, environment)
                                 : call(execve, arguments[1], (arguments + 2), environment, 0);
         fail_to_execute(arguments[isSearched ? 2 : 1], error);

@@ -42,6 +42,7 @@ package struct SecurityContext: Sendable, Hashable {
         }
         if let folder = job.outputFolder { try check(folder, isWritten: true) }
         if let folder = job.files.trigger?.folder { try check(folder, isWritten: false) }
+        for (path, isWritten) in job.files.stagedNodePaths { try check(path, isWritten: isWritten) }
         for mount in job.mounts { try check(mount.source, isWritten: !mount.isReadOnly) }
         for path in job.pathsOnNode { try check(path, isWritten: false) }
         if job.seesNode, let wanted = job.container.furtherCapabilities.first {
@@ -132,7 +133,8 @@ extension AccessPolicy {
                     "Name a registry (`docker://`), `image.ociLayout` or `image.ociArchive`, or ask an administrator."
             )
         }
-        let first = job.pathsOnNode.first ?? job.outputFolder ?? job.files.trigger?.folder
+        let staged = job.files.stagedNodePaths.first?.path
+        let first = job.pathsOnNode.first ?? staged ?? job.outputFolder ?? job.files.trigger?.folder
         guard let path = job.runsOnNodeFiles ? "the node's own programs" : first else { return nil }
         if !job.runsOnNodeFiles, owner(user) != nil, job.isMirrored || job.isForNodes(of: user) { return .forOwnNodes }
         guard let account = account(of: user) else {

@@ -238,8 +238,7 @@ extension JobChange {
         // `stopping`.
         if keepsWaitingRestores, record.state != .stopping, case .move = record.request { record.request = nil }
         // It had ended before the drain, and its output was still being stored.
-        if record.specification.files.output != nil, case .move(_, let requested, _) = record.request, time < requested
-        {
+        if record.specification.files.hasOutput, case .move(_, let requested, _) = record.request, time < requested {
             record.request = nil
         }
         checkObjective()

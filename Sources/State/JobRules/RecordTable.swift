@@ -155,11 +155,14 @@ extension JobRecord {
         var count = 200 * (specification.after?.count ?? 0)
         for key in specification.extraKeys.values { count += key.text.utf8.count }
         for mount in specification.mounts { count += mount.source.utf8.count + mount.target.utf8.count }
+        for output in specification.files.stageOut ?? [] {
+            count += output.path.utf8.count + output.destination.text.utf8.count + (output.prefix?.utf8.count ?? 0)
+        }
         for input in specification.files.inputs ?? [] {
             count += input.target.utf8.count
             switch input.source {
-            case .text(let text), .url(let text), .upload(let text): count += text.utf8.count
-            case .storage(let place): count += place.key.utf8.count
+            case .text(let text), .url(let text), .upload(let text), .node(let text): count += text.utf8.count
+            case .storage(let place), .storageFolder(let place): count += place.key.utf8.count
             case .folder: break
             }
         }

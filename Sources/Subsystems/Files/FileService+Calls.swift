@@ -30,7 +30,7 @@ extension FileService {
         "application/xml": "xml", "audio/wav": "wav",
     ]
 
-    private var callHost: SystemContainerHost {
+    var containerHost: SystemContainerHost {
         get throws {
             guard let host else { throw FileProblem("node \(node) runs no containers") }
             return host
@@ -38,7 +38,7 @@ extension FileService {
     }
 
     private func path(of marker: Marker, for call: JobID) throws -> String {
-        "\(try callHost.callsFolder)/\(call)/\(marker.rawValue)"
+        "\(try containerHost.callsFolder)/\(call)/\(marker.rawValue)"
     }
 
     /// The inputs and the output folder of a call's container, and `environment` with the variables that name them.
@@ -59,7 +59,7 @@ extension FileService {
 
     /// Fetches a call's inputs into its folder; `specification` has their names.
     private func inputs(of job: JobRecord, _ specification: JobSpecification) async throws -> [LocalInput] {
-        let (host, trigger) = (try callHost, specification.files.trigger)
+        let (host, trigger) = (try containerHost, specification.files.trigger)
         let folder = "\(host.callsFolder)/\(job.id)"
         await host.discardInputs(of: job.id)
         try FileSystem.createFolder(folder, mode: 0o700)
@@ -143,7 +143,7 @@ extension FileService {
         _ specification: JobSpecification,
         modified: Timestamp?
     ) async throws {
-        let (host, below) = (try callHost, specification.resultFolder)
+        let (host, below) = (try containerHost, specification.resultFolder)
         do {
             guard let output = specification.files.output else {
                 try await requireRoom(for: job.id, keeping: folder)
@@ -174,7 +174,7 @@ extension FileService {
     package func callService(for id: JobID) async throws {
         let job = try await record(id)
         let specification = try await outlastingElections { try await secrets.specification(of: job) }
-        let folder = "\(try callHost.callsFolder)/\(id)/result"
+        let folder = "\(try containerHost.callsFolder)/\(id)/result"
         if try ![Marker.storing, .stored].contains(where: { try FileSystem.exists(path(of: $0, for: id)) }) {
             try await collectAnswers(for: job, specification, in: folder)
         }

@@ -97,12 +97,14 @@ extension FileService {
     /// Destination, owner and rights come from the job's record: the node that keeps the output may be any worker.
     private func store(_ kept: inout WireKeptOutput, as request: WireKeptOutputRequest) async throws {
         guard let job = try await replica.job(JobID(rawValue: kept.job)), job.submitter.rawValue == kept.user,
-            let output = job.specification.files.output, let host
+            let host
         else { throw RPCFailure(.notFound, "the record of its job was deleted; use `godwit output fetch`") }
         // What a later attempt has stored is not replaced.
         let isLast = job.incarnation.rawValue == kept.incarnation
         let names = job.outputSubfolders + (isLast ? [] : ["attempt-\(kept.incarnation)"])
-        let destination = StoragePlace(text: request.to).map(JobOutput.Destination.storage) ?? output.destination
+        let output = job.specification.files.output
+        guard let destination = StoragePlace(text: request.to).map(JobOutput.Destination.storage) ?? output?.destination
+        else { throw RPCFailure(.invalid, "`stageOut` is not repeated; give --to, or use `godwit output fetch`") }
         let (holder, id) = (NodeID(rawValue: kept.node), kept.id)
         switch destination {
         case .folder(let path):
@@ -113,7 +115,7 @@ extension FileService {
             _ = try await carryOut(order, on: holder)
             kept.destination = "\(destination.appending(names.joined(separator: "/"))) of node \(holder)"
         case .storage(let bucket):
-            guard let name = request.login.isEmpty ? output.login : request.login else {
+            guard let name = request.login.isEmpty ? output?.login : request.login else {
                 throw RPCFailure(.invalid, "name the secret with the storage's key in --login")
             }
             let place = bucket.appending(names.joined(separator: "/"))

@@ -63,27 +63,25 @@ extension FileService: JobSupplier {
         if job.call == nil, let output = job.specification.files.output, case .storage(let bucket) = output.destination
         {
             let (name, place) = (output.login ?? "", bucket.appending(job.outputSubfolders.joined(separator: "/")))
-            do {
-                try await ObjectStorage(secret: values[name] ?? [], named: name).probe(
-                    place,
-                    through: http(for: job),
-                    persistence
-                )
-            } catch let problem as FileProblem {
-                throw ContainerError(
-                    .settingInvalid,
-                    "Its output cannot be stored in \(place): \(problem).",
-                    remedy: ""
-                )
-            }
+            try await probe(place, for: job, secret: values[name] ?? [], named: name)
         }
+        try await probeStageOut(of: job)
         var files: [ContainerFile] = []
         if job.call != nil { (files, environment) = try await supplies(ofCall: job, environment: environment) }
         let variables = Dictionary(environment.map { ($0.name, $0.value) }) { $1 }
         for input in try await inputs(of: job, where: { _ in true }) {
-            files.append(try await file(input, of: job, variables))
+            for entry in try await expanded(input, of: job) { files.append(try await file(entry, of: job, variables)) }
         }
         return (files + hidden, environment)
+    }
+
+    /// Fails the start of a job whose output could not be written to a place in storage.
+    func probe(_ place: StoragePlace, for job: JobRecord, secret: [UInt8], named name: String) async throws {
+        do {
+            try await ObjectStorage(secret: secret, named: name).probe(place, through: http(for: job), persistence)
+        } catch let problem as FileProblem {
+            throw ContainerError(.settingInvalid, "Its output cannot be stored in \(place): \(problem).", remedy: "")
+        }
     }
 
     package func sharedFiles(of id: JobID) async throws -> [ContainerFile] {
@@ -167,7 +165,8 @@ extension FileService: JobSupplier {
             }
             let entry: FileStore.Entry
             switch input.source {
-            case .folder: return ContainerFile(.folder, at: input.target)
+            case .node(let path): return try await stageIn(path, at: input.target, for: job, progress)
+            case .folder, .storageFolder: return ContainerFile(.folder, at: input.target)
             case .text(let text): return try written(Array(text.utf8))
             case .upload: entry = try await copy(input.digest ?? "", of: job, progress)
             case .url, .storage:

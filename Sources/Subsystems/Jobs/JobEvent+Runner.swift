@@ -22,6 +22,19 @@ extension JobEvent {
         )
     }
 
+    /// The reason has the path and the size of the first files, each under its destination.
+    static func outputStaged(_ report: StagingReport) -> Self {
+        var (reason, room) = (Reason(Reason.Code(rawValue: "outputStaged")), 32 << 10)
+        for file in report.files {
+            room -= file.path.utf8.count + 2 * file.destination.utf8.count + 20
+            guard room >= 0 else { break }
+            reason.names[file.destination] = file.path
+            reason.numbers[file.destination] = Double(file.size.rawValue)
+        }
+        let count = report.files.count
+        return Self(.transferred, reason: reason, "Its output is stored: \(count) file\(count == 1 ? "" : "s").")
+    }
+
     static func diskFull(on node: NodeID, _ problem: String) -> Self {
         Self(.warned, reason: Reason(.diskFull, node: node), "It could not be started on node \(node): \(problem)")
     }

@@ -84,10 +84,12 @@ struct BundleBuilder {
         }
         // The init and CRIU are none of the processes that a job may have.
         let processLimit = request.processLimit + (words.first == InitProcess.path ? 1 : 0) + (portable == nil ? 0 : 8)
-        if let input = request.extraKeys["stdin"]?.text {
+        // Each goes before those that are there, and the init expects them by their descriptors.
+        for stream in ["stderr", "stdout", "stdin"] {
+            guard let file = request.extraKeys[stream]?.text else { continue }
             try requireInit()
             let index = request.environment.last { $0.name == "GODWIT_TASK_INDEX" }?.value ?? ""
-            words = InitProcess.redirecting(words, from: input.replacing("$GODWIT_TASK_INDEX", with: index))
+            words = InitProcess.redirecting(words, stream, to: file.replacing("$GODWIT_TASK_INDEX", with: index))
         }
         if portable != nil, request.setup.isAttended != true {
             words = InitProcess.portable(words, isRestored: request.checkpoint != nil)

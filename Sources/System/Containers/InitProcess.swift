@@ -47,11 +47,11 @@ enum InitProcess {
         arguments.first == path ? [path, stopAll.option + "\(signal)"] + arguments.dropFirst() : arguments
     }
 
-    /// The same arguments for a program that reads a file of the container as its standard input.
+    /// The same arguments for a program that has a file of the container as its `stdin`, `stdout` or `stderr`.
     ///
     /// Where no init would run, it opens the file and then executes the program.
-    static func redirecting(_ arguments: [String], from input: String) -> [String] {
-        let option = "--stdin=" + input
+    static func redirecting(_ arguments: [String], _ stream: String, to file: String) -> [String] {
+        let option = "--\(stream)=\(file)"
         guard arguments.first == path else { return [path, option, "--exec"] + arguments }
         let position = stopSignal(of: arguments) == nil ? 1 : 2
         return arguments[..<position] + [option] + arguments[position...]

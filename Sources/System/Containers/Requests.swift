@@ -91,7 +91,7 @@ package struct StartRequest: Sendable {
         environment = specification.environment
         workingDirectory = specification.workingDirectory
         user = specification.user
-        (mounts, outputPaths) = (specification.mounts, specification.files.output?.paths ?? [])
+        (mounts, outputPaths) = (specification.mounts, specification.files.outputPaths)
         memoryLimit = specification.resources.memory
         processLimit = specification.resources.processLimit
         cpuLimit = specification.resources.cpuLimit

@@ -10,13 +10,17 @@ package struct JobFiles: Sendable, Codable, Equatable {
         case missing
     }
 
-    /// Most entries of `files`, of `secrets` and of `output.paths`, each.
+    /// Most entries of `secrets` and of `output.paths`, each; also of `files` for a leader of release 0.4.0.
     package static let entryLimit = 64
+    /// Most entries of `files` and of `stageOut`, each.
+    package static let fileLimit = 4096
 
     /// In the order in which they are put in place; nil rather than empty, as are the other lists.
     package var inputs: [InputFile]?
     package var secrets: [SecretUse]?
     package var output: JobOutput?
+    /// Instead of ``output``; version 10.
+    package var stageOut: [StagedOutput]?
     /// Nil is `newer`.
     package var pull: Pull?
     /// The secret with `USER:PASSWORD` for the registry.
@@ -40,7 +44,8 @@ package struct JobFiles: Sendable, Codable, Equatable {
     /// The secrets that it needs, sorted.
     package var secretNames: [String] {
         let logins = (inputs ?? []).map(\.login) + [registryLogin, output?.login, trigger?.login]
-        return Set((secrets ?? []).map(\.name) + logins.compactMap(\.self)).sorted()
+        let staging = (stageOut ?? []).compactMap(\.login)
+        return Set((secrets ?? []).map(\.name) + logins.compactMap(\.self) + staging).sorted()
     }
 
     /// The digests of what was sent from the submitting machine.
@@ -73,9 +78,15 @@ package struct InputFile: Sendable, Codable, Equatable {
         case text(String)
         /// An empty folder.
         case folder
+        /// A file or folder of the job's node; version 10, as is the next.
+        case node(path: String)
+        /// All objects below a prefix.
+        case storageFolder(StoragePlace)
     }
 
-    /// Most bytes of a text or template: texts are in the replicated state, templates in memory.
+    /// Most bytes of `files[].text`, which is in the replicated state.
+    package static let inlineLimit = 256 << 10
+    /// Most bytes of a template's file and of the texts of other keys; also of a text for a leader of release 0.4.0.
     package static let textLimit = 64 << 10
 
     package var source: Source

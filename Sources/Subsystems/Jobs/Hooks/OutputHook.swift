@@ -15,12 +15,11 @@ struct OutputHook: JobHook {
         in runner: JobRunner
     ) async -> [Command] {
         let (state, node, host, now) = (await runner.newestState, runner.node, runner.host, runner.now)
-        guard let record = state.job(key.job), let output = record.specification.files.output, record.call == nil,
+        guard let record = state.job(key.job), record.specification.files.hasOutput, record.call == nil,
             record.incarnation == key.incarnation, record.node == node, record.endsForGood(with: exit)
         else { return [] }
-        let place =
-            "\(output.destination.appending(record.outputSubfolders.joined(separator: "/")))"
-            + (record.specification.outputFolder == nil ? "" : " of node \(node)")
+        let output = record.specification.files.output
+        let place = record.outputPlace + (record.specification.outputFolder == nil ? "" : " of node \(node)")
         let storing = Task(name: "job.output") {
             await host.storeOutput(of: key, for: record, under: state.securityContext(of: record))
         }
@@ -33,17 +32,20 @@ struct OutputHook: JobHook {
         func note(_ event: JobEvent) -> Command { .note(event, of: key.job, at: now()) }
         var (commands, warnings) = ([Command](), [String]())
         if let reason = report.failure {
+            let retry = output == nil ? "" : "`godwit output retry \(key)` stores it, "
             let fate =
                 report.isKept
-                ? "Node \(node) keeps it: `godwit output retry \(key)` stores it, `godwit output fetch \(key)` copies it."
+                ? "Node \(node) keeps it: \(retry)`godwit output fetch \(key)` copies it."
                 : "It is lost."
             warnings.append(
                 "Its output was not stored in \(place): \(reason)\(reason.hasSuffix(".") ? "" : ".") \(fate)"
             )
+        } else if output == nil {
+            commands.append(note(.outputStaged(report.staging)))
         } else {
             commands.append(note(.outputStored(in: place, hasWholeLog: report.hasWholeLog)))
         }
-        let required = report.missing.filter { output.requiredPaths?.contains($0) == true }
+        let required = report.missing.filter { output?.requiredPaths?.contains($0) == true }
         let optional = report.missing.filter { !required.contains($0) }
         if !required.isEmpty { warnings.append("It wrote nothing at \(listed(required)), which is required.") }
         if !optional.isEmpty { warnings.append("It wrote nothing at \(listed(optional)).") }
@@ -73,6 +75,12 @@ extension JobRecord {
     /// The folders below `output.to` that a run of a schedule or a task of an array stores its output in.
     package var outputSubfolders: [String] {
         (flow?.variables ?? []).filter { ["GODWIT_TURN", "GODWIT_TASK_INDEX"].contains($0.name) }.map(\.value)
+    }
+
+    /// Where its output goes, for messages.
+    var outputPlace: String {
+        specification.files.output?.destination.appending(outputSubfolders.joined(separator: "/")).description
+            ?? "its destinations"
     }
 
     /// Whether its work ends with this container, as opposed to going on in another from a checkpoint or a move.

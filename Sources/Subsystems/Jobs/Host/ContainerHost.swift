@@ -94,6 +94,8 @@ package struct OutputReport: Sendable {
     var missing: [String] = []
     /// What else is not stored as the job asked, one sentence each.
     var warnings: [String] = []
+    /// What `stageOut` has stored.
+    var staging = StagingReport()
     /// Whether `stdout` and `stderr` have all that the job printed.
     var hasWholeLog = true
     /// Why it was not stored; nil when it was.

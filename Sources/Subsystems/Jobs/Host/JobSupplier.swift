@@ -14,12 +14,24 @@ package protocol JobSupplier: Sendable {
     func sharedFiles(of job: JobID) async throws -> [ContainerFile]
     /// Puts the files of a folder into storage, and gives the links among them, which that cannot hold.
     func store(_ folder: String, at place: StoragePlace, for job: JobID) async throws -> [String]
+    /// Copies what was taken out of a container into `folder` to the destinations in the job's `stageOut`.
+    func stageOut(_ matches: [OutputPlan.Match], from folder: String, for job: JobID) async throws -> StagingReport
     /// Stores the content of a folder as the result of a call, or keeps it for the caller.
     func storeResult(_ folder: String, of call: JobID) async throws
     /// Posts the inputs of a warm call to its service, and stores the answers as its result.
     func callService(for call: JobID) async throws
     /// Throws if the job's owner stores too much on this node, with a `folder` that is to be kept for them.
     func requireRoom(for job: JobID, keeping folder: String?) async throws
+}
+
+/// What `stageOut` has stored.
+package struct StagingReport: Sendable {
+    /// Each with its path in the container.
+    package var files: [(path: String, destination: String, size: ByteCount)] = []
+    /// Links, which only a folder can hold.
+    package var skippedLinks: [String] = []
+
+    package init() {}
 }
 
 /// Of a host that is no part of an agent: it has no secrets and no other nodes.
@@ -38,6 +50,10 @@ struct NoSupplier: JobSupplier {
     func sharedFiles(of job: JobID) async throws -> [ContainerFile] { throw lack }
 
     func store(_ folder: String, at place: StoragePlace, for job: JobID) async throws -> [String] { throw lack }
+
+    func stageOut(_ matches: [OutputPlan.Match], from folder: String, for job: JobID) async throws -> StagingReport {
+        throw lack
+    }
 
     func storeResult(_ folder: String, of call: JobID) async throws { throw lack }
 

@@ -14,7 +14,7 @@ extension JobRunner {
             await failInterruptedCheckpoint(record)
             // Its deadline is kept or missed by when it ended, not by when an agent looked.
             let moment = found.endedAt.map { min(max($0, record.incarnationStarted ?? $0), now()) }
-            guard record.specification.files.output != nil else { return await ended(key, exit, at: moment) }
+            guard record.specification.files.hasOutput else { return await ended(key, exit, at: moment) }
             // Storing may take hours, and the agent answers nobody before this has returned.
             operate(.report) { [self] in await ended(key, exit, at: moment) }
         case .running:

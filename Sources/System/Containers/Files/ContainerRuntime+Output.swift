@@ -9,12 +9,13 @@ extension ContainerRuntime {
     /// Moves what a container that has ended wrote at some paths and patterns into a folder on the same disk; may be
     /// repeated.
     ///
-    /// The files at `secrets` are deleted first, so that no pattern selects them.
+    /// The files at `secrets` are deleted first, so that no pattern selects them. `staging` takes the place of `paths`.
     package func takeOut(
         _ paths: [String],
         of id: ContainerID,
         withholding secrets: [String],
-        to target: String
+        to target: String,
+        staging: [StagedOutput]? = nil
     ) throws -> OutputPlan {
         let folder = try existingFolder(of: id)
         // After a restart of the machine only the writable layer is there.
@@ -39,7 +40,9 @@ extension ContainerRuntime {
             {
                 try FileSystem.removeAll(folder.upper + secret)
             }
-            plan = try OutputPlan(paths: paths, layer: folder.upper, resolve: resolve)
+            plan =
+                try staging.map { try OutputPlan(staging: $0, layer: folder.upper, resolve: resolve) }
+                ?? OutputPlan(paths: paths, layer: folder.upper, resolve: resolve)
             // A full disk is no reason to lose the output.
             try? FileSystem.writeAtomically([UInt8](JSONEncoder().encode(plan)), to: saved, mode: 0o600)
         }
@@ -54,7 +57,8 @@ extension ContainerRuntime {
     ///
     /// The folder above `path` must be there: on a node that lacks a shared one, the output would stay unseen. `names`
     /// are folders below it. With `hidesNames`, an error names nothing below `path`. With `modified`, the copies get
-    /// that modification time, and a repetition leaves the finished ones alone.
+    /// that modification time, and a repetition leaves the finished ones alone. A `source` that is a file gets the last
+    /// of `names`.
     package func deliver(
         _ source: String?,
         to path: String,
@@ -82,11 +86,15 @@ extension ContainerRuntime {
                 try account.withRights { try target.require(W_OK | X_OK) }
                 guard let source else { return }
                 var folders = [held]
-                for name in names {
+                let file = FileSystem.status(source).flatMap { $0.kind == .file ? $0 : nil }
+                for name in names.dropLast(file == nil ? 0 : 1) {
                     folders.append(folders[folders.count - 1] + "/" + name)
                     try Self.copy(source, .folder, mode: 0o755, to: folders[folders.count - 1], as: account)
                 }
                 let root = folders[folders.count - 1]
+                if let file, let name = names.last {
+                    try Self.copy(source, .file, mode: file.mode, to: "\(root)/\(name)", as: account)
+                }
                 for entry in try FileSystem.tree(at: source).dropFirst() {
                     try Self.copy(
                         source + entry.path,

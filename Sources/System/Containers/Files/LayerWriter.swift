@@ -17,6 +17,8 @@ package struct ContainerFile: Sendable {
     /// An absolute path in the container.
     package var target: String
     package var content: Content
+    /// Whether the source of a copy is not needed afterwards.
+    package var mayBeMoved = false
 
     package init(_ content: Content, at target: String) { (self.content, self.target) = (content, target) }
 }
@@ -60,7 +62,9 @@ struct LayerWriter: Sendable {
         case .bytes(let bytes, let mode): try makeFile(target, in: layer, mode: mode).write(bytes, path: file.target)
         case .copy(let source), .shared(let source):
             for entry in try FileSystem.tree(at: source) {
-                try put(source + entry.path, entry.status, at: target + entry.path, in: layer)
+                let (origin, path) = (source + entry.path, target + entry.path)
+                if file.mayBeMoved, entry.status.kind == .file, try move(origin, to: path, in: layer) { continue }
+                try put(origin, entry.status, at: path, in: layer)
             }
         }
     }
@@ -79,6 +83,14 @@ struct LayerWriter: Sendable {
             try OwnedDescriptor(opening: source, O_RDONLY).copy(to: copy, path: path)
         case .other: break
         }
+    }
+
+    /// False when the file must be copied, as between two disks.
+    private func move(_ source: String, to path: String, in layer: String) throws -> Bool {
+        try requireNoFolder(at: path)
+        guard unsafe rename(source, layer + path) == 0 else { return false }
+        try give(layer + path)
+        return true
     }
 
     /// Where a path leads through the links of the image: a folder `/bin` in a layer would hide the link of that name.

@@ -1,4 +1,4 @@
-internal import JobModel
+package import JobModel
 internal import Glibc
 internal import LinuxSystem
 
@@ -12,6 +12,18 @@ package struct OutputPlan: Sendable, Codable, Equatable {
         package var name: String
     }
 
+    /// A file or folder that an entry of `stageOut` selects.
+    package struct Match: Sendable, Codable, Equatable {
+        /// The index of the entry.
+        package var entry: Int
+        /// In the container, as the entry names it.
+        package var path: String
+        /// The same with links resolved; it keeps this path when it is taken out.
+        package var source: String
+    }
+
+    /// Nil unless the plan is for `stageOut`.
+    package private(set) var staged: [Match]?
     /// What is selected.
     package private(set) var items: [Item] = []
     /// The paths and patterns that select nothing.
@@ -43,6 +55,33 @@ package struct OutputPlan: Sendable, Codable, Equatable {
             matched += found
         }
         name(plain + matched)
+    }
+
+    /// Plans for `stageOut`, where one file may go to several destinations, and a link that matches is followed.
+    package init(staging outputs: [StagedOutput], layer: String, resolve: (String) throws -> String?) throws {
+        var all: [Match] = []
+        for (entry, output) in outputs.enumerated() {
+            let names = output.path.split(separator: "/").map(String.init)
+            let fixed = names.prefix { !JobOutput.isPattern($0) }
+            var paths = [output.path]
+            if output.prefix != nil, fixed.count < names.count,
+                let folder = try resolve("/" + fixed.joined(separator: "/"))
+            {
+                let found = try matches(of: Array(names[fixed.count...]), in: layer + folder)
+                if !found.isEmpty { paths = found.map { "/" + (fixed + [$0]).joined(separator: "/") } }
+            }
+            for path in paths {
+                if let source = try resolve(path), !source.isEmpty {
+                    all.append(Match(entry: entry, path: path, source: source))
+                } else {
+                    missing.append(path)
+                }
+            }
+        }
+        let sources = Set(all.map(\.source))
+        items = sources.sorted().filter { !Self.ancestors(of: $0).contains(where: sources.contains) }
+            .map { Item(source: $0, name: String($0.unicodeScalars.dropFirst())) }
+        staged = all
     }
 
     /// Relative paths, sorted; links are not followed, and a folder that matches is taken whole.

@@ -5,6 +5,8 @@ import LinuxSystem
 
 extension SystemContainerHost: CallHost {
     /// Has a folder for each call that is active here, with its inputs and how far its result is stored.
+    ///
+    /// Other jobs' inputs from folders of the node pass through it too.
     package var callsFolder: String { "\(runtime.configuration.stateFolder)/calls" }
 
     package func storeResult(of key: ContainerKey, for call: JobRecord) async throws {

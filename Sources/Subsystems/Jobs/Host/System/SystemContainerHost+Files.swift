@@ -53,7 +53,7 @@ extension SystemContainerHost {
         under securityContext: SecurityContext?
     ) async -> OutputReport {
         var report = OutputReport()
-        guard let output = job.specification.files.output else { return report }
+        guard case let files = job.specification.files, files.hasOutput else { return report }
         let (folder, names, id) = (outputFolder(of: key), job.outputSubfolders, "\(key)")
         do {
             try FileSystem.createFolder(folder, mode: 0o700)
@@ -62,34 +62,41 @@ extension SystemContainerHost {
                 try FileSystem.move(kept, to: folder)
                 try await keptOutputs.discard(id)
             }
-            let plan = try await takeOut(output.paths, of: key, for: job)
+            let plan = try await takeOut(files.outputPaths, of: key, for: job)
             (report.missing, report.warnings) = (plan.missing, plan.warnings)
-            if let mirrored = mirrorFolder(of: key, for: job) {
-                try await tryOnThread { try mirrored.copyStreams(to: folder) }
-            } else {
-                try await writeStreams(of: key.job, into: folder)
-                report.hasWholeLog = archive.isWhole(upTo: key, in: runtime.logsFolder(of: self.id(key)))
-            }
-            switch output.destination {
-            case .folder(let path): try await runtime.deliver(folder, to: path, below: names, under: securityContext)
-            case .storage(let place):
-                let links = try await supplier.store(
-                    folder,
-                    at: place.appending(names.joined(separator: "/")),
-                    for: key.job
-                )
-                if let first = links.first {
-                    report.warnings.append(
-                        "Storage cannot hold links, such as \(first.prefix(200)) (\(links.count) are left out)."
+            var links: [String] = []
+            if let output = files.output {
+                if let mirrored = mirrorFolder(of: key, for: job) {
+                    try await tryOnThread { try mirrored.copyStreams(to: folder) }
+                } else {
+                    try await writeStreams(of: key.job, into: folder)
+                    report.hasWholeLog = archive.isWhole(upTo: key, in: runtime.logsFolder(of: self.id(key)))
+                }
+                switch output.destination {
+                case .folder(let path):
+                    try await runtime.deliver(folder, to: path, below: names, under: securityContext)
+                case .storage(let place):
+                    links = try await supplier.store(
+                        folder,
+                        at: place.appending(names.joined(separator: "/")),
+                        for: key.job
                     )
                 }
+            } else {
+                report.staging = try await supplier.stageOut(plan.staged ?? [], from: folder, for: key.job)
+                links = report.staging.skippedLinks
+            }
+            if let first = links.first {
+                report.warnings.append(
+                    "Storage cannot hold links, such as \(first.prefix(200)) (\(links.count) are left out)."
+                )
             }
         } catch {
             let reason = error is CancellationError ? "it was cancelled meanwhile" : "\(error)"
             let description = WireKeptOutput.with {
                 ($0.id, $0.job, $0.incarnation) = (id, key.job.rawValue, key.incarnation.rawValue)
                 ($0.name, $0.user, $0.subfolders) = (job.specification.name, job.submitter.rawValue, names)
-                $0.destination = output.destination.appending(names.joined(separator: "/")).description
+                $0.destination = job.outputPlace
                 ($0.reason, $0.keptUnixSeconds) = (String(reason.prefix(400)), Date.now.timeIntervalSince1970)
             }
             do { try await supplier.requireRoom(for: key.job, keeping: folder) } catch {

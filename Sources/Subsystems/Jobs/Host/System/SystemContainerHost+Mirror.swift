@@ -25,7 +25,13 @@ extension SystemContainerHost {
         let (target, mirrored, container) = (outputFolder(of: key), mirrorFolder(of: key, for: job), id(key))
         return try await tryOnThread { [runtime] in
             try mirrored?.copyOut(paths, withholding: secrets, to: target)
-                ?? runtime.takeOut(paths, of: container, withholding: secrets, to: target)
+                ?? runtime.takeOut(
+                    paths,
+                    of: container,
+                    withholding: secrets,
+                    to: target,
+                    staging: job.specification.files.stageOut
+                )
         }
     }
 

@@ -1,0 +1,71 @@
+/// An entry of `stageOut`: a file, folder or pattern of the container, with a destination of its own.
+package struct StagedOutput: Sendable, Codable, Equatable {
+    /// Where it is copied to.
+    package enum Destination: Sendable, Codable, Equatable {
+        /// An absolute path on the node.
+        case node(path: String)
+        case storage(StoragePlace)
+        /// It gets a PUT for each file; the query is private.
+        case url(String, query: String?)
+
+        /// As a job file has it.
+        package var text: String {
+            switch self {
+            case .node(let path): path
+            case .storage(let place): place.description
+            case .url(let address, let query): address + (query.map { "?" + $0 } ?? "")
+            }
+        }
+    }
+
+    /// An absolute path in the container, or a shell pattern of such paths.
+    package var path: String
+    package var destination: Destination
+    /// With it, the destination is a folder, and each match is stored there under its path without this beginning.
+    package var prefix: String?
+    /// The secret that lets a node store it.
+    package var login: String?
+
+    package init(_ path: String, to destination: Destination) { (self.path, self.destination) = (path, destination) }
+
+    /// The names below the destination under which a match is stored; nil if they would lead out of it.
+    package func names(for match: String) -> [String]? {
+        guard let prefix else { return [] }
+        let names = match.utf8.dropFirst(prefix.utf8.count).split(separator: UInt8(ascii: "/"))
+            .map { String(decoding: $0, as: UTF8.self) }
+        return names.isEmpty || [".", ".."].contains(names[0]) ? nil : names
+    }
+
+    /// The query of its URL, if it has one.
+    var privatePart: String? {
+        get { if case .url(_, let query) = destination { query } else { nil } }
+        set { if case .url(let address, _?) = destination { destination = .url(address, query: newValue ?? "") } }
+    }
+}
+
+extension JobFiles {
+    /// Whether anything is stored when the container has ended.
+    package var hasOutput: Bool { output != nil || stageOut != nil }
+
+    /// The paths and patterns of the container that are stored.
+    package var outputPaths: [String] { output?.paths ?? stageOut?.map(\.path) ?? [] }
+
+    /// The paths of the node that `files` reads and `stageOut` writes.
+    package var stagedNodePaths: [(path: String, isWritten: Bool)] {
+        var all: [(path: String, isWritten: Bool)] = []
+        for case .node(let path) in (inputs ?? []).map(\.source) { all.append((path, false)) }
+        for case .node(let path) in (stageOut ?? []).map(\.destination) { all.append((path, true)) }
+        return all
+    }
+
+    /// Whether it has a source or destination that version 10 introduced.
+    var usesStaging: Bool {
+        stageOut != nil
+            || (inputs ?? []).contains {
+                switch $0.source {
+                case .node, .storageFolder: true
+                case .upload, .url, .storage, .text, .folder: false
+                }
+            }
+    }
+}

@@ -1,0 +1,194 @@
+import ClusterState
+package import Containers
+import HTTPClient
+package import JobModel
+package import Jobs
+import LinuxSystem
+import Replication
+import Secrets
+import Synchronization
+
+// Inputs from the node's folders and from prefixes in storage, and the entries of `stageOut`.
+extension FileService {
+    private static let objectLimit = 100_000
+
+    // MARK: Inputs
+
+    /// Copies a path of the node as the job's user, for the container to take over.
+    func stageIn(
+        _ path: String,
+        at target: String,
+        for job: JobRecord,
+        _ progress: Progress
+    ) async throws -> ContainerFile {
+        let host = try containerHost
+        let copy = "\(host.callsFolder)/\(job.id)/input-\(stableHash(target))"
+        try await tryOnThread { try FileSystem.removeAll(copy) }
+        try FileSystem.createFolder(FileSystem.parent(of: copy), mode: 0o700)
+        let (state, owner) = (Shared((byteCount: Int64(0), isCancelled: false)), job.submitter)
+        try await withTaskCancellationHandler {
+            try await host.stageIn(path, to: copy, under: replica.state.securityContext(of: job)) { [store] size in
+                try store.requireRoom(for: size, of: owner)
+                try state.value.withLock {
+                    if $0.isCancelled { throw CancellationError() }
+                    progress.note($0.byteCount, of: nil)
+                    $0.byteCount += size
+                }
+            }
+        } onCancel: {
+            state.value.withLock { $0.isCancelled = true }
+        }
+        var file = ContainerFile(.copy(of: copy), at: target)
+        file.mayBeMoved = true
+        return file
+    }
+
+    /// An input for each object of a folder in storage; any other input as it is.
+    func expanded(_ input: InputFile, of job: JobRecord) async throws -> [InputFile] {
+        guard case .storageFolder(let place) = input.source else { return [input] }
+        return try await bringing(input.target, to: job) { _ in
+            let login = input.login ?? ""
+            var listing = try await BucketListing(of: place, secret: secret(login, of: job), named: login)
+            var inputs: [InputFile] = []
+            while let page = try await listing.next(through: http(for: job)) {
+                inputs += try page.map { try input.entry(named: $0?.name, in: place) }
+                guard inputs.count <= Self.objectLimit else {
+                    throw FileProblem("\(place) has more than \(Self.objectLimit) objects; pack them into archives")
+                }
+            }
+            guard !inputs.isEmpty else { throw FileProblem("there is no object below \(place)/; check its name") }
+            return inputs
+        }
+    }
+
+    // MARK: Output
+
+    /// Tries each folder and bucket of `stageOut` once, before hours of work whose result could not be stored.
+    func probeStageOut(of job: JobRecord) async throws {
+        var seen: Set<String> = []
+        for output in job.specification.files.stageOut ?? [] {
+            switch output.destination {
+            case .node(let path) where seen.insert(FileSystem.parent(of: path)).inserted:
+                try await containerHost.stageOut(nil, to: path, under: replica.state.securityContext(of: job))
+            case .storage(let place) where seen.insert("\(output.login ?? "") \(place.bucket)").inserted:
+                let name = output.login ?? ""
+                try await probe(place, for: job, secret: secret(name, of: job), named: name)
+            default: break
+            }
+        }
+    }
+
+    package func stageOut(
+        _ matches: [OutputPlan.Match],
+        from folder: String,
+        for id: JobID
+    ) async throws -> StagingReport {
+        let job = try await record(id)
+        var outputs = job.specification.files.stageOut ?? []
+        if outputs.contains(where: { if case .url(_, _?) = $0.destination { true } else { false } }) {
+            outputs = try await outlastingElections { try await secrets.specification(of: job) }.files.stageOut ?? []
+        }
+        let names = Set(outputs.compactMap(\.login)).sorted()
+        let logins = names.isEmpty ? [:] : try await outlastingElections { try await secrets.secrets(names, of: job) }
+        var report = StagingReport()
+        for match in matches {
+            try Task.checkCancellation()
+            let output = outputs[match.entry]
+            do {
+                try await store(
+                    match,
+                    of: output,
+                    from: folder,
+                    login: output.login.flatMap { logins[$0] },
+                    for: job,
+                    &report
+                )
+            } catch let error where !(error is CancellationError) {
+                throw FileProblem("\(match.path) cannot be copied to \(output.destination.visibleText): \(error)")
+            }
+        }
+        return report
+    }
+
+    private func store(
+        _ match: OutputPlan.Match,
+        of output: StagedOutput,
+        from folder: String,
+        login: [UInt8]?,
+        for job: JobRecord,
+        _ report: inout StagingReport
+    ) async throws {
+        guard let names = output.names(for: match.path) else {
+            throw FileProblem("no name is left without the prefix; shorten that")
+        }
+        let (source, root) = (folder + match.source, output.destination.appending(names.joined(separator: "/")))
+        let (entries, http) = (try await tryOnThread { try FileSystem.tree(at: source) }, await http(for: job))
+        if case .node(let path) = root {
+            try await containerHost.stageOut(source, to: path, under: replica.state.securityContext(of: job))
+        } else {
+            report.skippedLinks += entries.filter { $0.status.kind == .symbolicLink }.map { match.path + $0.path }
+        }
+        for entry in entries where entry.status.kind == .file {
+            let (file, destination) = (source + entry.path, root.appending(entry.path))
+            switch destination {
+            case .node: break
+            case .storage(let place):
+                // A PUT without a key would create the bucket.
+                guard !place.key.isEmpty else { throw FileProblem("that is a bucket; add the name of the file") }
+                try await ObjectStorage(secret: login ?? [], named: output.login ?? "")
+                    .put(file, at: place, through: http, persistence) { _ in }
+            case .url: try await put(file, of: entry.status.size, at: destination.text, login: login, through: http)
+            }
+            report.files.append((match.path + entry.path, destination.visibleText, entry.status.size))
+        }
+    }
+
+    private func put(
+        _ file: String,
+        of size: ByteCount,
+        at url: String,
+        login: [UInt8]?,
+        through http: any HTTPClient
+    ) async throws {
+        try await persistence.run {
+            var request = HTTPRequest("PUT", url)
+            request.source = try ObjectStorage.source(file, 0..<size.rawValue)
+            request.login = login.map { String(decoding: $0.prefix { $0 != 10 && $0 != 13 }, as: UTF8.self) }
+            let answer: HTTPAnswer
+            do throws(HTTPError) { answer = try await http.send(request) } catch {
+                try Task.checkCancellation()
+                throw FileProblem(error)
+            }
+            guard answer.isSuccess else { throw FileProblem(answer) }
+        }
+    }
+}
+
+extension InputFile {
+    /// The input for one object of a listing; a name that ends in a slash marks a folder.
+    fileprivate func entry(named name: String?, in place: StoragePlace) throws -> InputFile {
+        guard let name, name.isEmpty || FunctionCall.Input.isName(name.hasSuffix("/") ? String(name.dropLast()) : name)
+        else { throw FileProblem("an object below \(place)/ has a name that is not a relative path; rename it") }
+        var input = self
+        input.source = name.isEmpty || name.hasSuffix("/") ? .folder : .storage(place.appending(name))
+        input.target = absolute(name, from: target)
+        return input
+    }
+}
+
+extension StagedOutput.Destination {
+    fileprivate func appending(_ path: String) -> Self {
+        let names = path.unicodeScalars.split(separator: "/").map { String($0) }
+        guard !names.isEmpty else { return self }
+        switch self {
+        case .node(let folder): return .node(path: absolute(names.joined(separator: "/"), from: folder))
+        case .storage(let place): return .storage(place.appending(names.joined(separator: "/")))
+        case .url(let address, let query):
+            let folder = address.hasSuffix("/") ? address : address + "/"
+            return .url(folder + names.map(percentEncoded).joined(separator: "/"), query: query)
+        }
+    }
+
+    /// Without the query, which may hold a token.
+    fileprivate var visibleText: String { if case .url(let address, _) = self { address } else { text } }
+}

@@ -1,0 +1,103 @@
+package import AccessRules
+internal import JobModel
+internal import Glibc
+internal import LinuxSystem
+
+// Copies between the node's folders and the agent's, with the rights of a job's user.
+extension ContainerRuntime {
+    /// Copies a file or folder of the user's to the agent's `target`; `willCopy` gets the size of each entry.
+    ///
+    /// Links are followed wherever the job may read, since they would lead nowhere in the container.
+    package func stageIn(
+        _ path: String,
+        to target: String,
+        under securityContext: SecurityContext?,
+        willCopy: @escaping @Sendable (Int64) throws -> Void
+    ) async throws {
+        let pathGuard = pathGuard(securityContext)
+        try await tryOnThread {
+            guard let root = try pathGuard.open(path, for: .mount(isWritten: false)), root.status?.kind != .other else {
+                throw ContainerError(
+                    .settingInvalid,
+                    "There is no file or folder \(path) on this node.",
+                    remedy: "Correct the path, or use a folder that all nodes share."
+                )
+            }
+            var copier = TreeCopier(pathGuard: pathGuard, willCopy: willCopy)
+            try copier.copy(root, to: target, above: [])
+        }
+    }
+
+    /// Copies a file or folder of the agent's to `path`, and makes the folders above that; nil only checks the rights.
+    ///
+    /// The job must be allowed to write the innermost folder that exists, so a missing shared folder is noticed.
+    package func stageOut(_ source: String?, to path: String, under securityContext: SecurityContext?) async throws {
+        let (folder, names) = await onThread {
+            var (folder, names) = (path, [String]())
+            while folder != "/", FileSystem.status(folder, followingLinks: true)?.kind != .folder {
+                names.insert(FileSystem.name(of: folder), at: 0)
+                folder = FileSystem.parent(of: folder)
+            }
+            return (folder, names)
+        }
+        if let source, names.isEmpty, FileSystem.status(source)?.kind == .file {
+            throw ContainerError(.pathRefused, "\(path) is a folder.", remedy: "End it with the name of the file.")
+        }
+        try await deliver(source, to: folder, below: names, under: securityContext)
+    }
+}
+
+/// Copies through held descriptors, so that nothing can be swapped between the check and the copy.
+private struct TreeCopier {
+    private static let (entryLimit, depthLimit) = (1 << 20, 100)
+
+    let pathGuard: PathGuard
+    let willCopy: (Int64) throws -> Void
+    var entryCount = 0
+
+    private var account: Account { pathGuard.securityContext?.account ?? Account(uid: 0, gid: 0) }
+
+    /// `above` has the real paths of the folders that are being copied.
+    mutating func copy(_ source: HeldFile, to target: String, above: [String]) throws {
+        defer { withExtendedLifetime(source) {} }
+        guard let status = source.status, let path = source.realPath, status.kind != .other else { return }
+        entryCount += 1
+        guard entryCount <= Self.entryLimit, above.count <= Self.depthLimit, !above.contains(path) else {
+            throw ContainerError(
+                .settingInvalid,
+                "\(above.first ?? path) has a loop of links, over a million files, or over 100 levels.",
+                remedy: "Name a part of it, or mount it."
+            )
+        }
+        try willCopy(status.size.rawValue)
+        do {
+            guard status.kind == .folder else {
+                let copy = try FileSystem.create(target, mode: status.mode & 0o111 == 0 ? 0o644 : 0o755)
+                return try account.withRights {
+                    try OwnedDescriptor(opening: source.path, O_RDONLY).copy(to: copy, path: target)
+                }
+            }
+            try FileSystem.createFolder(target)
+            for name in try account.withRights({ try FileSystem.list(source.path + "/.") }) {
+                guard let entry = try open(name, in: source, at: path) else { continue }
+                try copy(entry, to: "\(target)/\(name)", above: above + [path])
+            }
+        } catch let error as SystemError {
+            throw ContainerError(
+                .pathRefused,
+                "The Unix user \(account) cannot copy \(path): \(error.reason).",
+                remedy: ""
+            )
+        }
+    }
+
+    /// Nil for a link that leads nowhere; only links and mount points need the guard's slow check.
+    private func open(_ name: String, in folder: HeldFile, at path: String) throws -> HeldFile? {
+        let place = "\(folder.path)/\(name)"
+        let entry = try? account.withRights { try HeldFile(place) }
+        if let entry, entry.realPath == "\(path)/\(name)", entry.mount == folder.mount { return entry }
+        if let linked = try pathGuard.open("\(path)/\(name)", for: .mount(isWritten: false)) { return linked }
+        guard try account.withRights({ FileSystem.status(place) }) == nil else { return nil }
+        throw ContainerError(.pathRefused, "\(path)/\(name) was removed meanwhile, or is not UTF-8.", remedy: "")
+    }
+}
