@@ -4,7 +4,7 @@ import Joining
 import NIOCore
 import NIOHTTP1
 
-/// Answers the requests of browsers and programs: the API below `/api/v1`, and the page's files.
+/// Answers the requests of browsers and programs: the API below `/api/v1`, TES, and the page's files.
 package final class WebServer: Sendable {
     /// What the listener must enforce.
     package static var limits: HTTPListener.Limits {
@@ -18,6 +18,7 @@ package final class WebServer: Sendable {
     let sessions: Sessions
     let logins: Logins
     let idempotency = IdempotencyCache()
+    let taskKeys = TESSubmissionKeys()
     let uploadSpace: UploadSpace
     private let pages: PageFiles
 
@@ -51,18 +52,18 @@ package final class WebServer: Sendable {
         let path = Array(request.path.dropFirst(base.count))
         // The page's addresses are relative.
         if path.isEmpty, !request.hasTrailingSlash { return .redirect(to: settings.basePath) }
+        if let route = TESCall.Route(path) {
+            var call = APICall(request: request, server: self, query: try queryItems(request.query))
+            try await authenticate(&call, as: sessions.basicOrBearerCredential(of: call))
+            return try await TESCall(route: route, call: call).respond()
+        }
         guard path.first == "api" else { return try pages.response(for: path, to: request) }
 
         let rest = Array(path.dropFirst(2))
         let candidates = path.starts(with: ["api", "v1"]) ? Endpoint.all.filter { $0.match(rest) != nil } : []
         let endpoint = candidates.first { $0.verb == request.method }
         var call = APICall(request: request, server: self, query: try queryItems(request.query))
-        if endpoint?.isPublic != true {
-            let credential = try await sessions.credential(of: call)
-            call.authenticated = (credential, try await PooledConnection(credential, from: pool))
-            // The agent has verified the name by now.
-            if let user = credential.token?.user { request.countAgainstUser(user.rawValue) }
-        }
+        if endpoint?.isPublic != true { try await authenticate(&call, as: sessions.credential(of: call)) }
         guard !candidates.isEmpty else {
             throw APIError(.notFound, "no such path; \(settings.basePath)api/v1/openapi.json lists them")
         }
@@ -74,6 +75,12 @@ package final class WebServer: Sendable {
         }
         call.pathValues = endpoint.match(rest) ?? []
         return try await endpoint.answer(endpoint, call)
+    }
+
+    private func authenticate(_ call: inout APICall, as credential: Credential) async throws {
+        call.authenticated = (credential, try await PooledConnection(credential, from: pool))
+        // The agent has verified the name by now.
+        if let user = credential.token?.user { call.request.countAgainstUser(user.rawValue) }
     }
 
     /// Refuses other host names, against DNS rebinding, and whatever another site's page asks for.

@@ -4,7 +4,7 @@ import SwiftProtobuf
 /// JSON that is to be written.
 enum JSON: Sendable, ExpressibleByStringInterpolation, ExpressibleByArrayLiteral, ExpressibleByDictionaryLiteral {
     case string(String)
-    /// A number or a Boolean, as it is written.
+    /// A number, a Boolean or finished JSON, as it is written.
     case literal(String)
     case array([JSON])
     case object([String: JSON])

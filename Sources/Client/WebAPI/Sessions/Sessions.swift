@@ -1,6 +1,7 @@
 import ClusterModel
 import ControlAPI
 import ControlMessages
+import FoundationEssentials
 import HTTPServer
 import Joining
 import NIOHTTP1
@@ -111,6 +112,15 @@ actor Sessions {
             return try credential(content)
         }
         return try credential(Content(kind: .token, secret: String(header.dropFirst(7).drop { $0 == " " })))
+    }
+
+    /// Also takes a token as the password of a basic login, which is all that some clients of TES can send.
+    func basicOrBearerCredential(of call: APICall) throws -> Credential {
+        guard let header = call.request.headers.first(name: "authorization"), header.lowercased().hasPrefix("basic ")
+        else { return try credential(of: call) }
+        let login = Data(base64Encoded: header.dropFirst(6).filter { $0 != " " }) ?? Data()
+        let password = login.drop { $0 != UInt8(ascii: ":") }.dropFirst()
+        return try credential(Content(kind: .token, secret: String(decoding: password, as: UTF8.self)))
     }
 
     func credential(_ content: Content) throws -> Credential {

@@ -1,0 +1,193 @@
+import ClusterModel
+import ControlMessages
+import Digests
+import FoundationEssentials
+import HTTPServer
+import Methods
+import NIOHTTP1
+import SwiftProtobuf
+import Transport
+
+/// One request to the GA4GH Task Execution Service API; the cluster's jobs are its only state.
+struct TESCall {
+    /// A path below `/ga4gh/tes/v1`, or below `/v1` as before TES 1.0.
+    struct Route {
+        let isLegacy: Bool
+        let parts: [String]
+
+        init?(_ path: [String]) {
+            isLegacy = path.first == "v1"
+            guard isLegacy || path.starts(with: ["ga4gh", "tes", "v1"]) else { return nil }
+            parts = Array(path.dropFirst(isLegacy ? 1 : 3))
+        }
+    }
+
+    /// A page ends early after so many jobs were examined, or at this size.
+    private static let pageLimits = (jobs: 2048, bytes: 8 << 20)
+    private static let outputTailBytes = 10 << 10
+    /// Engines fail a workflow for one lost request, so a request waits this long for a leader.
+    private static let retryTime = Duration.seconds(30)
+    /// The agent answers a cancellation when the job has ended, and py-tes waits 10 s.
+    private static let graceSeconds = 5.0
+    private static let storage: JSON = ["file://", "s3://", "http://", "https://"]
+
+    let route: Route
+    let call: APICall
+
+    func respond() async throws -> Response { Response(.ok, try await answer() + "\n", type: "application/json") }
+
+    private func answer() async throws -> String {
+        let parts = try route.parts.map { try decoded($0) }
+        let id = parts.count == 2 && parts[0] == "tasks" ? parts[1] : nil
+        switch (call.request.method, id) {
+        case (.GET, nil) where parts == ["service-info"]: return serviceInfo.text
+        case (.GET, "service-info"?): return JSON.object(["name": "Godwit", "doc": "", "storage": Self.storage]).text
+        case (.GET, nil) where parts == ["tasks"]: return try await list(TESQuery(call.query))
+        case (.POST, nil) where parts == ["tasks"]: return try await TESTask(id: create()).json
+        case (.GET, let id?): return try await json(of: requireJob(id), TESQuery(call.query).view)
+        case (.POST, let id?) where id.hasSuffix(":cancel"):
+            try await cancel(requireJob(String(id.dropLast(7))))
+            return "{}"
+        default:
+            throw APIError(
+                .notFound,
+                "TES has GET service-info, GET and POST tasks, GET tasks/ID and POST tasks/ID:cancel"
+            )
+        }
+    }
+
+    private var serviceInfo: JSON {
+        let host = call.request.host ?? ""
+        return [
+            "id": "godwit.tes", "name": "Godwit", "version": "\(productVersion)", "storage": Self.storage,
+            "type": ["group": "org.ga4gh", "artifact": "tes", "version": "1.1.0"],
+            "organization": [
+                "name": .string(host), "url": .string(call.server.settings.address?.text ?? "http://\(host)/"),
+            ],
+            "tesResources_backend_parameters": .array(TESConversion.Parameter.allCases.map { .string($0.rawValue) }),
+        ]
+    }
+
+    // MARK: Changes
+
+    private func create() async throws -> String {
+        let (task, keys) = (try await TESTask(json: call.wholeBody()), call.server.taskKeys)
+        if let key = try call.idempotencyKey { return try await submit(task, key: key) }
+        let request = try RunningDigest.of(text: call.credential.id + task.json)
+        let key = await keys.key(for: request, isLegacy: route.isLegacy, now: .now)
+        let id = try await submit(task, key: key)
+        if !Task.isCancelled { await keys.answered(key) }
+        return id
+    }
+
+    private func submit(_ task: TESTask, key: String) async throws -> String {
+        let conversion = try TESConversion(task, key: key)
+        var request = WireJobSubmitRequest()
+        (request.idempotencyKey, request.refuseMissing) = (key, true)
+        (request.document.name, request.document.content) = ("the task", Data(conversion.document.utf8))
+        // The job has the task's fields twice: converted, and in its annotation.
+        guard request.document.content.count <= 900 << 10 else {
+            throw APIError(
+                .payloadTooLarge,
+                "the task is too large; send directories in place of files, or less content"
+            )
+        }
+        let reason: String
+        do {
+            let reply = try await ask(.jobSubmit, request)
+            if !reply.id.isEmpty { return reply.id }
+            reason = reply.admission.reason
+        } catch let failure as RPCFailure where !failure.problems.isEmpty {
+            throw APIError(.badRequest, conversion.message(for: failure.problems))
+        } catch let failure as RPCFailure where failure.code == .notFound {
+            // A secret or a queue is missing, and clients take 404 for a wrong route.
+            throw APIError(.badRequest, failure.message)
+        } catch let failure as RPCFailure where failure.reason.code == .infeasible {
+            // TES has no option to submit it anyway.
+            reason = failure.message.replacing(/(, or s| S)ubmit it with --allow-infeasible.*/, with: "")
+        }
+        throw APIError(.badRequest, reason, code: .infeasible)
+    }
+
+    private func cancel(_ job: TESJob) async throws {
+        do {
+            _ = try await ask(.jobCancel, .with { ($0.job.nameOrID, $0.graceSeconds) = (job.id, Self.graceSeconds) })
+        } catch let failure as RPCFailure where failure.code == .conflict {
+            // Engines cancel tasks that have just ended.
+            guard try await requireJob(job.id).hasEnded else { throw failure }
+        }
+    }
+
+    // MARK: Views
+
+    private func list(_ query: TESQuery) async throws -> String {
+        var (search, tasks, left) = (query.search, [JSON](), Self.pageLimits)
+        repeat {
+            // No more than fit into the page, so that the search's token is also the page's.
+            search.pageSize = UInt32(min(query.pageSize - tasks.count, 32))
+            let found = try await ask(.jobSearch, search)
+            for summary in found.jobs {
+                guard let job = try await job(summary.id), query.matches(job) else { continue }
+                let text = try await json(of: job, query.view)
+                tasks.append(.literal(text))
+                left.bytes -= text.utf8.count
+            }
+            left.jobs -= found.jobs.count
+            search.pageToken = found.nextPageToken
+        } while !search.pageToken.isEmpty && tasks.count < query.pageSize && left.jobs > 0 && left.bytes > 0
+        var page: [String: JSON] = ["tasks": .array(tasks)]
+        if !search.pageToken.isEmpty { page["next_page_token"] = .string(search.pageToken) }
+        return JSON.object(page).text
+    }
+
+    private func job(_ id: String) async throws -> TESJob? {
+        do {
+            return TESJob(try await ask(.jobShow, .with { $0.job.nameOrID = id }))
+        } catch let failure as RPCFailure where failure.code == .notFound { return nil }
+    }
+
+    private func requireJob(_ id: String) async throws -> TESJob {
+        if let job = try await job(id), job.id == id { return job }
+        throw APIError(.notFound, "there is no task '\(id.prefix(64))'; use the ID that its submission returned")
+    }
+
+    private func json(of job: TESJob, _ view: TESJob.View) async throws -> String {
+        var task = job.task(view)
+        if view == .full, var log = task.logs?.first?.logs.first {
+            log.stdout = await tail(of: job, isErrors: false)
+            // Without an answer, the node is away.
+            if log.stdout != nil { log.stderr = await tail(of: job, isErrors: true) }
+            task.logs?[0].logs = [log]
+        }
+        return try (route.isLegacy ? task.legacy : task).json
+    }
+
+    /// Nil when the log cannot be read: the task's state matters more.
+    private func tail(of job: TESJob, isErrors: Bool) async -> String? {
+        var (request, bytes) = (WireJobLogsRequest(), [UInt8]())
+        (request.job.nameOrID, request.tailLines, request.noStdout, request.noStderr) = (
+            job.id, 200, isErrors, !isErrors
+        )
+        do {
+            try await call.agent.forEach(.jobLogs, request) { reply in
+                for line in reply.lines { bytes += [UInt8](line.text) + (line.isPartial ? [] : [UInt8(ascii: "\n")]) }
+                bytes = bytes.suffix(Self.outputTailBytes)
+            }
+        } catch { return nil }
+        return String(decoding: bytes, as: UTF8.self)
+    }
+
+    /// Every request of this API is safe to repeat.
+    private func ask<Input, Reply>(_ method: Method<Input, Reply>, _ input: Input) async throws -> Reply {
+        let end = ContinuousClock.now + Self.retryTime
+        while true {
+            do { return try await call.agent.refreshed().call(method, input) } catch let failure as RPCFailure {
+                let mayPass =
+                    [.unavailable, .deadlineExceeded].contains(failure.code)
+                    || failure.reason.code.rawValue == "rateLimited"
+                guard mayPass, .now < end else { throw failure }
+                try await Task.sleep(for: .milliseconds(500))
+            }
+        }
+    }
+}

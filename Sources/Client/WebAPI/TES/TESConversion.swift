@@ -1,0 +1,251 @@
+import HTTPClient
+import JobModel
+import NIOHTTP1
+
+/// Turns a task into a job file; the agent checks the values, and ``message(for:)`` words its findings for TES.
+struct TESConversion {
+    /// The keys of `resources.backend_parameters`.
+    enum Parameter: String, CaseIterable {
+        case deadline
+        case cpuTime = "cpu_time"
+        case timeLimit = "time_limit"
+        case gpus
+        case gpuModel = "gpu_model"
+        case queue
+        case account
+        case priority
+        case s3Secret = "s3_secret"
+        case httpSecret = "http_secret"
+        case registrySecret = "registry_secret"
+
+        var field: String { "resources.backend_parameters.\(rawValue)" }
+    }
+
+    /// Marks the annotation of a job that is a task.
+    static let annotationPrefix = "tes:"
+
+    private var task: TESTask
+    private let executor: TESTask.Executor
+    private var parameters: [Parameter: String] = [:]
+    private var keys: [String: JSON] = [:]
+    /// The task's field for each key of the job file.
+    private var fields: [String: String] = [:]
+
+    var document: String { JSON.object(keys).text }
+
+    /// `key` makes the job's name unique.
+    init(_ task: TESTask, key: String) throws {
+        guard let executor = task.executors?.first, task.executors?.count == 1 else {
+            let count = task.executors?.count ?? 0
+            let remedy = count == 0 ? "add one" : "send a task for each, or join their commands in one script"
+            throw APIError(
+                .badRequest,
+                "executors: a task must have exactly one executor, and this has \(count); \(remedy)"
+            )
+        }
+        (self.task, self.executor) = (task, executor)
+        (self.task.id, self.task.state, self.task.logs, self.task.creationTime) = (nil, nil, nil, nil)
+        keys["name"] =
+            "\(Self.jobNamePrefix(for: task.name ?? "task"))-\(String(stableHash(key), radix: 36).suffix(10))"
+        try readParameters()
+        try convertExecutor()
+        try convertResources()
+        try convertInputs()
+        try convertOutputs()
+        let tags = (task.tags ?? [:]).mapValues { $0 ?? "" }
+        let labels = tags.filter { (1...63).contains($0.key.utf8.count) && $0.value.utf8.count <= 1024 }
+        set("labels", .object(labels.mapValues(JSON.string)), from: "tags")
+        keys["annotation"] = .string(Self.annotationPrefix + (try publicTask.json))
+    }
+
+    /// How the names begin of the jobs of all tasks whose names begin with this text.
+    static func jobNamePrefix(for name: String) -> String {
+        let letters = name.unicodeScalars.prefix(48).map { Character($0) }
+        return "tes-" + letters.map { $0.isASCII && ($0.isLetter || $0.isNumber) ? $0.lowercased() : "-" }.joined()
+    }
+
+    /// The agent's problems with the job file, each with the field of the task that caused it.
+    func message(for problems: [DocumentProblem]) -> String {
+        problems.prefix(20).map { problem in
+            let key = fields.keys.filter(problem.path.hasPrefix).max { $0.count < $1.count }
+            return "\(key.flatMap { fields[$0] } ?? "task"): \(problem.message)"
+        }.joined(separator: "\n")
+    }
+
+    /// Without what the job keeps encrypted: inline content, the environment and the queries of URLs.
+    private var publicTask: TESTask {
+        func visible(_ url: String) -> String { Self.isHTTP(url) ? String(url.prefix { $0 != "?" }) : url }
+        var result = task
+        result.executors?[0].env = nil
+        result.tags = task.tags?.mapValues { $0 ?? "" }
+        for (index, input) in (task.inputs ?? []).enumerated() {
+            result.inputs?[index].content = nil
+            result.inputs?[index].url = input.isInline ? nil : input.url.map(visible)
+        }
+        for (index, output) in (task.outputs ?? []).enumerated() { result.outputs?[index].url = visible(output.url) }
+        return result
+    }
+
+    private mutating func set(_ key: String, _ value: JSON?, from field: String) {
+        (keys[key], fields[key]) = (value, field)
+    }
+
+    // MARK: Executor and resources
+
+    private mutating func readParameters() throws {
+        var unknown: [String] = []
+        for (key, value) in task.resources?.backendParameters ?? [:] {
+            if let parameter = Parameter(rawValue: key.lowercased()) {
+                parameters[parameter] = value
+            } else {
+                unknown.append(key)
+            }
+        }
+        guard !unknown.isEmpty else { return }
+        let names = unknown.sorted().prefix(20).map { $0.prefix(64) }.joined(separator: ", ")
+        guard task.resources?.backendParametersStrict != true else {
+            let known = Parameter.allCases.map(\.rawValue).joined(separator: ", ")
+            throw APIError(.badRequest, "resources.backend_parameters: unsupported: \(names); the keys are \(known)")
+        }
+        for key in unknown { task.resources?.backendParameters?.removeValue(forKey: key) }
+        task.logs = [TESTask.Log(systemLogs: ["Unsupported backend parameters are ignored: \(names)."])]
+    }
+
+    private mutating func convertExecutor() throws {
+        guard !executor.command.isEmpty else {
+            throw APIError(.badRequest, "executors[0].command: it is empty; name the program and its arguments")
+        }
+        set("image", .string(executor.image), from: "executors[0].image")
+        set("command", .array(executor.command.map(JSON.string)), from: "executors[0].command")
+        set("env", executor.env.map { .object($0.mapValues(JSON.string)) }, from: "executors[0].env")
+        for (key, field, path) in [
+            ("workingDirectory", "workdir", executor.workdir), ("stdin", "stdin", executor.stdin),
+            ("stdout", "stdout", executor.stdout), ("stderr", "stderr", executor.stderr),
+        ] where path != "" {
+            set(key, path.map(JSON.string), from: "executors[0].\(field)")
+        }
+    }
+
+    /// Clients that were generated from the API's schema send 0 for a number that is not set.
+    private mutating func convertResources() throws {
+        let wanted = task.resources ?? TESTask.Resources()
+        var resources: [String: JSON] = [:]
+        if let cores = wanted.cpuCores, cores != 0 { resources = ["cpus": .literal("\(cores)"), "requireCpus": .yes] }
+        for (key, field, size) in [("memory", "ram_gb", wanted.ramGb), ("disk", "disk_gb", wanted.diskGb)] {
+            guard let size, size != 0 else { continue }
+            guard (0...1e9).contains(size) else {
+                throw APIError(.badRequest, "resources.\(field): write a number of gigabytes between 0 and 1000000000")
+            }
+            // Cromwell and Nextflow mean powers of 1024.
+            resources[key] = "\(Int((size * 1024).rounded(.up)))MiB"
+        }
+        resources["gpus"] = try integer(.gpus)
+        if let model = parameters[.gpuModel] {
+            resources["gpus"] = ["count": resources["gpus"] ?? .literal("1"), "model": .string(model)]
+        }
+        set("resources", .object(resources), from: "resources")
+        (fields["resources.cpus"], fields["resources.gpus"]) = ("resources.cpu_cores", Parameter.gpus.field)
+        if let zones = wanted.zones, !zones.isEmpty {
+            set("constraints", ["site": .array(zones.map(JSON.string))], from: "resources.zones")
+        }
+        let plain: [String: Parameter] = [
+            "timeLimit": .timeLimit, "queue": .queue, "account": .account, "registryLogin": .registrySecret,
+        ]
+        for (key, parameter) in plain { set(key, parameters[parameter].map(JSON.string), from: parameter.field) }
+        set("priority", try integer(.priority), from: Parameter.priority.field)
+        switch (parameters[.deadline], parameters[.cpuTime]) {
+        case (nil, nil): break
+        case (let deadline?, let time?):
+            set("objective", ["deadline": .string(deadline), "cpuTime": .string(time)], from: Parameter.deadline.field)
+            fields["objective.cpuTime"] = Parameter.cpuTime.field
+        default:
+            throw APIError(
+                .badRequest,
+                #"resources.backend_parameters: give both, as in {"deadline": "1h", "cpu_time": "20m"}"#
+            )
+        }
+    }
+
+    private func integer(_ parameter: Parameter) throws -> JSON? {
+        guard let text = parameters[parameter] else { return nil }
+        guard let number = Int(text) else { throw APIError(.badRequest, "\(parameter.field): write a whole number") }
+        return .literal("\(number)")
+    }
+
+    // MARK: Files
+
+    private mutating func convertInputs() throws {
+        var entries: [(path: String, field: String, keys: [String: JSON])] = []
+        var seen: Set<[String?]> = []
+        // Engines repeat a file that a step takes twice.
+        for (index, input) in (task.inputs ?? []).enumerated()
+        where seen.insert([input.path, input.url, input.content]).inserted {
+            let field = "inputs[\(index)]"
+            guard input.content?.utf8.count ?? 0 <= InputFile.inlineLimit else {
+                throw APIError(.badRequest, "\(field).content: it is longer than 256 KiB; send a `url` instead")
+            }
+            if input.isInline {
+                entries.append((input.path, field, ["text": .string(input.content ?? "")]))
+                continue
+            }
+            var url = input.url ?? ""
+            if input.type == .directory, url.hasPrefix("s3://") { url += "/" }
+            guard input.type != .directory || !Self.isHTTP(url) else {
+                throw APIError(.badRequest, "\(field): a directory cannot be read over HTTP; list its files, or use S3")
+            }
+            entries.append((input.path, field, try location(url, as: "from", field: field + ".url")))
+        }
+        var taken = Set(entries.map { absolute($0.path, from: "/") } + ["/"])
+        let folders = writableFolders.filter { taken.insert(absolute($0.path, from: "/")).inserted }
+        entries.insert(contentsOf: folders.map { ($0.path, $0.field, ["folder": .yes]) }, at: 0)
+        for (index, entry) in entries.enumerated() { fields["files[\(index)]"] = entry.field }
+        set("files", .array(entries.map { .object($0.keys.merging(["to": .string($0.path)]) { $1 }) }), from: "inputs")
+    }
+
+    /// The volumes, the working directory, and the folders in which outputs and streams are written.
+    private var writableFolders: [(path: String, field: String)] {
+        let written = (task.outputs ?? []).map(\.path) + [executor.stdout, executor.stderr].compactMap(\.self)
+        let parents = written.map { path in
+            "/" + path.split(separator: "/").dropLast().prefix { !JobOutput.isPattern($0) }.joined(separator: "/")
+        }
+        // A stream may be a device, and a wrong path is reported for its own field.
+        let implied = ([executor.workdir ?? "/"] + parents).map { absolute($0, from: "/") }.filter {
+            !($0 + "/").hasPrefix("/dev/")
+        }
+        return (task.volumes ?? []).map { ($0, "volumes") } + implied.map { ($0, "workdir or outputs") }
+    }
+
+    private mutating func convertOutputs() throws {
+        var entries: [JSON] = []
+        for (index, output) in (task.outputs ?? []).enumerated() {
+            let field = "outputs[\(index)]"
+            var entry = try location(output.url, as: "to", field: field + ".url")
+            entry["from"] = .string(output.path)
+            if JobOutput.isPattern(output.path) { entry["prefix"] = output.pathPrefix.map(JSON.string) }
+            entries.append(.object(entry))
+            (fields["stageOut[\(index)]"], fields["stageOut[\(index)].prefix"]) = (field, field + ".path_prefix")
+        }
+        set("stageOut", .array(entries), from: "outputs")
+    }
+
+    /// A source or destination under `key`, with its login.
+    private func location(_ url: String, as key: String, field: String) throws -> [String: JSON] {
+        if url.hasPrefix("s3://") { return [key: .string(url), "login": .string(parameters[.s3Secret] ?? "s3")] }
+        if Self.isHTTP(url) {
+            return [key: url, "login": parameters[.httpSecret]].compactMapValues { $0.map(JSON.string) }
+        }
+        if let path = Self.nodePath(url) { return [key: "file://\(path)"] }
+        throw APIError(.badRequest, "\(field): write an absolute path, or a URL with file, s3, http or https")
+    }
+
+    private static func isHTTP(_ url: String) -> Bool { url.hasPrefix("http://") || url.hasPrefix("https://") }
+
+    /// Nil unless the URL is a bare path, or a file URL without another host.
+    static func nodePath(_ url: String) -> String? {
+        if url.hasPrefix("/") { return url }
+        guard let scheme = ["file://localhost", "file://", "file:"].first(where: url.hasPrefix),
+            case let path = url.dropFirst(scheme.count), path.hasPrefix("/")
+        else { return nil }
+        return percentDecoded(path) ?? String(path)
+    }
+}

@@ -1,0 +1,109 @@
+import ClusterModel
+import ControlMessages
+import FoundationEssentials
+import HTTPClient
+
+/// A job that was submitted as a task, as an agent has shown it to the caller.
+struct TESJob {
+    enum View: String, CaseIterable {
+        case minimal = "MINIMAL"
+        case basic = "BASIC"
+        case full = "FULL"
+    }
+
+    /// The agent has replaced the private values unless the caller may see them.
+    private struct Specification: Decodable {
+        struct File: Decodable {
+            var to: String
+            var text: String?
+        }
+
+        var annotation: String?
+        var env: [String: String]?
+        var files: [File]?
+    }
+
+    /// As it was submitted, without private values.
+    let submitted: TESTask
+    private let shown: WireJobShowReply
+    private let specification: Specification
+
+    /// Nil for any other job.
+    init?(_ shown: WireJobShowReply) {
+        guard
+            let specification = try? JSONDecoder().decode(Specification.self, from: Data(shown.specificationJson.utf8)),
+            let annotation = specification.annotation, annotation.hasPrefix(TESConversion.annotationPrefix),
+            let task = try? TESTask(json: Array(annotation.utf8.dropFirst(TESConversion.annotationPrefix.count))),
+            task.executors?.count == 1
+        else { return nil }
+        (self.shown, self.specification, submitted) = (shown, specification, task)
+    }
+
+    var id: String { shown.job.id }
+    var hasEnded: Bool { shown.job.endedUnixSeconds > 0 }
+
+    var state: TESTask.State {
+        switch shown.job.state {
+        case "completed": return .complete
+        case "cancelled": return .canceled
+        case "failed":
+            guard let exitCode, exitCode != 0 else { return .systemError }
+            guard submitted.executors?[0].ignoreError == true else { return .executorError }
+            return (submitted.outputs ?? []).isEmpty || stagedOutput != nil ? .complete : .systemError
+        case "queued" where shown.job.startedUnixSeconds == 0: return .queued
+        case "starting" where shown.job.startedUnixSeconds == 0: return .initializing
+        default: return .running
+        }
+    }
+
+    /// Nil until the job has ended, and if that was not by an end of its program.
+    private var exitCode: Int? {
+        guard hasEnded else { return nil }
+        let numbers = shown.exitReason.numbers
+        return (numbers["exitCode"] ?? numbers["signal"].map { $0 + 128 }).flatMap { Int(exactly: $0) }
+    }
+
+    private var stagedOutput: WireDecision? { shown.recentDecisions.last { $0.reason.code == "outputStaged" } }
+
+    /// Without the executor's output, which needs a request of its own.
+    func task(_ view: View) -> TESTask {
+        guard view != .minimal else { return TESTask(id: id, state: state) }
+        var task = submitted
+        (task.id, task.state, task.creationTime) = (id, state, Self.time(shown.job.submittedUnixSeconds))
+        task.executors?[0].env = specification.env
+        task.logs = [log]
+        guard view == .full else { return task }
+        let history = shown.recentDecisions.map(\.sentence)
+        let present = [shown.job.outputWarning, shown.job.waitsFor].filter { !$0.isEmpty && !history.contains($0) }
+        task.logs?[0].systemLogs = (submitted.logs?.first?.systemLogs ?? []) + history + present
+        let texts = Dictionary((specification.files ?? []).map { ($0.to, $0.text ?? "") }) { $1 }
+        for (index, input) in (submitted.inputs ?? []).enumerated() where input.url == nil {
+            task.inputs?[index].content = texts[absolute(input.path, from: "/")]
+        }
+        return task
+    }
+
+    /// One for all containers of the job: clients read the exit code from the first.
+    private var log: TESTask.Log {
+        let (start, end) = (Self.time(shown.job.startedUnixSeconds), Self.time(shown.job.endedUnixSeconds))
+        var log = TESTask.Log(startTime: start, endTime: end)
+        log.metadata = ["job": shown.job.name, "node": shown.job.node].filter { !$0.value.isEmpty }
+        if let exitCode { log.logs = [TESTask.ExecutorLog(startTime: start, endTime: end, exitCode: exitCode)] }
+        guard let files = stagedOutput?.reason else { return log }
+        let hasFileURLs = (submitted.outputs ?? []).contains { $0.url.hasPrefix("file:") }
+        log.outputs = files.names.sorted { $0.key < $1.key }.map { place, path in
+            var url = place
+            if hasFileURLs, place.hasPrefix("/") { url = "file://" + percentEncoded(place).replacing("%2F", with: "/") }
+            return TESTask.OutputLog(
+                url: url,
+                path: path,
+                sizeBytes: "\(Int64(exactly: files.numbers[place] ?? 0) ?? 0)"
+            )
+        }
+        return log
+    }
+
+    private static func time(_ seconds: Double) -> String? {
+        seconds > 0 ? Timestamp(seconds: seconds).secondsText : nil
+    }
+}
