@@ -71,11 +71,18 @@ extension JobKey {
     static let flow: [JobKey] = [
         JobKey("array", "a number up to 100000, indices, or the keys below", default: "none").since(9)
             .help("runs the job as tasks `NAME[0]`, `NAME[1]`, ...; each finds its index in `GODWIT_TASK_INDEX`")
-            .field(\.array, read: { $0.array($1) }, write: { $0?.document }),
+            .custom { parser, root in
+                guard let node = root["array"] else { return }
+                parser.job.array = parser.array(node)
+            } write: { job in
+                job.array?.document(reuses: job.reusesContainer)
+            },
         JobKey("array.indices", "indices and ranges: `1-100`, `3,7,10-50:10`").help("the task indices"),
         JobKey("array.atOnce", "1 to 100000", default: "as many as fit").help(
             "the maximum number of tasks that run at once"
         ),
+        JobKey("array.reuse", "`true` or `false`", default: "`false`").since(10)
+            .help("runs tasks one after another in containers that stay; a task finds the files of earlier ones"),
         JobKey("schedule", "a text as for `when`, or the keys below", default: "none").since(9)
             .help("runs the job repeatedly, as `NAME[1]`, `NAME[2]` and so on")
             .field(\.schedule, read: { $0.schedule($1) }, write: { $0?.document }),
@@ -100,6 +107,7 @@ extension JobKey {
             .help("what the job does when a dependency ends with another outcome; `wait` waits for it to be restarted")
             .field(\.ifNever, read: { $0.ifNever($1) }, write: { $0.map { .text($0.rawValue) } }),
         JobKey.check("checkAddress") { $0.checkAddress($1) },
+        JobKey.check("checkReuse") { $0.checkReuse($1) },
     ]
 
     static let notify: [JobKey] = [

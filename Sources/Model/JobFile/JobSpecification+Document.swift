@@ -104,8 +104,11 @@ extension JobSpecification.Objective {
 }
 
 extension JobSpecification.TaskArray {
-    var document: DocumentNode {
-        .mapping([("indices", .text("\(indices)")), ("atOnce", atOnce.map { .plain("\($0)") })])
+    func document(reuses: Bool) -> DocumentNode {
+        .mapping([
+            ("indices", .text("\(indices)")), ("atOnce", atOnce.map { .plain("\($0)") }),
+            ("reuse", reuses ? .flag(true) : nil),
+        ])
     }
 }
 

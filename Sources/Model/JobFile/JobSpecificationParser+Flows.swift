@@ -15,6 +15,21 @@ extension JobSpecificationParser {
         }
     }
 
+    /// Refuses what needs a container for each task.
+    mutating func checkReuse(_ root: DocumentMapping) {
+        guard job.reusesContainer, let node = root["array"] else { return }
+        let hasPaths = job.files.output?.paths.isEmpty == false
+        let conflicts: [(key: String, isGiven: Bool)] =
+            ["network", "nodes", "stageOut", "batchScript"].map { ($0, root[$0] != nil) } + [
+                ("output.paths", hasPaths), ("attended", job.container.isAttended == true),
+                ("checkpoint.interval", job.checkpoint.interval != nil), ("checkpoint.portable", job.isPortable),
+            ]
+        for (key, isGiven) in conflicts where isGiven {
+            let remedy = key == "output.paths" ? ", and write results to standard output or a folder in mounts" : ""
+            reader.report(node.place, "array.reuse", "tasks that share a container cannot have \(key); remove one of the two\(remedy)")
+        }
+    }
+
     /// The value of the one key that a mapping must have, which may stand in the mapping's place.
     private mutating func main(
         _ key: String,
@@ -32,6 +47,7 @@ extension JobSpecificationParser {
 
     mutating func array(_ node: DocumentNode) -> JobSpecification.TaskArray? {
         guard let (text, place, rest) = main("indices", of: node, "array") else { return nil }
+        job.reusesContainer = rest?["reuse"].flatMap { reader.flag($0, path: "array.reuse") } ?? false
         let counts = 1...TaskIndices.countLimit
         let groups = text.split { ",.".contains($0) }
         if rest == nil, groups.count == 2, groups[1].count == 3, groups.allSatisfy({ UInt($0) != nil }) {

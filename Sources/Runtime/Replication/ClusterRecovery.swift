@@ -56,11 +56,13 @@ package struct ClusterRecovery: Sendable {
             case .empty: break
             case .membership(let next, _): membership = next
             case .proposal(let bytes):
-                let outcome = state.apply(try LoggedCommand(decoding: bytes).command)
-                decisions += outcome.acceptance?.decisions ?? []
-                usage = outcome.acceptance?.usage ?? []
-                forgotten += outcome.acceptance?.pruned ?? []
-                archived += outcome.acceptance?.archived.compactMap { ArchivedJob($0) { _ in [] } } ?? []
+                for logged in try SharedEntry.commands(in: bytes) {
+                    guard let acceptance = state.apply(logged.command).acceptance else { continue }
+                    decisions += acceptance.decisions
+                    usage += acceptance.usage
+                    forgotten += acceptance.pruned
+                    archived += acceptance.archived.compactMap { ArchivedJob($0) { _ in [] } }
+                }
             }
         }
         guard !membership.isEmpty else {
@@ -117,7 +119,7 @@ package struct ClusterRecovery: Sendable {
     private static func newestTime(of entries: [LogEntry]) -> Timestamp? {
         for stored in entries.reversed() {
             guard let entry = try? Entry.decode(stored.command.span), case .proposal(let bytes) = entry.payload,
-                let time = try? LoggedCommand(decoding: bytes).command.time
+                let time = try? SharedEntry.commands(in: bytes).last?.command.time
             else { continue }
             return time
         }

@@ -129,12 +129,17 @@ extension Replica {
         }
     }
 
+    /// Commands that reach the leader together share entries, once every member reads those.
+    private func entries(of commands: [[UInt8]]) -> [[UInt8]] {
+        commands.count > 1 && state.version >= 10 ? SharedEntry.pack(commands) : commands
+    }
+
     private func append(
         _ encoded: [[UInt8]],
         _ numbers: Range<UInt64>,
         _ deadline: ContinuousClock.Instant
     ) async throws -> [Outcome] {
-        let receipt = try node.propose(encoded, now: clock())
+        let receipt = try node.propose(entries(of: encoded), now: clock())
         guard case .appended(let term, let range) = receipt else { throw LostProposal(outcomes: []) }
         return try await applied(numbers, deadline) { waiter in
             waiter.place = LogPlace(term: term.rawValue, lastIndex: range.upperBound - 1)
@@ -188,7 +193,7 @@ extension Replica {
     /// Answers a forwarded proposal: appends it when this member leads.
     package func take(_ proposals: [[UInt8]]) throws(ForwardingError) -> LogPlace {
         do {
-            guard case .appended(let term, let range) = try node.propose(proposals, now: clock()) else {
+            guard case .appended(let term, let range) = try node.propose(entries(of: proposals), now: clock()) else {
                 throw ForwardingError.notTaken("this agent does not lead")
             }
             pumpUnlessWriting()

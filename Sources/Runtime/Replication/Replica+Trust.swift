@@ -11,15 +11,16 @@ struct UnsettledTrust {
     let command: Command
 
     static func all(in persisted: PersistedState) -> [UnsettledTrust] {
-        persisted.entries.compactMap { entry in
-            guard entry.index > persisted.hardState.commit, case .proposal(let bytes) = entry.payload,
-                var command = try? LoggedCommand(decoding: bytes).command
-            else { return nil }
-            if case .attributed(.ofUser(_, let asked)) = command { command = asked }
-            switch command {
-            case .trust(.revoke), .trust(.trust), .trust(.distrust), .user(.revokeKey), .user(.disableUser):
-                return UnsettledTrust(index: entry.index, term: entry.term, command: command)
-            default: return nil
+        persisted.entries.flatMap { entry -> [UnsettledTrust] in
+            guard entry.index > persisted.hardState.commit, case .proposal(let bytes) = entry.payload else { return [] }
+            return ((try? SharedEntry.commands(in: bytes)) ?? []).compactMap { logged in
+                var command = logged.command
+                if case .attributed(.ofUser(_, let asked)) = command { command = asked }
+                switch command {
+                case .trust(.revoke), .trust(.trust), .trust(.distrust), .user(.revokeKey), .user(.disableUser):
+                    return UnsettledTrust(index: entry.index, term: entry.term, command: command)
+                default: return nil
+                }
             }
         }
     }

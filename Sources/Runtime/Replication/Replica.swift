@@ -247,7 +247,7 @@ package actor Replica {
         for entry in entries {
             var usage: [UsageRecord] = []
             if case .proposal(let bytes) = entry.payload {
-                do { usage = apply(try LoggedCommand(decoding: bytes)) } catch {
+                do { usage = try SharedEntry.commands(in: bytes).flatMap { apply($0) } } catch {
                     return standStill("Entry \(entry.index) of the replicated log cannot be read: \(error)")
                 }
             } else {

@@ -10,6 +10,9 @@ struct SnapshotPace {
     /// Bytes of the newest snapshot, and of the entries that were applied since.
     private(set) var byteCount: (last: Int, since: Int)
 
+    /// No snapshot is due before this entry.
+    private var retry: LogIndex = 0
+
     private static let longestLog = 8 << 20
 
     init(interval: Int, after snapshot: Raft.Snapshot) {
@@ -22,7 +25,9 @@ struct SnapshotPace {
     /// Its moment differs by member: while a majority writes one, nobody answers the leader.
     func isDue(at applied: LogIndex, packedJobs: Int = 0, member: UInt64 = 0) -> Bool {
         let packed = packedJobs * (256 + Int(member % 251))
-        return applied >= index + interval && byteCount.since >= max(min(byteCount.last, Self.longestLog), packed)
+        // Entries with many commands or tasks take long to replay, so fewer of them suffice.
+        let entries = byteCount.since >= Self.longestLog ? interval / 8 : interval
+        return applied >= max(index + entries, retry) && byteCount.since >= max(min(byteCount.last, Self.longestLog), packed)
     }
 
     mutating func noteApplied(_ entry: Entry) { byteCount.since += entry.byteCount }
@@ -33,5 +38,8 @@ struct SnapshotPace {
     }
 
     /// Has it tried again after half as many entries.
-    mutating func noteFailure(at applied: LogIndex) { index = max(index, applied - min(applied, interval / 2)) }
+    mutating func noteFailure(at applied: LogIndex) {
+        index = max(index, applied - min(applied, interval / 2))
+        retry = index + interval
+    }
 }

@@ -32,6 +32,10 @@ package enum JobGroup: Sendable, Comparable {
     case throttled(by: JobID)
     /// Those of them that it lets run, and that only wait.
     case next(of: JobID)
+    /// The tasks that wait in the blocks of a node.
+    case leased(to: NodeID)
+    /// The tasks that wait in the block with this first task, or the one that holds its capacity.
+    case block(JobID, waits: Bool)
     /// The jobs of a scheduled workflow, of which each run gets copies.
     case templates(of: JobID)
     /// Live ones that wait for the end of a job or task of this name.

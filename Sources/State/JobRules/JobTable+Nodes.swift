@@ -70,6 +70,7 @@ extension JobTable {
             var change = JobChange(job, at: time, in: cluster)
             if job.node != nil { change.record.node = node }
             change.record.assignment?.node = node
+            change.record.flow?.block?.node = node
             for index in job.catalog.indices {
                 change.record.catalog[index].node = node
                 if !job.catalog[index].holders.isEmpty { change.record.catalog[index].copies?.holders = [node] }
@@ -240,6 +241,7 @@ extension JobTable {
         in cluster: JobContext,
         into acceptance: inout Acceptance
     ) {
+        revokeTasks(leasedTo: node, at: time, in: cluster, into: &acceptance)
         let others = jobs(in: .checkpointOn(node)).filter { !$0.state.isFinal && !$0.groups.contains(.on(node)) }
         for job in (Array(jobs(in: .on(node))) + others).sorted(by: { $0.mark < $1.mark }) {
             var change = JobChange(job, at: time, in: cluster)
@@ -258,7 +260,7 @@ extension JobTable {
 extension JobRecord {
     /// Whether it ran, is assigned or has a checkpoint on another node than this.
     package func namesNode(otherThan other: NodeID) -> Bool {
-        ([node, assignedNode].compactMap(\.self) + catalog.flatMap(\.holders)).contains { $0 != other }
+        ([node, assignedNode, lease?.node].compactMap(\.self) + catalog.flatMap(\.holders)).contains { $0 != other }
     }
 
     /// Whether it has not begun, and has a deadline of its own that nobody has judged.

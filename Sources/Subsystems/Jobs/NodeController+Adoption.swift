@@ -17,6 +17,7 @@ extension NodeController {
         // In this order: the disk may come while this goes on.
         let absence = await images.absence()
         let stored = try await images.catalog()
+        await adoptBlocks(among: found)
         let state = await newestState
         // All room is claimed before the first end is reported, after which waiting jobs begin.
         let (own, strays, gone) = claimRoom(of: found, state)

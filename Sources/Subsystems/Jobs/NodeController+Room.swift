@@ -14,6 +14,8 @@ extension NodeController {
         let state = await newestState
         var submitted: [JobID: JobSpecification] = [:]
         var (batch, positions, begun) = ([Command](), [Int](), [JobID]())
+        // Last in the write, or they would take tasks that it assigns.
+        var leases: [Command] = []
         for command in commands {
             positions.append(batch.count)
             batch.append(command)
@@ -34,13 +36,14 @@ extension NodeController {
             runner(for: job).operation = .init(kind: .report)
             batch.append(beginning(job, specification, at: time))
             begun.append(job)
+            if let record { leases += leasing(after: record, state) }
         }
         defer {
             for job in begun { runners[job]?.operation = nil }
             // Starts them, or frees their room. Detached, so that nothing of it is attributed to the submitter.
             if !begun.isEmpty { Task.detached(name: "job.begin") { [begun] in await self.reconcile(begun) } }
         }
-        let outcomes = try await replica.propose(batch, in: term)
+        let outcomes = try await replica.propose(batch + leases, in: term)
         return positions.map { outcomes[$0] }
     }
 
@@ -70,9 +73,10 @@ extension NodeController {
         }
         claim(record.id, record.specification, memoryLimit: record.memoryLimit)
         let runner = runner(for: record.id)
+        let lease = leasing(after: record, state)
         runner.operate(.report) { [self] in
-            let outcomes = await runner.report([beginning(record.id, record.specification, at: moment)])
-            guard outcomes.contains(where: { $0.refusal != nil }) else { return }
+            let outcomes = await runner.report([beginning(record.id, record.specification, at: moment)] + lease)
+            guard outcomes.first?.refusal != nil else { return }
             // Somebody was faster, and this node's state will soon say so.
             runner.claim = nil
             try? await Task.sleep(for: settings.writeRetry.first)

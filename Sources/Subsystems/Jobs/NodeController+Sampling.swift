@@ -36,6 +36,7 @@ extension NodeController {
                 looked.append(record.id)
             }
         }
+        returnLeasedTasks(state)
         dropEmptyRunners()
         if !looked.isEmpty { await reconcile(looked) }
     }

@@ -57,6 +57,8 @@ package import Telemetry
     /// What every runner calls at each stage of a container's life, in order.
     let hooks: [any JobHook]
     let writer: StateWriter
+    let taskReporter: TaskReporter
+    var blockSizes = BlockSizes()
     var lastHistoryWrite: ContinuousClock.Instant?
     /// When the policy's memory was kept; nil when it has told something since, which must not be told again.
     var policyKept: ContinuousClock.Instant?
@@ -126,6 +128,7 @@ package import Telemetry
         self.fence = fence
         self.hooks = hooks
         writer = StateWriter(replica: replica, retry: settings.writeRetry, logger: logger)
+        taskReporter = TaskReporter(node: node, writer: writer, now: now)
         self.logger = logger
         self.now = now
         self.steady = steady
@@ -179,7 +182,7 @@ package import Telemetry
             return false
         }
         let state = await newestState
-        return ([.on(node)] + Self.unplacedGroups).allSatisfy { state.count(of: $0) == 0 }
+        return ([.on(node), .leased(to: node)] + Self.unplacedGroups).allSatisfy { state.count(of: $0) == 0 }
     }
 
     /// Enforces the lease and the time limits.

@@ -20,6 +20,7 @@ import Replication
     private static let batchLimit = 2000
 
     private let replica: Replica
+    private let batcher: ProposalBatcher
     private let retry: (first: Duration, maximum: Duration)
     private let backlogLimit: Int
     private let logger: Logger
@@ -41,6 +42,7 @@ import Replication
         logger: Logger
     ) {
         self.replica = replica
+        batcher = ProposalBatcher(replica: replica)
         self.retry = retry
         self.backlogLimit = backlogLimit
         self.logger = logger
@@ -152,7 +154,7 @@ import Replication
         var wait = retry.first
         while true {
             do {
-                let outcomes = try await replica.propose(earlier + commands)
+                let outcomes = try await batcher.propose(earlier + commands)
                 problem = nil
                 return Array(outcomes.dropFirst(earlier.count))
             } catch { failed(error, ["retry": "\(wait.text)"]) }

@@ -49,7 +49,8 @@ package final class ProcessWatcher: Sendable {
         do throws(SystemError) { return try process.reap() } catch  where error.code == ECHILD { return nil }
     }
 
-    private func waitUntilReadable(_ raw: Int32) async throws {
+    /// Waits until a descriptor can be read; each descriptor can be waited for once.
+    package func waitUntilReadable(_ raw: Int32) async throws {
         let token = shared.newToken()
         defer { shared.forget(token) }
         try await withTaskCancellationHandler {

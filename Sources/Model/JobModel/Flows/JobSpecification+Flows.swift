@@ -84,3 +84,11 @@ package func splitRange(_ reference: String) throws(QuantityTextError) -> (paren
     else { return nil }
     return (String(reference[..<open]), try TaskIndices(text: String(reference[open...].dropFirst().dropLast())))
 }
+
+extension JobSpecification {
+    /// Whether the tasks of its array share containers; kept outside ``array``, which a task does not have.
+    package var reusesContainer: Bool {
+        get { extraKeys["array.reuse"] != nil }
+        set { extraKeys["array.reuse"] = newValue ? ExtraKey("true", version: 10, isPrivate: false) : nil }
+    }
+}

@@ -37,6 +37,9 @@ extension Command {
         case .service(.reportHealth(let job, _, _, _)): .job(job)
         case .gang(.memberReady(let job, _, _, _)): .job(job)
         case .migration(let command): command.claim
+        // Their rules leave out the tasks of other nodes.
+        case .flow(.leaseTasks(_, _, let node, _)), .flow(.reportTasks(_, let node, _)): .itself(node)
+        case .flow(.returnTasks(_, _, let node, _)): .itself(node)
         case .machine(.reclaim(let node, _)): .itself(node)
         case .network(.reportNetwork(let report)): .itself(report.node)
         case .perimeter(.reportEntrance(let entrance)): .itself(entrance.node)
@@ -105,7 +108,7 @@ extension MigrationCommand {
 extension JobRecord {
     /// Whether a node speaks for this job: it is to run it, runs it, ran it last, or is one end of its move.
     package func isHeld(by node: NodeID) -> Bool {
-        let holder = state == .queued ? assignedNode ?? self.node : self.node
+        let holder = state == .queued ? assignedNode ?? lease?.node ?? self.node : self.node
         return holder == node || migration?.source == node || migration?.destination == node
     }
 }

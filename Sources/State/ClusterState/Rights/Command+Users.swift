@@ -24,6 +24,7 @@ extension Command {
         case .flow(.cancelRange(let job, _, _, _, _)): .onJob(job, "Cancelled a part of")
         case .flow(.trigger(let job, _, _)): .onJob(job, "Started a run of")
         case .flow(.raiseVersion): nil
+        case .flow(.leaseTasks), .flow(.reportTasks), .flow(.returnTasks): nil
         case .flow(.takeTurn), .flow(.settleNotification), .flow(.keepOutput): nil
         case .flow(.warnOfOutput), .flow(.mirror): nil
         case .job(.requestCancel(let job, _, _, _)): .onJob(job, "Cancelled")

@@ -17,6 +17,8 @@ package struct Flow: Sendable, Codable, Equatable {
     package var awaited: [Awaited]?
     /// Of an array.
     package var tasks: TaskTable?
+    /// Of a task that is or was in a block; version 10.
+    package var block: TaskBlock?
     /// Of a schedule.
     package var turns: Turns?
     /// Of a workflow, each behind those that it waits for.
@@ -192,6 +194,7 @@ extension JobRecord {
             groups.append(.templates(of: parent))
         } else if let parent {
             groups.append(.children(of: parent))
+            if flow.block != nil { groups += blockGroups }
             if isThrottled { groups.append(.throttled(by: parent)) }
             if !isThrottled, onlyWaits { groups.append(.next(of: parent)) }
         }

@@ -23,17 +23,25 @@ package enum FlowCommand: SubsystemCommand {
     case warnOfOutput(job: JobID, incarnation: Incarnation, sentence: String, time: Timestamp)
     /// What the batch system says about a mirrored job.
     case mirror(job: JobID, incarnation: Incarnation, status: MirrorStatus, time: Timestamp)
+    /// Leases to a node up to `count` tasks that are to follow one which it has just begun.
+    case leaseTasks(after: JobID, count: Int, node: NodeID, time: Timestamp)
+    /// What a node has done with tasks of its blocks, in that order.
+    case reportTasks([TaskRun], node: NodeID, time: Timestamp)
+    /// Gives back tasks that the node has not started, and will not start; `block` is the first task of theirs.
+    case returnTasks([JobID], block: JobID, node: NodeID, time: Timestamp)
 
     /// The names in the stored form.
     package enum CodingKeys: String, CodingKey, CaseIterable {
         case submitTogether, restartTasks, takeTurn, settleNotification, keepOutput
         case cancelRange, trigger, raiseVersion
         case warnOfOutput, mirror
+        case leaseTasks, reportTasks, returnTasks
     }
 
     package var requiredVersion: Int {
         switch self {
         case .warnOfOutput, .mirror, .cancelRange, .trigger, .raiseVersion, .restartTasks(_, _, _, _, _, .some): 10
+        case .leaseTasks, .reportTasks, .returnTasks: 10
         case .submitTogether(let first, _) where first.flow?.templates != nil: 10
         case .submitTogether(let first, let others): ([first] + others).reduce(9) { max($0, $1.requiredVersion) }
         default: 9
@@ -49,6 +57,7 @@ package enum FlowCommand: SubsystemCommand {
         switch self {
         case .submitTogether(let first, _): first.time
         case .raiseVersion: nil
+        case .leaseTasks(_, _, _, let time), .reportTasks(_, _, let time), .returnTasks(_, _, _, let time): time
         case .cancelRange(_, _, _, _, let time), .trigger(_, _, let time), .mirror(_, _, _, let time): time
         case .restartTasks(_, _, _, _, let time, _), .takeTurn(_, _, _, let time),
             .settleNotification(_, _, _, let time),
@@ -93,6 +102,11 @@ extension JobTable {
             return try cancel(range, of: job, grace: grace, by: user, at: time, in: cluster)
         case .trigger(let job, let user, let time): return try trigger(job, by: user, at: time, in: cluster)
         case .raiseVersion: return Acceptance()
+        case .leaseTasks(let first, let count, let node, let time):
+            return try leaseTasks(after: first, count: count, on: node, at: time, in: cluster)
+        case .reportTasks(let runs, let node, let time): return record(runs, on: node, at: time, in: cluster)
+        case .returnTasks(let tasks, let block, let node, let time):
+            return returnTasks(tasks, of: block, from: node, at: time, in: cluster)
         case .takeTurn(let job, let due, let next, let time):
             return try takeTurn(of: job, due: due, next: next, at: time, in: cluster)
         case .settleNotification(let notification, let isSent, let sentence, let time):

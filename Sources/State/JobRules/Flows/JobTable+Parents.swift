@@ -24,6 +24,7 @@ extension JobTable {
                 tended[gang] = acceptance.changed.count
                 tendGang(gang, at: time, in: cluster, into: &acceptance)
             }
+            if let block = job.flow?.block { advance(block, at: time, in: cluster, into: &acceptance) }
             if job.parent != nil, !job.isMember { report(job, &pending, at: time, in: cluster, into: &acceptance) }
             if job.isParent { tend(job.id, at: time, in: cluster, into: &acceptance) }
         }
@@ -38,7 +39,10 @@ extension JobTable {
         in cluster: JobContext,
         into acceptance: inout Acceptance
     ) {
-        guard let parent = child.parent.flatMap({ records[$0] }), !parent.state.isFinal else { return }
+        // Its array knows of a leased task since the lease.
+        guard child.lease == nil, let parent = child.parent.flatMap({ records[$0] }), !parent.state.isFinal else {
+            return
+        }
         if parent.hold != nil, child.hold == nil, child.state == .queued, child.stateSince == time, !child.onlyWaits {
             // It ran when its parent was held, and would now begin again.
             var change = JobChange(child, at: time, in: cluster)
@@ -161,7 +165,7 @@ extension JobTable {
 }
 
 extension JobRecord {
-    fileprivate mutating func follow(_ child: JobRecord) {
+    mutating func follow(_ child: JobRecord) {
         firstStarted = firstStarted ?? child.firstStarted
         if let instance = child.instance, instance.version == service?.target, let ready = instance.firstReady,
             let progressed = service?.update?.progressed

@@ -98,7 +98,12 @@ extension JobTable {
         guard room(of: parent) > 0, parent.tasks == nil || count(of: .next(of: parent.id)) < Self.lookahead else {
             return nil
         }
-        let throttled = jobs(in: .throttled(by: parent.id)).first { !$0.isOnHold }
+        var throttled: JobRecord?
+        visit(.throttled(by: parent.id), beyond: nil, newestFirst: false) { child in
+            if child.flow?.block != nil || child.isOnHold { return true }
+            throttled = child
+            return false
+        }
         let unborn = parent.tasks.flatMap { parent.task(at: $0.firstUnborn) }
         // The same command may have named it.
         if let named = unborn.flatMap({ records[$0.id] }) { return named }

@@ -17,7 +17,8 @@ struct ImageHook: JobHook {
     func prestart(_ plan: inout ContainerPlan, of record: JobRecord, in runner: JobRunner) async throws {
         guard record.specification.hasContainer else { return }
         plan.array = record.isTask ? record.parent : nil
-        plan.image = try await runner.host.image(for: plan)
+        plan.image = runner.blockRun?.image
+        if plan.image == nil { plan.image = try await runner.host.image(for: plan) }
     }
 }
 

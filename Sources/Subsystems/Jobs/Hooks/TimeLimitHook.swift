@@ -16,7 +16,7 @@ struct TimeLimitHook: JobHook {
 
     /// Lets a container's alarm follow its record; `started` is a start that the record does not know yet.
     private func setAlarm(_ record: JobRecord, started: Timestamp? = nil, in runner: JobRunner) {
-        guard let status = runner.container, status.key.incarnation == record.incarnation,
+        guard let status = runner.container, status.key.incarnation == record.lease?.incarnation ?? record.incarnation,
             let began = started ?? record.incarnationStarted
         else { return }
         let end = started.flatMap { start in record.runTimeLeft(at: start).map { start + $0 } } ?? record.latestEnd

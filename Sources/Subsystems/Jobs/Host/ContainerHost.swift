@@ -118,6 +118,8 @@ package struct FoundContainer: Sendable, Equatable {
 
     var key: ContainerKey
     var state: State
+    /// When it started, where that is known.
+    var startedAt: Timestamp?
     /// When it ended, where that is known.
     var endedAt: Timestamp?
     /// Indexes of the GPU devices that it was given.

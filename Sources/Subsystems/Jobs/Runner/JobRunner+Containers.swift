@@ -46,11 +46,14 @@ extension JobRunner {
         max(runtimeStatus?.allocation ?? .zero, min(settings.capacity, 1))
     }
 
-    func start(_ record: JobRecord, _ key: ContainerKey) {
+    /// Starts a container; `previous` ran the task before this one in its block.
+    func start(_ record: JobRecord, _ key: ContainerKey, after previous: JobRunner? = nil) {
         if record.specification.isWarm { return callService(record, key) }
+        taskStart = record.isTask ? record.parent.map { ($0, now()) } : nil
+        enterBlock(record, key, after: previous)
         operate(.start) { [self] in
             let began = ContinuousClock.now
-            await controller.decideForStart()
+            if blockRun?.allocation == nil { await controller.decideForStart() }
             let plan = await plan(record, key)
             if await startClone(plan, of: record) { return await running(plan, of: record, isRestored: true) }
             // A task of its own, so that a start that waits for an image can be given up.
@@ -79,6 +82,7 @@ extension JobRunner {
                 return
             }
             metrics.containerStart.record(duration: began.duration(to: .now))
+            if blockRun?.key == key { return await runningInBlock(plan, of: record) }
             await running(plan, of: record)
         }
     }
@@ -95,9 +99,13 @@ extension JobRunner {
 
     private func startFailed(_ key: ContainerKey, _ exit: ContainerExit) async {
         logger.warning("job.start.failed", metadata: ["job": "\(key.job)", "reason": "\(exit.sentence)"])
+        if blockRun?.key == key {
+            await endedInBlock(key, TaskRun.End(exit, at: now(), consumed: nil))
+        } else {
         await report([
             .job(.exited(job: key.job, incarnation: key.incarnation, exit: exit, consumed: nil, time: now()))
         ])
+        }
         await cleanUp(key)
     }
 
@@ -157,6 +165,7 @@ extension JobRunner {
         }
         logger.info("container.ended", metadata: ["container": "\(key)", "exit": "\(cause.sentence)"])
         let moment = time ?? now()
+        if let (array, began) = taskStart.take() { controller.blockSizes.add(moment - began, of: array, at: moment) }
         // The last point of its history, so that the history reaches to the end.
         // After a migration, the ledger includes this container already.
         if let last, let record = await newestState.job(job), record.incarnation == key.incarnation {
@@ -170,6 +179,13 @@ extension JobRunner {
             commands += await hook.exited(key, with: cause, lastSample: last, in: self)
             // This agent stops; the next one runs the hooks again.
             if Task.isCancelled { return }
+        }
+        if blockRun?.key == key {
+            if !commands.isEmpty { await report(commands) }
+            await endedInBlock(key, TaskRun.End(cause, at: moment, consumed: last?.cpuTime))
+            await cleanUp(key)
+            await discard(key)
+            return await controller.reconcile([job])
         }
         commands.append(
             .job(

@@ -16,6 +16,8 @@ import Telemetry
         var memory: ByteCount
         var devices: [Int]
         var disk: ByteCount?
+        /// The block whose tasks hand it on.
+        var block: JobID?
     }
 
     /// Something that takes time, done for one job.
@@ -42,6 +44,10 @@ import Telemetry
     var operation: Operation?
     /// Held from the decision to start the job until it can no longer have a container.
     var claim: Claim?
+    /// Set for a task that runs ahead of the log.
+    var blockRun: BlockRun?
+    /// The array of a task, and when this node set out to start it.
+    var taskStart: (array: JobID, time: Timestamp)?
     /// The policy's last allocation and forecast, with the newest samples.
     var runtimeStatus: JobRuntimeStatus?
     /// `QoS.JobView.width`, while the policy does not know the job.

@@ -1,0 +1,151 @@
+import JobModel
+import NodeRules
+import StateCore
+
+// Blocks of tasks. One task of a block has begun and holds the capacity; the others are throttled, so that the
+// scheduler, quotas and `atOnce` count one. Only the node, or its loss, takes a waiting task out of a block.
+extension JobTable {
+    /// Leases up to `count` tasks that are to follow one which has just begun.
+    mutating func leaseTasks(
+        after id: JobID,
+        count: Int,
+        on node: NodeID,
+        at time: Timestamp,
+        in cluster: JobContext
+    ) throws(Refusal) -> Acceptance {
+        guard let first = records[id], first.fitsBlock, first.state == .starting, first.node == node,
+            cluster.nodes[node]?.acceptsAssignments == true,
+            let array = first.parent.flatMap({ records[$0] }), array.mayBeget, first.isScheduled(like: array)
+        else { throw Refusal(.stale, "Job \(id) cannot begin a block of tasks.") }
+        // Blocks shrink towards the end of the array, so that all nodes finish together (guided self-scheduling).
+        let waiting = self.count(of: .next(of: array.id))
+        let placed = self.count(of: .children(of: array.id)) - self.count(of: .throttled(by: array.id)) - waiting
+        let share = (waiting + (array.tasks?.unbornCount ?? 0)) / max(2, placed)
+        // Half of the state's limit stays free for submissions.
+        let room = isFull ? 0 : limits.liveJobs / 2 - liveJobCount
+        let followers = leasableTasks(of: array, limit: max(0, min(count, TaskBlock.followerLimit, share, room)))
+        var acceptance = Acceptance()
+        for task in [first] + followers {
+            var change = JobChange(task, at: time, in: cluster)
+            let incarnation = task.id == id ? task.incarnation : task.nextIncarnation
+            change.record.flow?.block = TaskBlock(first: id, node: node, leased: time, incarnation: incarnation)
+            if task.id != id {
+                change.record.flow?.isThrottled = true
+                change.record.message = "Waits for the tasks before it on node \(node)."
+            }
+            take(change, into: &acceptance)
+        }
+        // Before the consequences are drawn, which would take them for tasks without a record.
+        var change = JobChange(array, at: time, in: cluster)
+        for task in followers { change.record.follow(task) }
+        take(change, into: &acceptance)
+        return acceptance
+    }
+
+    /// The first waiting tasks of an array that no node has, by index.
+    private func leasableTasks(of array: JobRecord, limit: Int) -> [JobRecord] {
+        var found: [JobRecord] = []
+        visit(.children(of: array.id), beyond: nil, newestFirst: false) { task in
+            if task.flow?.block == nil, task.onlyWaits, task.fitsBlock, task.isScheduled(like: array) {
+                found.append(task)
+            }
+            return found.count < limit
+        }
+        guard let tasks = array.tasks else { return [] }
+        let unborn = (tasks.firstUnborn..<tasks.count).lazy.filter { tasks[$0].kind == .unborn }
+        found += Array(unborn.prefix(limit)).compactMap(array.task(at:))
+        return Array(found.sorted { $0.index ?? 0 < $1.index ?? 0 }.prefix(limit))
+    }
+
+    /// Records what a node has done with tasks of its blocks; what is known already, or out of date, is left out.
+    mutating func record(_ runs: [TaskRun], on node: NodeID, at time: Timestamp, in cluster: JobContext) -> Acceptance {
+        var acceptance = Acceptance()
+        for run in runs {
+            guard let task = records[run.job], let block = task.lease ?? task.heldBlock, block.node == node,
+                block.incarnation == run.incarnation
+            else { continue }
+            var change = JobChange(task, at: min(run.started ?? run.end?.time ?? time, time), in: cluster)
+            change.beginLeased()
+            if run.started != nil { try? change.started(run.incarnation) }
+            take(change, into: &acceptance)
+            guard let end = run.end, let running = records[run.job] else { continue }
+            change = JobChange(running, at: min(end.time, time), in: cluster)
+            try? change.exited(run.incarnation, exit: end.exit, consumed: end.consumed, vcpus: nil)
+            take(change, into: &acceptance)
+        }
+        acceptance.changed = Set(acceptance.changed).sorted()
+        return acceptance
+    }
+
+    /// Begins the next task of a block unless one holds its capacity.
+    mutating func advance(
+        _ block: TaskBlock,
+        at time: Timestamp,
+        in cluster: JobContext,
+        into acceptance: inout Acceptance
+    ) {
+        guard count(of: .block(block.first, waits: false)) == 0 else { return }
+        for task in jobs(in: .block(block.first, waits: true)).prefix(1) {
+            var change = JobChange(task, at: time, in: cluster)
+            change.beginLeased()
+            take(change, into: &acceptance)
+        }
+    }
+
+    /// Takes back tasks of a block that its node has not started.
+    mutating func returnTasks(
+        _ ids: [JobID],
+        of first: JobID,
+        from node: NodeID,
+        at time: Timestamp,
+        in cluster: JobContext
+    ) -> Acceptance {
+        var acceptance = Acceptance()
+        for id in ids {
+            guard let task = records[id], task.lease?.first == first, task.lease?.node == node else { continue }
+            var change = JobChange(task, at: time, in: cluster)
+            change.record.leaveBlock()
+            take(change, into: &acceptance)
+        }
+        return acceptance
+    }
+
+    /// Takes back all tasks that wait in the blocks of a node that is gone.
+    mutating func revokeTasks(
+        leasedTo node: NodeID,
+        at time: Timestamp,
+        in cluster: JobContext,
+        into acceptance: inout Acceptance
+    ) {
+        for task in jobs(in: .leased(to: node)) {
+            var change = JobChange(task, at: time, in: cluster)
+            // The node may have used that number.
+            _ = change.record.takeIncarnation()
+            change.record.leaveBlock()
+            take(change, into: &acceptance)
+        }
+    }
+}
+
+extension JobRecord {
+    /// False for a task that was updated or resized by itself.
+    fileprivate func isScheduled(like other: JobRecord) -> Bool {
+        specification.terms == other.specification.terms && demand == other.demand
+    }
+
+    fileprivate mutating func leaveBlock() {
+        flow?.block = nil
+        throttle()
+    }
+}
+
+extension JobChange {
+    /// Begins a task that waits in a block, even a held one: its node may have started it before the hold.
+    fileprivate mutating func beginLeased() {
+        guard let lease = record.lease else { return }
+        record.flow?.isThrottled = nil
+        record.node = lease.node
+        record.assignment = JobAssignment(node: lease.node, time: time, reason: "It is in a block of short tasks there.")
+        nextIncarnation()
+    }
+}

@@ -1,0 +1,65 @@
+package import JobModel
+
+/// A task's place in a block: tasks of one array that a node runs one after another, in the capacity of one task.
+package struct TaskBlock: Sendable, Codable, Equatable {
+    /// The most tasks that follow the first.
+    package static let followerLimit = 128
+
+    /// The task that the scheduler placed, which names the block.
+    package var first: JobID
+    package var node: NodeID
+    /// By the node's clock.
+    package var leased: Timestamp
+    /// The incarnation that this task has within the block; a retry is placed anew.
+    package var incarnation: Incarnation
+}
+
+/// What a node reports of one task of a block.
+package struct TaskRun: Sendable, Codable, Equatable {
+    /// How a task ended.
+    package struct End: Sendable, Codable, Equatable {
+        var exit: ContainerExit
+        var time: Timestamp
+        /// CPU time.
+        var consumed: Duration?
+
+        package init(_ exit: ContainerExit, at time: Timestamp, consumed: Duration?) {
+            (self.exit, self.time, self.consumed) = (exit, time, consumed)
+        }
+    }
+
+    package var job: JobID
+    package var incarnation: Incarnation
+    /// Nil when it has not started, or could not.
+    package var started: Timestamp?
+    /// Nil while it goes on.
+    package var end: End?
+
+    package init(job: JobID, incarnation: Incarnation, started: Timestamp? = nil, end: End? = nil) {
+        (self.job, self.incarnation, self.started, self.end) = (job, incarnation, started, end)
+    }
+}
+
+extension JobRecord {
+    /// The block in which it waits; its node may have run it already, and not reported that yet.
+    package var lease: TaskBlock? { state == .queued && isThrottled ? flow?.block : nil }
+
+    /// The block whose capacity it holds.
+    package var heldBlock: TaskBlock? {
+        state.mayHaveContainer && flow?.block?.incarnation == incarnation ? flow?.block : nil
+    }
+
+    /// Whether it is a task that a node may start before the log says so.
+    ///
+    /// A deadline needs the scheduler for each task, and an address the log. A task that must never run twice needs its
+    /// start on record.
+    package var fitsBlock: Bool {
+        isTask && flow?.block == nil && specification.hasContainer && specification.objective == nil
+            && specification.network == nil && specification.checkpoint.recovery != .fail && !isOnHold
+    }
+
+    var blockGroups: [JobGroup] {
+        if let lease { return [.leased(to: lease.node), .block(lease.first, waits: true)] }
+        return heldBlock.map { [.block($0.first, waits: false)] } ?? []
+    }
+}

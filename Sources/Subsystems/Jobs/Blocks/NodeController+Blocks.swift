@@ -1,0 +1,70 @@
+import JobModel
+import ClusterState
+
+// Leasing blocks of short tasks, and giving back what this node will not start.
+extension NodeController {
+    /// What leases tasks to follow one that begins; empty unless its array's tasks are known to be short.
+    func leasing(after record: JobRecord, _ state: ClusterState) -> [Command] {
+        guard record.fitsBlock, record.resumption == nil, let array = record.parent,
+            case let count = blockSizes.followerCount(for: array), count > 0
+        else { return [] }
+        let command = Command.flow(.leaseTasks(after: record.id, count: count, node: node, time: now()))
+        return state.objection(to: command) == nil ? [command] : []
+    }
+
+    /// Whether a task that waits in a block may still start without a new decision of the scheduler.
+    func mayStart(leased record: JobRecord, _ state: ClusterState) -> Bool {
+        guard let lease = record.lease, mayBegin, !isStopping, !record.isOnHold else { return false }
+        return (.zero ... BlockSizes.lifetime).contains(now() - lease.leased)
+            && state.node(node)?.acceptsAssignments == true
+            && record.specification.terms.queue.flatMap(state.shares.queue)?.isStopped != true
+    }
+
+    /// Gives back the tasks that have not started and no longer may, of one block or of all.
+    func returnLeasedTasks(of block: JobID? = nil, _ state: ClusterState) {
+        let unwanted = state.jobs(in: block.map { .block($0, waits: true) } ?? .leased(to: node)).filter {
+            runners[$0.id]?.isIdle != false && !mayStart(leased: $0, state)
+        }
+        guard let write = giveBack(unwanted) else { return }
+        // The operation keeps them from starting, and from being returned again.
+        let ids = unwanted.map(\.id)
+        for id in ids { runner(for: id).operation = .init(kind: .report) }
+        Task(name: "tasks.return") {
+            await applied(write)
+            for id in ids { runners[id]?.operation = nil }
+            await reconcile(ids)
+        }
+    }
+
+    private func giveBack(_ tasks: [JobRecord]) -> TaskReporter.Write? {
+        var write: TaskReporter.Write?
+        for case (let block?, let tasks) in Dictionary(grouping: tasks, by: { $0.lease?.first }) {
+            write = taskReporter.giveBack(tasks.map(\.id), of: block)
+        }
+        return write
+    }
+
+    /// Waits until a batch is durable, and no pass can see a state from before it.
+    func applied(_ write: TaskReporter.Write) async {
+        await write.value
+        _ = await newestState
+    }
+
+    /// Reports the tasks that the previous agent started ahead of the log, and gives back the rest of its blocks.
+    func adoptBlocks(among found: [FoundContainer]) async {
+        let state = await newestState
+        var started: Set<JobID> = []
+        var write: TaskReporter.Write?
+        for container in found where container.mayHaveRun {
+            let key = container.key
+            guard let record = state.job(key.job), let block = record.lease ?? record.heldBlock, block.node == node,
+                block.incarnation == key.incarnation, record.incarnationStarted == nil
+            else { continue }
+            started.insert(key.job)
+            write = taskReporter.add(TaskRun(job: key.job, incarnation: key.incarnation, started: container.startedAt))
+        }
+        write = giveBack(state.jobs(in: .leased(to: node)).filter { !started.contains($0.id) }) ?? write
+        taskReporter.hurry()
+        await write?.value
+    }
+}

@@ -1,0 +1,69 @@
+import JobModel
+import ClusterState
+import Replication
+
+/// Lets the reports of many jobs share a proposal: those that come while one is in flight leave together.
+@NodeActor final class ProposalBatcher {
+    private typealias Report = (commands: [Command], continuation: CheckedContinuation<[Outcome], any Error>)
+
+    /// The longest wait for the proposal in flight, which may have gone to a leader that died.
+    private static let delay = Duration.milliseconds(50)
+    private static let reportLimit = 32
+
+    private let replica: Replica
+    private var waiting: [Report] = []
+    private var inFlight = 0
+    private var timer: Task<Void, any Error>?
+
+    nonisolated init(replica: Replica) { self.replica = replica }
+
+    /// As `Replica.propose`; a lone report does not wait.
+    func propose(_ commands: [Command]) async throws -> [Outcome] {
+        guard inFlight > 0 else { return try await send(commands) }
+        do {
+            return try await withCheckedThrowingContinuation { enqueue((commands, $0)) }
+        } catch is Refusal {
+            // It may have been meant for another job's report.
+            return try await send(commands)
+        }
+    }
+
+    private func enqueue(_ report: Report) {
+        waiting.append(report)
+        guard waiting.count < Self.reportLimit else { return flush() }
+        guard timer == nil else { return }
+        timer = Task(name: "node.reports.delay") {
+            try await Task.sleep(for: Self.delay)
+            flush()
+        }
+    }
+
+    private func send(_ commands: [Command]) async throws -> [Outcome] {
+        inFlight += 1
+        defer {
+            inFlight -= 1
+            flush()
+        }
+        return try await replica.propose(commands)
+    }
+
+    private func flush() {
+        timer.take()?.cancel()
+        guard !waiting.isEmpty else { return }
+        let reports = exchange(&waiting, with: [])
+        // Detached, so that nothing is attributed to a user whose request happened to start it.
+        Task.detached(name: "node.reports") { await self.answer(reports) }
+    }
+
+    private func answer(_ reports: [Report]) async {
+        do {
+            var outcomes = try await send(reports.flatMap(\.commands))[...]
+            for (commands, continuation) in reports {
+                continuation.resume(returning: Array(outcomes.prefix(commands.count)))
+                outcomes = outcomes.dropFirst(commands.count)
+            }
+        } catch {
+            for report in reports { report.continuation.resume(throwing: error) }
+        }
+    }
+}
