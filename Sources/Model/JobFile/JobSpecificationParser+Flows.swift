@@ -18,6 +18,7 @@ extension JobSpecificationParser {
     /// Refuses what needs a container for each task.
     mutating func checkReuse(_ root: DocumentMapping) {
         guard job.reusesContainer, let node = root["array"] else { return }
+        if job.checkpoint.recovery == .restore { job.checkpoint.recovery = .restart }
         let hasPaths = job.files.output?.paths.isEmpty == false
         let conflicts: [(key: String, isGiven: Bool)] =
             ["network", "nodes", "stageOut", "batchScript"].map { ($0, root[$0] != nil) } + [
@@ -26,7 +27,11 @@ extension JobSpecificationParser {
             ]
         for (key, isGiven) in conflicts where isGiven {
             let remedy = key == "output.paths" ? ", and write results to standard output or a folder in mounts" : ""
-            reader.report(node.place, "array.reuse", "tasks that share a container cannot have \(key); remove one of the two\(remedy)")
+            reader.report(
+                node.place,
+                "array.reuse",
+                "tasks that share a container cannot have \(key); remove one of the two\(remedy)"
+            )
         }
     }
 

@@ -9,6 +9,7 @@
    With --member before --stop-all, it first joins the other members of its job (gang.h). --idle-member does only that, and waits for signal 42.
    With --ssh or --srun first, as the interpreter of a script, it is that command. --signal-steps N signals the tasks of srun.
    They also get the signal whose number is in GODWIT_STEP_SIGNAL, instead of the program.
+   With --tasks first, it waits for the tasks of an array, and does the rest for each of them (reuse.h).
    With --from=FILE alone, it reads FILE and deletes it: the whole environment, an empty word, and its own command line, each word ended by a zero byte.
 
    The kernel keeps every signal without a handler from the first process of a PID namespace, and gives it all orphans. A program that does not expect
@@ -19,6 +20,7 @@
 #include <linux/prctl.h>
 
 #include "gang.h"
+#include "reuse.h"
 #include "step.h"
 #include "system.h"
 
@@ -224,6 +226,7 @@ __attribute__((used, noreturn)) void begin(long *stack) {
     call(rt_sigprocmask, SIG_SETMASK, &all, &before, sizeof all);
     if (is("--attended", arguments[1])) attend(&all);
     if (is("--adopt", arguments[1])) supervise(&all);
+    if (is("--tasks", arguments[1])) count = serve_array(&arguments, environment, &all);
     if (count > 3 && is("--portable", arguments[1])) start_second_init(&all), arguments++, count--;
     int isIdle = count > 3 && is("--idle-member", arguments[1]), isMember = isIdle || (count > 3 && is("--member", arguments[1]));
     if (isMember) arguments++, count--;

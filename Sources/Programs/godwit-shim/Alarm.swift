@@ -57,6 +57,8 @@ struct Alarm {
         if numbers.count == 5 { stop.set(numbers[3], numbers[4]) } else { stop.time = 0 }
     }
 
+    mutating func clear() { end = 0 }
+
     /// The signal that is due now; each comes once.
     mutating func ring() -> Int32? {
         guard end > 0 else { return nil }

@@ -39,7 +39,6 @@ struct LogWriter {
 
     init(folder: String, fileBytes: Int, fileCount: Int) {
         (self.folder, self.fileBytes, self.fileCount) = (folder, fileBytes, fileCount)
-        _ = unsafe mkdir(folder, 0o755)
     }
 
     mutating func write(_ batch: LogBatch) {
@@ -79,6 +78,8 @@ struct LogWriter {
 
     private mutating func openNext() {
         if descriptor >= 0 { close(descriptor) }
+        // Only now, so that a task which prints nothing costs no folder.
+        if number == 0 { _ = unsafe mkdir(folder, 0o755) }
         // The oldest goes first: on a full disk that is what makes room.
         if number >= fileCount { _ = unsafe unlink(path(number - fileCount + 1)) }
         descriptor = unsafe godwit_open(path(number + 1), O_WRONLY | O_CREAT | O_APPEND | O_TRUNC | O_CLOEXEC, 0o640)

@@ -20,13 +20,16 @@ struct OutputStream {
     var isOpen: Bool { descriptor >= 0 }
 
     /// Takes one bufferful from the pipe: the other output and the container's end get their turn in between.
-    mutating func copy(to log: inout LogWriter) {
-        guard let buffer = readPipe(descriptor) else { return }
+    ///
+    /// False when there was nothing.
+    @discardableResult
+    mutating func copy(to log: inout LogWriter) -> Bool {
+        guard isOpen, let buffer = readPipe(descriptor) else { return false }
         let count = buffer.count
         guard count > 0 else {
             close(descriptor)
             descriptor = -1
-            return
+            return false
         }
         var batch = LogBatch(stream: name, nanoseconds: wallClockNanoseconds())
         var start = 0
@@ -54,6 +57,14 @@ struct OutputStream {
             start = end + 1
         }
         log.write(batch)
+        return true
+    }
+
+    /// Writes all that a task has left in the pipe, which stays open for the next one.
+    mutating func endTask(in log: inout LogWriter) {
+        // A pipe holds 1 MiB at most; more would come from a writer outside the container.
+        for _ in 0..<17 { guard copy(to: &log) else { break } }
+        endLine(in: &log)
     }
 
     /// Writes what came after the last line end.
@@ -62,6 +73,10 @@ struct OutputStream {
             close(descriptor)
             descriptor = -1
         }
+        endLine(in: &log)
+    }
+
+    private mutating func endLine(in log: inout LogWriter) {
         if pending.isEmpty { return }
         var batch = LogBatch(stream: name, nanoseconds: wallClockNanoseconds())
         batch.append(pending[...], isPartial: false)

@@ -20,6 +20,8 @@ struct Shim {
     private let governor: Governor?
     /// What fetches the container's memory; nil when all of it is there, or has arrived.
     private var fetcher: PageFetcher?
+    /// nil unless the container is reused.
+    private var relay: TaskRelay?
     private var alarm = Alarm()
     private var shutdown = ShutdownNotice()
 
@@ -39,6 +41,7 @@ struct Shim {
         announceShim()
         reserveExitRecord()
         if fence?.isClosed == true { return finishFencedStart() }
+        if specification.relaysTasks { relay = TaskRelay() }
         if !specification.pagesCommand.isEmpty {
             fetcher = PageFetcher(specification)
             if fetcher == nil { return finishFailedStart(-1) }
@@ -104,10 +107,12 @@ struct Shim {
         var actions = unsafe posix_spawn_file_actions_t()
         unsafe posix_spawn_file_actions_init(&actions)
         unsafe posix_spawn_file_actions_addopen(&actions, 0, "/dev/null", O_RDONLY, 0)
+        if let relay { unsafe posix_spawn_file_actions_adddup2(&actions, relay.input, 0) }
         unsafe posix_spawn_file_actions_adddup2(&actions, writing[0], 1)
         unsafe posix_spawn_file_actions_adddup2(&actions, writing[1], 2)
         let started = unsafe spawn(specification.command, &actions, searchPath: specification.searchPath)
         for end in writing { close(end) }
+        if let relay { close(relay.input) }
         guard let child = started.pid else {
             report("failed \(started.failure) cannot start \(specification.command[0])")
             fetcher?.end()
@@ -240,6 +245,7 @@ struct Shim {
         waits.append(pollfd(fd: watch, events: Int16(POLLIN), revents: 0))
         waits.append(pollfd(fd: fence?.event ?? -1, events: Int16(POLLIN), revents: 0))
         waits.append(pollfd(fd: watch >= 0 ? fetcher?.events ?? -1 : -1, events: Int16(POLLIN), revents: 0))
+        waits.append(pollfd(fd: relay?.event ?? -1, events: Int16(POLLIN), revents: 0))
         waits.append(pollfd(fd: shutdown.event, events: Int16(POLLIN), revents: 0))
         waits.append(pollfd(fd: alarm.event, events: Int16(POLLIN), revents: 0))
         let ready = unsafe poll(&waits, nfds_t(waits.count), timeout)
@@ -247,7 +253,26 @@ struct Shim {
         if waits.last?.revents != 0 { alarm.listen() }
         if waits[waits.count - 2].revents != 0 { shutdown.listen() }
         for index in streams.indices where waits[index].revents != 0 { streams[index].copy(to: &log) }
+        if waits[waits.count - 3].revents != 0 { relayTask() }
         return waits[streams.count].revents != 0
+    }
+
+    /// Begins or ends a task, each of which has a log of its own.
+    private mutating func relayTask() {
+        if relay?.isBusy == false {
+            if let task = relay?.begin() { switchLog(to: "logs/\(task)") }
+        } else if let status = relay?.readStatus() {
+            for index in streams.indices { streams[index].endTask(in: &log) }
+            switchLog(to: "logs")
+            alarm.clear()
+            let isShutdown = shutdown.isRecent
+            relay?.end(status: status, isShutdown: isShutdown)
+        }
+    }
+
+    private mutating func switchLog(to folder: String) {
+        log.finish()
+        log = LogWriter(folder: folder, fileBytes: specification.logFileBytes, fileCount: specification.logFileCount)
     }
 
     private mutating func drain() {

@@ -26,6 +26,8 @@ struct ShimSpecification {
     var pagesCommand: [String] = []
     /// The file that lists the container's processes (cgroup.procs).
     var processes: String?
+    /// Whether the container runs one task after another; see ``TaskRelay``.
+    var relaysTasks = false
 
     /// Reads the file's text; nil when a line is not understood, since guessing would start the wrong thing.
     init?(parsing text: [UInt8]) {
@@ -44,6 +46,7 @@ struct ShimSpecification {
             case "lease-mark": leaseMark = value
             case "pages-command": pagesCommand.append(value)
             case "processes": processes = value
+            case "tasks": relaysTasks = true
             default: return nil
             }
         }

@@ -27,7 +27,8 @@ struct SnapshotPace {
         let packed = packedJobs * (256 + Int(member % 251))
         // Entries with many commands or tasks take long to replay, so fewer of them suffice.
         let entries = byteCount.since >= Self.longestLog ? interval / 8 : interval
-        return applied >= max(index + entries, retry) && byteCount.since >= max(min(byteCount.last, Self.longestLog), packed)
+        return applied >= max(index + entries, retry)
+            && byteCount.since >= max(min(byteCount.last, Self.longestLog), packed)
     }
 
     mutating func noteApplied(_ entry: Entry) { byteCount.since += entry.byteCount }

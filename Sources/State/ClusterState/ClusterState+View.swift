@@ -100,7 +100,8 @@ package struct ViewFeed: Sendable {
 
     private func candidates(in state: ClusterState) -> [JobID] {
         var found = known
-        for group in state.machines[node] == nil ? [JobGroup.all] : [.on(node), .leased(to: node), .checkpointOn(node)] {
+        for group in state.machines[node] == nil ? [JobGroup.all] : [.on(node), .leased(to: node), .checkpointOn(node)]
+        {
             state.visit(group) { job in
                 if state.shows(job, toOwned: node, isKnown: false) { found.insert(job.id) }
                 return true

@@ -34,8 +34,10 @@ package enum JobGroup: Sendable, Comparable {
     case next(of: JobID)
     /// The tasks that wait in the blocks of a node.
     case leased(to: NodeID)
-    /// The tasks that wait in the block with this first task, or the one that holds its capacity.
-    case block(JobID, waits: Bool)
+    /// The tasks that wait in the block with this first task.
+    case blockQueue(JobID)
+    /// The task that holds the capacity of that block.
+    case blockHolder(JobID)
     /// The jobs of a scheduled workflow, of which each run gets copies.
     case templates(of: JobID)
     /// Live ones that wait for the end of a job or task of this name.

@@ -86,7 +86,9 @@ extension NodeController {
 
     private func endStray(_ container: FoundContainer, _ record: JobRecord?) async {
         let key = container.key
-        logger.warning(
+        // A reused container lists all the tasks that it ran, most of which were reported long ago.
+        logger.log(
+            level: container.state == .running ? .warning : .debug,
             "container.stray",
             metadata: ["container": "\(key)", "state": "\(record?.state.rawValue ?? "unknown job")"]
         )

@@ -32,7 +32,8 @@ extension SecretKeeper {
         let state = try await leadersState()
         // The destination of a migration fetches the job's files itself.
         guard let record = state.job(JobID(rawValue: request.job)),
-            record.runs(on: caller) || record.hasSealedParts && record.needsSupplies(on: caller)
+            record.runs(on: caller) || record.lease?.node == caller
+                || record.hasSealedParts && record.needsSupplies(on: caller)
         else {
             throw Self.refusal(of: caller)
         }

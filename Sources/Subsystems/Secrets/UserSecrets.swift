@@ -127,7 +127,7 @@ extension SecretKeeper {
 extension JobRecord {
     /// Whether a node has the job's container, is to make it, or prepares to take it over.
     package func needsSupplies(on other: NodeID) -> Bool {
-        state.mayHaveContainer && (node == other || migration?.destination == other)
+        state.mayHaveContainer && (node == other || migration?.destination == other) || lease?.node == other
     }
 }
 

@@ -74,7 +74,7 @@ struct BundleBuilder {
                     in: ContainerFiles(root: root, mounts: mounts, user: user)
                 )
             } : arguments
-        if portable != nil { words = InitProcess.forced(words) }
+        if portable != nil || request.id.isReused { words = InitProcess.forced(words) }
         if request.setup.stopsAllProcesses == true {
             words = InitProcess.stoppingAll(words, with: request.setup.stopSignal ?? request.image.stopSignal ?? 15)
         }
@@ -83,7 +83,7 @@ struct BundleBuilder {
             words = InitProcess.attending + arguments
         }
         // The init and CRIU are none of the processes that a job may have.
-        let processLimit = request.processLimit + (words.first == InitProcess.path ? 1 : 0) + (portable == nil ? 0 : 8)
+        let processLimit = request.processLimit + (words.first == InitProcess.path ? 1 : 0) + (portable == nil ? 0 : 8) + (request.id.isReused ? 1 : 0)
         // Each goes before those that are there, and the init expects them by their descriptors.
         for stream in ["stderr", "stdout", "stdin"] {
             guard let file = request.extraKeys[stream]?.text else { continue }
@@ -94,6 +94,7 @@ struct BundleBuilder {
         if portable != nil, request.setup.isAttended != true {
             words = InitProcess.portable(words, isRestored: request.checkpoint != nil)
         }
+        if request.id.isReused { words = InitProcess.servingTasks(words) }
         var specification = RuntimeSpecification(
             process: .init(
                 user: user,

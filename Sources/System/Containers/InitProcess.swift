@@ -62,6 +62,9 @@ enum InitProcess {
         [path, isRestored ? "--adopt" : "--portable"] + arguments.dropFirst()
     }
 
+    /// The same arguments for a container that waits for tasks; see ``TaskChannel``.
+    static func servingTasks(_ arguments: [String]) -> [String] { [path, "--tasks"] + arguments.dropFirst() }
+
     /// The same arguments with an init also for a program that would do without.
     static func forced(_ arguments: [String]) -> [String] {
         arguments.first == path ? arguments : [path, "--search"] + arguments
@@ -72,7 +75,7 @@ enum InitProcess {
 
     /// The signal that stops a first process with these arguments; nil when it is the job's own stop signal.
     static func stopSignal(of arguments: [String]) -> Int32? {
-        let first = arguments.dropFirst().first { $0 != "--portable" && $0 != "--adopt" }
+        let first = arguments.dropFirst().first { !["--portable", "--adopt", "--tasks"].contains($0) }
         return arguments.first == path && first?.hasPrefix(stopAll.option) == true ? stopAll.signal : nil
     }
 

@@ -84,8 +84,8 @@ extension JobTable {
         in cluster: JobContext,
         into acceptance: inout Acceptance
     ) {
-        guard count(of: .block(block.first, waits: false)) == 0 else { return }
-        for task in jobs(in: .block(block.first, waits: true)).prefix(1) {
+        guard count(of: .blockHolder(block.first)) == 0 else { return }
+        for task in jobs(in: .blockQueue(block.first)).prefix(1) {
             var change = JobChange(task, at: time, in: cluster)
             change.beginLeased()
             take(change, into: &acceptance)
@@ -145,7 +145,11 @@ extension JobChange {
         guard let lease = record.lease else { return }
         record.flow?.isThrottled = nil
         record.node = lease.node
-        record.assignment = JobAssignment(node: lease.node, time: time, reason: "It is in a block of short tasks there.")
+        record.assignment = JobAssignment(
+            node: lease.node,
+            time: time,
+            reason: "It is in a block of short tasks there."
+        )
         nextIncarnation()
     }
 }

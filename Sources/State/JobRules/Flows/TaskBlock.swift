@@ -59,7 +59,7 @@ extension JobRecord {
     }
 
     var blockGroups: [JobGroup] {
-        if let lease { return [.leased(to: lease.node), .block(lease.first, waits: true)] }
-        return heldBlock.map { [.block($0.first, waits: false)] } ?? []
+        if let lease { return [.leased(to: lease.node), .blockQueue(lease.first)] }
+        return heldBlock.map { [.blockHolder($0.first)] } ?? []
     }
 }

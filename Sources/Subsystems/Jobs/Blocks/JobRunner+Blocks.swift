@@ -59,7 +59,7 @@ extension JobRunner {
         guard let record = state.job(job), let block = record.lease ?? record.heldBlock,
             block.incarnation == key.incarnation
         else { return false }
-        var waiting = state.jobs(in: .block(block.first, waits: true), after: block.first == job ? nil : record.mark)
+        var waiting = state.jobs(in: .blockQueue(block.first), after: block.first == job ? nil : record.mark)
         guard let next = waiting.next(), let lease = next.lease, controller.mayStart(leased: next, state),
             controller.runners[next.id]?.isIdle != false
         else {

@@ -15,14 +15,14 @@ extension NodeController {
     /// Whether a task that waits in a block may still start without a new decision of the scheduler.
     func mayStart(leased record: JobRecord, _ state: ClusterState) -> Bool {
         guard let lease = record.lease, mayBegin, !isStopping, !record.isOnHold else { return false }
-        return (.zero ... BlockSizes.lifetime).contains(now() - lease.leased)
+        return (.zero...BlockSizes.lifetime).contains(now() - lease.leased)
             && state.node(node)?.acceptsAssignments == true
             && record.specification.terms.queue.flatMap(state.shares.queue)?.isStopped != true
     }
 
     /// Gives back the tasks that have not started and no longer may, of one block or of all.
     func returnLeasedTasks(of block: JobID? = nil, _ state: ClusterState) {
-        let unwanted = state.jobs(in: block.map { .block($0, waits: true) } ?? .leased(to: node)).filter {
+        let unwanted = state.jobs(in: block.map { .blockQueue($0) } ?? .leased(to: node)).filter {
             runners[$0.id]?.isIdle != false && !mayStart(leased: $0, state)
         }
         guard let write = giveBack(unwanted) else { return }

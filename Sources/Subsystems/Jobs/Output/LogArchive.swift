@@ -14,9 +14,10 @@ struct LogArchive: Sendable {
 
     init(folder: String) { self.folder = folder }
 
-    /// Takes over the logs of a container; nothing there is no error.
-    func keep(_ logs: String, of key: ContainerKey) throws {
-        guard FileSystem.exists(logs) else { return }
+    /// Takes over the logs of a container; false when it has none.
+    @discardableResult
+    func keep(_ logs: String, of key: ContainerKey) throws -> Bool {
+        guard FileSystem.exists(logs) else { return false }
         let jobFolder = "\(folder)/\(key.job)"
         try FileSystem.createFolder(jobFolder, mode: 0o700)
         let target = "\(jobFolder)/\(key.incarnation)"
@@ -24,6 +25,7 @@ struct LogArchive: Sendable {
         try FileSystem.move(logs, to: target)
         let kept = incarnations(of: key.job)
         for old in kept.dropLast(incarnationLimit) { try FileSystem.removeAll("\(jobFolder)/\(old)") }
+        return true
     }
 
     /// Deletes the output of a job that is forgotten.

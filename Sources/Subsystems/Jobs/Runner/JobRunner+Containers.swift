@@ -102,9 +102,9 @@ extension JobRunner {
         if blockRun?.key == key {
             await endedInBlock(key, TaskRun.End(exit, at: now(), consumed: nil))
         } else {
-        await report([
-            .job(.exited(job: key.job, incarnation: key.incarnation, exit: exit, consumed: nil, time: now()))
-        ])
+            await report([
+                .job(.exited(job: key.job, incarnation: key.incarnation, exit: exit, consumed: nil, time: now()))
+            ])
         }
         await cleanUp(key)
     }

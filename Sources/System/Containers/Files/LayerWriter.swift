@@ -3,9 +3,9 @@ internal import Glibc
 internal import LinuxSystem
 
 /// A file or folder that a container finds when it starts.
-package struct ContainerFile: Sendable {
+package struct ContainerFile: Sendable, Equatable {
     /// What it holds.
-    package enum Content: Sendable {
+    package enum Content: Sendable, Equatable {
         case bytes([UInt8], mode: UInt32)
         /// A copy of a file or folder of the agent's; it belongs to the container's user, and goes into checkpoints.
         case copy(of: String)

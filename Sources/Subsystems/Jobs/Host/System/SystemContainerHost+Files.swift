@@ -62,15 +62,17 @@ extension SystemContainerHost {
                 try FileSystem.move(kept, to: folder)
                 try await keptOutputs.discard(id)
             }
-            let plan = try await takeOut(files.outputPaths, of: key, for: job)
-            (report.missing, report.warnings) = (plan.missing, plan.warnings)
+            // A task in a reused container has only its streams.
+            let reused = reusedLogs(of: key)?.folder
+            let plan = reused == nil ? try await takeOut(files.outputPaths, of: key, for: job) : nil
+            (report.missing, report.warnings) = (plan?.missing ?? [], plan?.warnings ?? [])
             var links: [String] = []
             if let output = files.output {
                 if let mirrored = mirrorFolder(of: key, for: job) {
                     try await tryOnThread { try mirrored.copyStreams(to: folder) }
                 } else {
                     try await writeStreams(of: key.job, into: folder)
-                    report.hasWholeLog = archive.isWhole(upTo: key, in: runtime.logsFolder(of: self.id(key)))
+                    report.hasWholeLog = archive.isWhole(upTo: key, in: reused ?? runtime.logsFolder(of: self.id(key)))
                 }
                 switch output.destination {
                 case .folder(let path):
@@ -83,7 +85,7 @@ extension SystemContainerHost {
                     )
                 }
             } else {
-                report.staging = try await supplier.stageOut(plan.staged ?? [], from: folder, for: key.job)
+                report.staging = try await supplier.stageOut(plan?.staged ?? [], from: folder, for: key.job)
                 links = report.staging.skippedLinks
             }
             if let first = links.first {

@@ -27,18 +27,19 @@ package final class SystemContainerHost: ContainerHost, LogSource {
     private let devices: GPUInventory
     private let pathSearch = PathSearch()
     let logger: Logger
-    private let open = Mutex<[ContainerKey: OpenContainer]>([:])
+    let open = Mutex<[ContainerKey: OpenContainer]>([:])
+    let pool = Mutex(ContainerPool())
     let jobImages: JobImages
     /// When the CPUs were last divided among containers without a cgroup.
     let lastSharing = Mutex<Int64>(0)
     let lateSupplier = Mutex<any JobSupplier>(NoSupplier())
     let lateMirroring = Mutex<Mirroring?>(nil)
 
-    private struct OpenContainer {
+    struct OpenContainer {
         let group: any ProcessGroup
         let read: @Sendable () throws -> CgroupSample
-        /// CPU time of the cgroup that is no work of the job's: CRIU's, in a restore.
-        let restoreTime: Duration
+        /// CPU time of the cgroup that is no work of the job's: CRIU's, in a restore, or that of earlier tasks.
+        var foreignTime: Duration
     }
 
     /// The version of the state from which all agents restore a dump that lacks the masked folders.
@@ -140,6 +141,7 @@ package final class SystemContainerHost: ContainerHost, LogSource {
         }
         var found: [FoundContainer] = []
         for container in adopted {
+            if container.id.isReused { found += try adoptReused(container) }
             guard let parts = container.id.parts else { continue }
             let key = ContainerKey(job: parts.job, incarnation: parts.incarnation)
             if let name = container.image, jobImages.image(of: key.job)?.key != name {
@@ -167,6 +169,7 @@ package final class SystemContainerHost: ContainerHost, LogSource {
                 let mayHaveRun = container.mayHaveRun
                 found.append(FoundContainer(key: key, state: .ended(.lost), mayHaveRun: mayHaveRun))
             }
+            found[found.count - 1].startedAt = runtime.startTime(of: container.id)
         }
         return found
     }
@@ -181,14 +184,18 @@ package final class SystemContainerHost: ContainerHost, LogSource {
     package func start(_ plan: ContainerPlan) async throws {
         try plan.securityContext?.check(plan.specification)
         let image = if let image = plan.image { image } else { try await prepareImage(plan) }
-        let request = try await startRequest(plan, image: image)
-        do { _ = try await runtime.start(request) } catch let error as ContainerError where error.code == .fenced {
-            throw StartFenced()
-        }
+        if try await startReusing(plan, image: image) { return }
+        try await start(startRequest(plan, image: image))
         try remember(plan.key)
     }
 
-    private func startRequest(_ plan: ContainerPlan, image: PreparedImage) async throws -> StartRequest {
+    func start(_ request: StartRequest) async throws {
+        do { _ = try await runtime.start(request) } catch let error as ContainerError where error.code == .fenced {
+            throw StartFenced()
+        }
+    }
+
+    func startRequest(_ plan: ContainerPlan, image: PreparedImage) async throws -> StartRequest {
         var request = StartRequest(
             id: id(plan.key),
             image: image,
@@ -301,6 +308,7 @@ package final class SystemContainerHost: ContainerHost, LogSource {
     }
 
     package func exit(of key: ContainerKey) async -> ClusterModel.ContainerExit {
+        if let exit = pool.withLock({ $0.processes[key]?.exit }) { return await exit.value }
         do {
             let exit = try await runtime.exit(of: id(key))
             return Self.exit(exit, isMachineOutOfMemory: sample(key)?.isMachineOutOfMemory ?? false)
@@ -335,6 +343,7 @@ package final class SystemContainerHost: ContainerHost, LogSource {
     }
 
     package func stop(_ key: ContainerKey, grace: Duration) async throws {
+        pool.withLock { $0.retire(containerOf: key) }
         do {
             if grace > .zero {
                 try? runtime.unfreeze(id(key))
@@ -353,16 +362,19 @@ package final class SystemContainerHost: ContainerHost, LogSource {
 
     package func remove(_ key: ContainerKey) async throws {
         open.withLock { $0[key] = nil }
+        // A task that was killed may not have left its container yet.
+        _ = await pool.withLock { $0.processes[key]?.exit }?.value
+        let reused = reusedLogs(of: key)
         do {
-            try archive.keep(runtime.logsFolder(of: id(key)), of: key)
-            if let owner = runtime.isolation(of: id(key))?.owner { try await chargeLogs(of: key, to: owner) }
+            let (logs, owner) = reused ?? (runtime.logsFolder(of: id(key)), runtime.isolation(of: id(key))?.owner)
+            if try archive.keep(logs, of: key), let owner { try await chargeLogs(of: key, to: owner) }
         } catch {
             logger.warning("container.logs.lost", metadata: ["container": "\(key)", "error": "\(error)"])
         }
         if case let output = outputFolder(of: key), FileSystem.exists(output) {
             await onThread { try? FileSystem.removeAll(output) }
         }
-        try await runtime.remove(id(key))
+        if reused == nil { try await runtime.remove(id(key)) } else { pool.withLock { $0.processes[key] = nil } }
     }
 
     /// Counts the archived logs of a container against a user's limit.
@@ -382,11 +394,14 @@ package final class SystemContainerHost: ContainerHost, LogSource {
     var jobsWithContainers: [JobID] { open.withLock { $0.keys.map(\.job) } }
 
     private func remember(_ key: ContainerKey) throws {
-        let group = try runtime.group(of: id(key))
+        if let container = try counters(of: id(key)) { open.withLock { $0[key] = container } }
+    }
+
+    func counters(of id: ContainerID) throws -> OpenContainer? {
+        let group = try runtime.group(of: id)
         // A container that has ended already has no cgroup to read; its exit tells the rest.
-        guard let read = try? group.makeReader() else { return }
-        let container = OpenContainer(group: group, read: read, restoreTime: runtime.restoreTime(of: id(key)))
-        open.withLock { $0[key] = container }
+        guard let read = try? group.makeReader() else { return nil }
+        return OpenContainer(group: group, read: read, foreignTime: runtime.restoreTime(of: id))
     }
 
     /// Containers whose counters can be read.
@@ -404,10 +419,10 @@ package final class SystemContainerHost: ContainerHost, LogSource {
     }
 
     package func sample(_ key: ContainerKey) -> CgroupSample? {
-        guard let container = open.withLock({ $0[key] }) else { return nil }
+        guard let container = open.withLock({ $0[key] }) else { return pool.withLock { $0.processes[key]?.lastSample } }
         if container.group is ProcessTree { shareProcessors() }
         guard var sample = try? container.read() else { return nil }
-        sample.cpuTime = max(.zero, sample.cpuTime - container.restoreTime)
+        sample.cpuTime = max(.zero, sample.cpuTime - container.foreignTime)
         return sample
     }
 
@@ -416,10 +431,12 @@ package final class SystemContainerHost: ContainerHost, LogSource {
     }
 
     package func setCPULimit(_ limit: VCPUCount?, of key: ContainerKey) throws {
+        pool.withLock { $0.retire(containerOf: key) }
         try open.withLock { $0[key] }?.group.setCPULimit(limit)
     }
 
     package func setMemoryLimit(_ limit: ByteCount?, of key: ContainerKey) throws {
+        pool.withLock { $0.retire(containerOf: key) }
         do { try open.withLock { $0[key] }?.group.setMemoryLimit(limit) } catch let error as SystemError
             where !error.isAbsent
         {
@@ -435,13 +452,16 @@ package final class SystemContainerHost: ContainerHost, LogSource {
         isOver: @escaping @Sendable () async -> Bool,
         _ emit: @escaping @Sendable ([WireLogLine]) async throws -> Void
     ) async throws {
-        try await archive.read(query, present: { runtime.logFolders(of: query.job) }, isOver: isOver, emit)
+        try await archive.read(query, present: { presentLogs(of: query.job) }, isOver: isOver, emit)
     }
 
     /// Jobs whose image is noted, too: ``forget(_:)`` deletes both.
     package func archivedJobs() async throws -> [JobID] { jobImages.jobs.union(try archive.jobs()).sorted() }
 
-    func id(_ key: ContainerKey) -> ContainerID { ContainerID(job: key.job, incarnation: key.incarnation) }
+    /// The container that a job runs in.
+    func id(_ key: ContainerKey) -> ContainerID { pool.withLock { $0.container(running: key) } ?? ownID(key) }
+
+    func ownID(_ key: ContainerKey) -> ContainerID { ContainerID(job: key.job, incarnation: key.incarnation) }
 }
 
 extension ContainerRuntime {

@@ -1,0 +1,93 @@
+import JobModel
+import ClusterState
+import Containers
+import ResourceSamples
+
+/// The containers that the tasks of arrays with `reuse` share, and which task is in which.
+struct ContainerPool {
+    /// What tasks must have in common to share a container; the rest is the same throughout an array.
+    struct Shape: Equatable {
+        var array: JobID?
+        var image: ImageKey
+        var program: String?
+        var variableNames: [String]
+        var files: [ContainerFile]
+        var mounts: [JobSpecification.Mount]
+        var devices: [Int]
+        var cpuLimit: VCPUCount?
+        var memoryLimit: ByteCount?
+        var terms: SchedulingOptions
+        var securityContext: SecurityContext?
+
+        init(_ plan: ContainerPlan, image: ImageKey) {
+            let job = plan.specification
+            (array, self.image, program) = (plan.array, image, job.command.first)
+            (variableNames, files, mounts) = (job.environment.map(\.name), plan.files, job.mounts)
+            (devices, cpuLimit, memoryLimit) = (plan.devices, plan.cpuLimit, plan.memoryLimit)
+            (terms, securityContext) = (job.terms, plan.securityContext)
+        }
+    }
+
+    struct Container {
+        var channel: TaskChannel
+        /// Nil once it takes no further task.
+        var shape: Shape?
+        /// What comes before a task's own arguments.
+        var prefix: [String] = []
+        var environment: [JobSpecification.EnvironmentVariable] = []
+        /// Its counters, with the CPU time of all earlier tasks set aside.
+        var counters: SystemContainerHost.OpenContainer?
+        var owner: UserID?
+        /// The task that runs in it.
+        var task: ContainerKey?
+        var taskCount = 0
+        var lastUse = ContinuousClock.now
+    }
+
+    /// A task from its start until it is removed.
+    struct Process {
+        var container: ContainerID
+        var exit: Task<ClusterModel.ContainerExit, Never>?
+        /// The counters at its end.
+        var lastSample: CgroupSample?
+    }
+
+    /// Bounds the journal, and the files that tasks leave behind.
+    static let taskLimit = 1000
+    /// How long a container waits for another task.
+    static let idleLimit = Duration.seconds(1)
+
+    var containers: [ContainerID: Container] = [:]
+    var processes: [ContainerKey: Process] = [:]
+
+    /// The container in which a task runs now.
+    func container(running key: ContainerKey) -> ContainerID? {
+        processes[key].flatMap { containers[$0.container]?.task == key ? $0.container : nil }
+    }
+
+    /// Gives a task an idle container of its shape.
+    mutating func claim(_ shape: Shape, for key: ContainerKey) -> Container? {
+        guard let id = containers.first(where: { $1.task == nil && $1.shape == shape })?.key else { return nil }
+        place(key, in: id)
+        return containers[id]
+    }
+
+    mutating func place(_ key: ContainerKey, in id: ContainerID) {
+        containers[id]?.task = key
+        containers[id]?.taskCount += 1
+        if containers[id]?.taskCount == Self.taskLimit { containers[id]?.shape = nil }
+        processes[key] = Process(container: id)
+    }
+
+    /// Lets no task follow this one in its container.
+    mutating func retire(containerOf key: ContainerKey) {
+        if let id = container(running: key) { containers[id]?.shape = nil }
+    }
+
+    /// Retires a container that has been idle for long; true when it is retired and runs no task.
+    mutating func isSpent(_ id: ContainerID) -> Bool {
+        guard let container = containers[id], container.task == nil else { return false }
+        if container.lastUse + Self.idleLimit <= .now { containers[id]?.shape = nil }
+        return containers[id]?.shape == nil
+    }
+}

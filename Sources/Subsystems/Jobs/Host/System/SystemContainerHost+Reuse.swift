@@ -1,0 +1,203 @@
+import JobModel
+import ClusterState
+import Containers
+import LinuxSystem
+import Logging
+import ResourceSamples
+import Synchronization
+
+// Tasks as processes in containers that stay. While a task runs, its key names that container, so limits, pauses, alarms
+// and the lease work as for any job. Whatever kills the container ends that one task.
+extension SystemContainerHost {
+    private static let indexVariable = "GODWIT_TASK_INDEX"
+
+    /// Starts a task in an idle container of its array, or in a new one; false when it needs one for itself.
+    func startReusing(_ plan: ContainerPlan, image: PreparedImage) async throws -> Bool {
+        let job = plan.specification
+        guard job.reusesContainer, plan.network == nil, runtime.hasInit,
+            (job.command + job.arguments).reduce(0, { $0 + $1.utf8.count + 1 }) < TaskChannel.byteLimit / 2
+        else { return false }
+        let shape = ContainerPool.Shape(plan, image: image.key)
+        if let idle = pool.withLock({ $0.claim(shape, for: plan.key) }), send(plan, to: idle) { return true }
+        return send(plan, to: try await makeContainer(for: plan, shape, image: image))
+    }
+
+    private func makeContainer(
+        for plan: ContainerPlan,
+        _ shape: ContainerPool.Shape,
+        image: PreparedImage
+    ) async throws -> ContainerPool.Container {
+        var shared = plan
+        shared.specification.name = splitIndex(plan.specification.name)?.parent ?? plan.specification.name
+        // Paths in the init's options then keep the placeholder.
+        shared.specification.environment = plan.specification.environment.map {
+            $0.name == Self.indexVariable ? .init(name: $0.name, value: "$" + $0.name) : $0
+        }
+        var request = try await startRequest(shared, image: image)
+        request.id = request.id.reused
+        // An agent may have ended between making it and starting this task in it.
+        if pool.withLock({ $0.containers[request.id] != nil }) { request.id = request.id.reused }
+        let id = request.id
+        var container = ContainerPool.Container(channel: try runtime.tasks(of: id), shape: shape)
+        try await start(request)
+        do {
+            container.prefix = try container.channel.arguments().dropLast(
+                request.command.count + request.arguments.count
+            )
+            container.counters = try counters(of: id)
+        } catch {
+            try? await runtime.remove(id)
+            throw error
+        }
+        (container.environment, container.owner) = (request.environment, plan.isolation?.owner)
+        pool.withLock { pool in
+            pool.containers[id] = container
+            pool.place(plan.key, in: id)
+        }
+        removeWhenSpent(id)
+        return container
+    }
+
+    /// False when the container did not take the task.
+    private func send(_ plan: ContainerPlan, to container: ContainerPool.Container) -> Bool {
+        let (job, key, channel) = (plan.specification, plan.key, container.channel)
+        let index = job.environment.last { $0.name == Self.indexVariable }?.value ?? ""
+        let changed = zip(job.environment, container.environment).filter { $0 != $1 }.map(\.0)
+        let prefix = container.prefix.map {
+            $0.hasPrefix("--std") ? $0.replacing("$" + Self.indexVariable, with: index) : $0
+        }
+        do {
+            try channel.start(
+                ownID(key),
+                variables: changed.map { "\($0.name)=\($0.value)" },
+                arguments: prefix + job.command + job.arguments,
+                earlierCPUTime: container.counters?.foreignTime ?? .zero
+            )
+        } catch {
+            logger.warning(
+                "container.reuse.failed",
+                metadata: ["container": "\(channel.container)", "error": "\(error)"]
+            )
+            pool.withLock { pool in
+                pool.retire(containerOf: key)
+                pool.containers[channel.container]?.task = nil
+                pool.processes[key] = nil
+            }
+            return false
+        }
+        watch(key, in: container)
+        return true
+    }
+
+    private func watch(_ key: ContainerKey, in container: ContainerPool.Container) {
+        open.withLock { $0[key] = container.counters }
+        let exit = Task(name: "task.exit") { [channel = container.channel] in await end(of: key, through: channel) }
+        pool.withLock { $0.processes[key]?.exit = exit }
+    }
+
+    private func end(of key: ContainerKey, through channel: TaskChannel) async -> ClusterModel.ContainerExit {
+        let id = channel.container
+        var own = try? await channel.exit(of: ownID(key))
+        var whole: Containers.ContainerExit?
+        if own == nil {
+            await kill(id)
+            whole = try? await runtime.exit(of: id)
+        }
+        let last = sample(key)
+        own?.memoryKillCount = Int(last?.memoryKills ?? 0)
+        open.withLock { $0[key] = nil }
+        // The kernel counts OOM kills for the whole container, so the next task could not tell its own.
+        let isSound = own?.memoryKillCount == 0
+        let isSpent = pool.withLock { pool in
+            if !isSound { pool.retire(containerOf: key) }
+            pool.processes[key]?.lastSample = last
+            pool.containers[id]?.counters?.foreignTime += last?.cpuTime ?? .zero
+            pool.containers[id]?.task = nil
+            pool.containers[id]?.lastUse = .now
+            return pool.isSpent(id)
+        }
+        if isSpent { await kill(id) }
+        return Self.exit(ofTask: own, in: whole, isMachineOutOfMemory: last?.isMachineOutOfMemory ?? false)
+    }
+
+    /// A task without an end of its own has that of its container, unless that is only the init's exit code.
+    private static func exit(
+        ofTask own: Containers.ContainerExit?,
+        in whole: Containers.ContainerExit?,
+        isMachineOutOfMemory: Bool = false
+    ) -> ClusterModel.ContainerExit {
+        guard let end = (own ?? whole).map({ exit($0, isMachineOutOfMemory: isMachineOutOfMemory) }) else {
+            return .lost
+        }
+        if own == nil, case .exited(let code) = end, code < 128 { return .lost }
+        return end
+    }
+
+    /// Also when the lease has frozen it.
+    private func kill(_ id: ContainerID) async { try? await runtime.group(of: id).kill() }
+
+    /// Kills a container that takes no more tasks, and removes it after the last of them, whose ends and logs it holds.
+    private func removeWhenSpent(_ id: ContainerID) {
+        Task(name: "container.reused") {
+            while !pool.withLock({ $0.isSpent(id) }) { try? await Task.sleep(for: ContainerPool.idleLimit / 2) }
+            await kill(id)
+            while pool.withLock({ $0.processes.values.contains { $0.container == id } }) {
+                try? await Task.sleep(for: ContainerPool.idleLimit / 2)
+            }
+            do { try await runtime.remove(id) } catch {
+                logger.warning("container.remove.failed", metadata: ["container": "\(id)", "error": "\(error)"])
+            }
+            pool.withLock { $0.containers[id] = nil }
+        }
+    }
+
+    /// The tasks in a container of the previous agent; one may still run, and none follows it.
+    func adoptReused(_ adopted: AdoptedContainer) throws -> [FoundContainer] {
+        let id = adopted.id
+        var container = ContainerPool.Container(channel: try runtime.tasks(of: id))
+        container.owner = runtime.isolation(of: id)?.owner
+        pool.withLock { $0.containers[id] = container }
+        defer { removeWhenSpent(id) }
+        let entries = container.channel.journal()
+        return try entries.enumerated().compactMap { position, entry in
+            guard let parts = entry.task.parts else { return nil }
+            let key = ContainerKey(job: parts.job, incarnation: parts.incarnation)
+            var found = FoundContainer(key: key, state: .running)
+            found.startedAt = entry.startedAt
+            let isOpen = entry.exit == nil && position == entries.count - 1
+            if isOpen, case .running = adopted.state {
+                container.counters = try counters(of: id)
+                container.counters?.foreignTime = entry.earlierCPUTime
+                pool.withLock { $0.place(key, in: id) }
+                watch(key, in: container)
+                found.devices = adopted.devices
+                return found
+            }
+            var whole: Containers.ContainerExit?
+            if isOpen, case .exited(let exit) = adopted.state { whole = exit }
+            (found.state, found.endedAt) = (
+                .ended(Self.exit(ofTask: entry.exit, in: whole)), (entry.exit ?? whole)?.endedAt
+            )
+            pool.withLock { $0.processes[key] = .init(container: id) }
+            return found
+        }
+    }
+
+    /// Where the log of a task in a reused container is, and whose limit it counts against; nil for any other.
+    func reusedLogs(of key: ContainerKey) -> (folder: String, owner: UserID?)? {
+        pool.withLock { pool in
+            pool.processes[key].flatMap { pool.containers[$0.container] }.map {
+                ($0.channel.logs(of: ownID(key)), $0.owner)
+            }
+        }
+    }
+
+    /// The logs of a job that are not archived yet.
+    func presentLogs(of job: JobID) -> [(incarnation: Incarnation, folder: String)] {
+        let keys = pool.withLock { $0.processes.keys.filter { $0.job == job } }
+        let reused = keys.compactMap { key in
+            reusedLogs(of: key).map { (incarnation: key.incarnation, folder: $0.folder) }
+        }
+        return runtime.logFolders(of: job) + reused.filter { FileSystem.exists($0.folder) }
+    }
+}

@@ -1,0 +1,123 @@
+package import JobModel
+internal import Glibc
+internal import LinuxSystem
+
+/// The agent's way to the shim of a container that runs one task after another.
+///
+/// A request is one write to the named pipe `task-requests`: the line `TASK CPU-NANOSECONDS LENGTH`, and that many bytes
+/// for godwit-init. The shim appends `began TASK TIME CPU-NANOSECONDS .` and `ended TASK TIME WAIT-STATUS .` (`shutdown`
+/// while the machine shuts down) to `task-journal`, and writes the end to the named pipe `task-results` too. The dot
+/// shows that a line is whole.
+package struct TaskChannel: Sendable {
+    /// What the journal says of one task.
+    package struct Entry: Sendable {
+        package var task: ContainerID
+        package var startedAt: Timestamp
+        /// What the container had used before it.
+        package var earlierCPUTime: Duration
+        package var exit: ContainerExit?
+    }
+
+    /// The most bytes of a task's arguments and changed variables, so that a request fits into a pipe.
+    package static let byteLimit = 60_000
+
+    package let container: ContainerID
+    let folder: ContainerFolder
+    let watcher: ProcessWatcher
+
+    /// The command line that godwit-init was started with, as it would be for a single task.
+    package func arguments() throws -> [String] {
+        try [InitProcess.path] + folder.readSpecification().process.args.dropFirst(2)
+    }
+
+    /// Where the shim writes a task's log; the folder exists once the task has printed something.
+    package func logs(of task: ContainerID) -> String { "\(folder.logs)/\(task)" }
+
+    /// Starts a task; when this throws, it has not started and the container takes no other.
+    package func start(_ task: ContainerID, variables: [String], arguments: [String], earlierCPUTime: Duration) throws {
+        var body: [UInt8] = []
+        for word in variables + [""] + arguments {
+            body += word.utf8
+            body.append(0)
+        }
+        let path = "\(folder.path)/task-requests"
+        // The first fails without a shim. The second is for reading too, so that the shim's end brings no SIGPIPE.
+        _ = try OwnedDescriptor(opening: path, O_WRONLY | O_NONBLOCK)
+        try OwnedDescriptor(opening: path, O_RDWR | O_NONBLOCK)
+            .write(Array("\(task) \(earlierCPUTime.nanoseconds) \(body.count)\n".utf8) + body, path: path)
+    }
+
+    /// Waits for the end of the task that runs; nil when the container ends first.
+    package func exit(of task: ContainerID) async throws -> ContainerExit? {
+        while true {
+            let results = try OwnedDescriptor(opening: "\(folder.path)/task-results", O_RDONLY | O_NONBLOCK)
+            var bytes = try? results.read(upTo: 4096)
+            if bytes == nil {
+                try await watcher.waitUntilReadable(results.rawValue)
+                bytes = try? results.read(upTo: 4096)
+            }
+            if bytes?.isEmpty == true { return journal().last { $0.task == task }?.exit }
+            if let exit = Self.lines(in: bytes ?? []).last(where: { $0.task == task })?.exit { return exit }
+        }
+    }
+
+    /// All tasks that the container has begun, in order.
+    package func journal() -> [Entry] {
+        Self.entries(in: (try? FileSystem.read("\(folder.path)/task-journal", limit: 8 << 20)) ?? [])
+    }
+
+    static func entries(in journal: [UInt8]) -> [Entry] {
+        var entries: [Entry] = []
+        for line in lines(in: journal) {
+            if line.kind == "began" {
+                entries.append(Entry(task: line.task, startedAt: line.time, earlierCPUTime: .nanoseconds(line.value)))
+            } else if entries.last?.task == line.task {
+                entries[entries.count - 1].exit = line.exit
+            }
+        }
+        return entries
+    }
+
+    private struct Line {
+        var kind: String
+        var task: ContainerID
+        var time: Timestamp
+        var value: Int64
+
+        var exit: ContainerExit {
+            let signal = Int32(value & 0x7f)
+            let cause: ContainerExit.Cause = signal == 0 ? .code(Int32(value >> 8 & 0xff)) : .signal(signal)
+            var exit = ContainerExit(cause: cause, endedAt: time)
+            exit.isShutdown = kind == "shutdown"
+            return exit
+        }
+    }
+
+    private static func lines(in bytes: [UInt8]) -> [Line] {
+        bytes.split(separator: UInt8(ascii: "\n")).compactMap { line in
+            let words = line.split(separator: UInt8(ascii: " ")).map { String(decoding: $0, as: UTF8.self) }
+            guard words.count == 5, ["began", "ended", "shutdown"].contains(words[0]), let time = Int64(words[2]),
+                let value = Int64(words[3])
+            else { return nil }
+            return Line(kind: words[0], task: .init(rawValue: words[1]), time: Timestamp(rawValue: time), value: value)
+        }
+    }
+}
+
+extension ContainerID {
+    /// Whether it names a container that runs one task after another.
+    package var isReused: Bool { rawValue.hasSuffix(".reused") }
+
+    /// The name of such a container whose first task this is.
+    package var reused: ContainerID { ContainerID(rawValue: rawValue + ".reused") }
+}
+
+extension ContainerRuntime {
+    /// The channel of a container that ``ContainerID/isReused``.
+    package func tasks(of id: ContainerID) throws -> TaskChannel {
+        TaskChannel(container: id, folder: try folder(of: id), watcher: watcher)
+    }
+
+    /// When a container's first process started.
+    package func startTime(of id: ContainerID) -> Timestamp? { (try? folder(of: id))?.readProcess()?.startedAt }
+}
