@@ -160,6 +160,7 @@ package import Telemetry
         }.value
         // Containers go on without this agent; what becomes of them is for the next one to see.
         for runner in runners.values { runner.container?.watch?.cancel() }
+        taskReporter.stop()
         await writeHistory(at: now())
     }
 

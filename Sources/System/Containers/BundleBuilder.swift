@@ -83,7 +83,9 @@ struct BundleBuilder {
             words = InitProcess.attending + arguments
         }
         // The init and CRIU are none of the processes that a job may have.
-        let processLimit = request.processLimit + (words.first == InitProcess.path ? 1 : 0) + (portable == nil ? 0 : 8) + (request.id.isReused ? 1 : 0)
+        let processLimit =
+            request.processLimit + (words.first == InitProcess.path ? 1 : 0) + (portable == nil ? 0 : 8)
+            + (request.id.isReused ? 1 : 0)
         // Each goes before those that are there, and the init expects them by their descriptors.
         for stream in ["stderr", "stdout", "stdin"] {
             guard let file = request.extraKeys[stream]?.text else { continue }

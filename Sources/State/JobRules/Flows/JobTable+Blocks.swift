@@ -60,10 +60,12 @@ extension JobTable {
     /// Records what a node has done with tasks of its blocks; what is known already, or out of date, is left out.
     mutating func record(_ runs: [TaskRun], on node: NodeID, at time: Timestamp, in cluster: JobContext) -> Acceptance {
         var acceptance = Acceptance()
+        var blocks: [TaskBlock] = []
         for run in runs {
             guard let task = records[run.job], let block = task.lease ?? task.heldBlock, block.node == node,
                 block.incarnation == run.incarnation
             else { continue }
+            if !blocks.contains(where: { $0.first == block.first }) { blocks.append(block) }
             var change = JobChange(task, at: min(run.started ?? run.end?.time ?? time, time), in: cluster)
             change.beginLeased()
             if run.started != nil { try? change.started(run.incarnation) }
@@ -73,11 +75,13 @@ extension JobTable {
             try? change.exited(run.incarnation, exit: end.exit, consumed: end.consumed, vcpus: nil)
             take(change, into: &acceptance)
         }
+        // All of them before their arrays give the slots of `atOnce` to other tasks.
+        for block in blocks { advance(block, at: time, in: cluster, into: &acceptance) }
         acceptance.changed = Set(acceptance.changed).sorted()
         return acceptance
     }
 
-    /// Begins the next task of a block unless one holds its capacity.
+    /// Begins the next task of a block unless one holds its capacity, or the array lets none start.
     mutating func advance(
         _ block: TaskBlock,
         at time: Timestamp,
@@ -86,6 +90,7 @@ extension JobTable {
     ) {
         guard count(of: .blockHolder(block.first)) == 0 else { return }
         for task in jobs(in: .blockQueue(block.first)).prefix(1) {
+            guard let array = task.parent.flatMap({ records[$0] }), room(of: array) > 0 else { return }
             var change = JobChange(task, at: time, in: cluster)
             change.beginLeased()
             take(change, into: &acceptance)

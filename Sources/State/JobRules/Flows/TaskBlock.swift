@@ -18,7 +18,7 @@ package struct TaskBlock: Sendable, Codable, Equatable {
 package struct TaskRun: Sendable, Codable, Equatable {
     /// How a task ended.
     package struct End: Sendable, Codable, Equatable {
-        var exit: ContainerExit
+        package var exit: ContainerExit
         var time: Timestamp
         /// CPU time.
         var consumed: Duration?
@@ -54,7 +54,7 @@ extension JobRecord {
     /// A deadline needs the scheduler for each task, and an address the log. A task that must never run twice needs its
     /// start on record.
     package var fitsBlock: Bool {
-        isTask && flow?.block == nil && specification.hasContainer && specification.objective == nil
+        isTask && flow?.block == nil && specification.hasContainer && !isGang && specification.objective == nil
             && specification.network == nil && specification.checkpoint.recovery != .fail && !isOnHold
     }
 

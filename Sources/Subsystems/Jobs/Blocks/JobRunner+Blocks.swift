@@ -28,7 +28,7 @@ extension JobRunner {
         if claim == nil { controller.claim(job, record.specification, memoryLimit: record.memoryLimit) }
         claim?.block = block.first
         // Output is stored only for a container that the state knows, so there the log begins each task.
-        guard record.specification.files.output == nil else { return }
+        guard !record.specification.files.hasOutput else { return }
         blockRun = BlockRun(key: key, allocation: previous?.blockRun?.allocation, image: previous?.blockRun?.image)
     }
 
@@ -46,26 +46,31 @@ extension JobRunner {
         await controller.applied(write)
     }
 
-    /// Starts the next task of the block, and returns when this one's end is durable.
-    func endedInBlock(_ key: ContainerKey, _ end: TaskRun.End) async {
+    /// Starts the next task of the block, and waits until this one's end is durable; false when the agent stops first.
+    @discardableResult
+    func endedInBlock(_ key: ContainerKey, _ end: TaskRun.End) async -> Bool {
         let state = await newestState
         let write = controller.taskReporter.add(TaskRun(job: job, incarnation: key.incarnation, end: end))
-        if !startNext(after: key, state) { controller.taskReporter.hurry() }
-        await controller.applied(write)
+        if startNext(after: key, end.exit, state) { return await controller.applied(write) }
+        controller.returnLeasedTasks(state)
+        controller.taskReporter.hurry()
+        guard await controller.applied(write) else { return false }
+        controller.returnLeasedTasks(await newestState)
+        return true
     }
 
-    private func startNext(after key: ContainerKey, _ state: ClusterState) -> Bool {
+    private func startNext(after key: ContainerKey, _ exit: ContainerExit, _ state: ClusterState) -> Bool {
         // After a task that was cancelled while it waited, the log begins the next one.
         guard let record = state.job(job), let block = record.lease ?? record.heldBlock,
             block.incarnation == key.incarnation
         else { return false }
+        // A task that may run again keeps its slot of `atOnce`, so the log decides whether another one is free.
+        guard case .exited(let code) = exit, code == 0 || record.specification.retries.limit == 0, record.request == nil
+        else { return false }
         var waiting = state.jobs(in: .blockQueue(block.first), after: block.first == job ? nil : record.mark)
         guard let next = waiting.next(), let lease = next.lease, controller.mayStart(leased: next, state),
             controller.runners[next.id]?.isIdle != false
-        else {
-            controller.returnLeasedTasks(of: block.first, state)
-            return false
-        }
+        else { return false }
         let nextKey = ContainerKey(job: next.id, incarnation: lease.incarnation)
         controller.runner(for: next.id).start(next, nextKey, after: self)
         return true

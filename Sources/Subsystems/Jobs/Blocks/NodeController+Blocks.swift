@@ -16,13 +16,13 @@ extension NodeController {
     func mayStart(leased record: JobRecord, _ state: ClusterState) -> Bool {
         guard let lease = record.lease, mayBegin, !isStopping, !record.isOnHold else { return false }
         return (.zero...BlockSizes.lifetime).contains(now() - lease.leased)
-            && state.node(node)?.acceptsAssignments == true
+            && state.count(of: .blockHolder(lease.first)) > 0 && state.node(node)?.acceptsAssignments == true
             && record.specification.terms.queue.flatMap(state.shares.queue)?.isStopped != true
     }
 
-    /// Gives back the tasks that have not started and no longer may, of one block or of all.
-    func returnLeasedTasks(of block: JobID? = nil, _ state: ClusterState) {
-        let unwanted = state.jobs(in: block.map { .blockQueue($0) } ?? .leased(to: node)).filter {
+    /// Gives back the tasks that have not started and no longer may.
+    func returnLeasedTasks(_ state: ClusterState) {
+        let unwanted = state.jobs(in: .leased(to: node)).filter {
             runners[$0.id]?.isIdle != false && !mayStart(leased: $0, state)
         }
         guard let write = giveBack(unwanted) else { return }
@@ -45,9 +45,11 @@ extension NodeController {
     }
 
     /// Waits until a batch is durable, and no pass can see a state from before it.
-    func applied(_ write: TaskReporter.Write) async {
-        await write.value
+    @discardableResult
+    func applied(_ write: TaskReporter.Write) async -> Bool {
+        guard await write.value else { return false }
         _ = await newestState
+        return true
     }
 
     /// Reports the tasks that the previous agent started ahead of the log, and gives back the rest of its blocks.
@@ -65,6 +67,7 @@ extension NodeController {
         }
         write = giveBack(state.jobs(in: .leased(to: node)).filter { !started.contains($0.id) }) ?? write
         taskReporter.hurry()
-        await write?.value
+        guard let write else { return }
+        _ = await withTaskCancellationHandler(operation: { await write.value }, onCancel: { write.cancel() })
     }
 }

@@ -3,8 +3,8 @@ import ClusterState
 
 /// Collects the starts and ends of the tasks in a node's blocks, and writes them in order, many in one entry.
 @NodeActor final class TaskReporter {
-    /// Ends when a batch is durable.
-    typealias Write = Task<Void, Never>
+    /// Ends when a batch is durable, or with false when the agent stops before that.
+    typealias Write = Task<Bool, Never>
 
     /// How long a report waits for others.
     private static let delay = Duration.milliseconds(200)
@@ -17,7 +17,9 @@ import ClusterState
     private var returns: [Command] = []
     /// The batch that still takes reports.
     private var open: (write: Write, timer: Task<Void, Never>)?
-    private var newest: Write?
+    /// Oldest first.
+    private var writes: [Write] = []
+    private var isStopped = false
 
     nonisolated init(node: NodeID, writer: StateWriter, now: @escaping @Sendable () -> Timestamp) {
         self.node = node
@@ -46,15 +48,26 @@ import ClusterState
     /// Writes the batch as soon as the one before it is durable.
     func hurry() { open?.timer.cancel() }
 
+    /// Leaves what is unreported to the next agent, which finds it with the containers.
+    func stop() {
+        isStopped = true
+        for write in writes { write.cancel() }
+        hurry()
+    }
+
     private func batch() -> Write {
         if let open { return open.write }
         let timer = Task(name: "tasks.delay") { _ = try? await Task.sleep(for: Self.delay) }
-        let write = Task(name: "tasks.report") { [previous = newest] in
+        let write = Task(name: "tasks.report") { [previous = writes.last] in
             await timer.value
-            await previous?.value
-            await writer.report(close())
+            _ = await previous?.value
+            defer { writes.removeFirst() }
+            let commands = close()
+            guard !isStopped else { return false }
+            return await !writer.report(commands).isEmpty
         }
-        (open, newest) = ((write, timer), write)
+        open = (write, timer)
+        writes.append(write)
         return write
     }
 

@@ -182,7 +182,7 @@ extension JobRunner {
         }
         if blockRun?.key == key {
             if !commands.isEmpty { await report(commands) }
-            await endedInBlock(key, TaskRun.End(cause, at: moment, consumed: last?.cpuTime))
+            guard await endedInBlock(key, TaskRun.End(cause, at: moment, consumed: last?.cpuTime)) else { return }
             await cleanUp(key)
             await discard(key)
             return await controller.reconcile([job])
