@@ -27,8 +27,9 @@ package struct SpacePlan: Sendable {
         now: Timestamp
     ) -> [Command] {
         guard state.version >= 6, Double(used.rawValue) > beginning * Double(bound.rawValue) else { return [] }
-        let surplus = state.activeJobs.flatMap { job in
+        let surplus = state.activeJobs.filter { !$0.isGang }.flatMap { job in
             job.catalog.filter { $0.state == .complete && $0.holders.contains(node) && !job.isNeeded($0) }
+                .filter { state.gang(of: job)?.needsCheckpoint($0.generation) != true }
                 .map { (job: job.id, entry: $0) }
         }.sorted { ($0.entry.taken, $0.job, $0.entry.generation) < ($1.entry.taken, $1.job, $1.entry.generation) }
         var rest = used.rawValue

@@ -8,6 +8,9 @@ extension ClusterState {
     /// The gang of a member; nil for other jobs.
     package func gang(of member: JobRecord) -> JobRecord? { member.isMember ? member.parent.flatMap(job) : nil }
 
+    /// The checkpoints of a job as users see them; the holders of a gang's are all nodes that have a part.
+    package func listedCheckpoints(of job: JobRecord) -> [CatalogEntry] { jobTable.listedCheckpoints(of: job) }
+
     /// What a leader proposes for the gangs whose start timeout has passed.
     package func expiredStarts(at now: Timestamp) -> [Command] {
         jobs(in: .startingGangs).filter { $0.stateSince + ($0.specification.gang?.startTimeout ?? .zero) <= now }.map {

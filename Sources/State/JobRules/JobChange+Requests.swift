@@ -6,6 +6,7 @@ import StateCore
 extension JobChange {
     mutating func requestCheckpoint(stops: Bool, by user: UserID) throws(Refusal) {
         try record.requireNoParent()
+        try record.requireNoMember("checkpointed")
         try record.requireUnmirrored("checkpointed")
         try requireUnended(else: "nothing is left to checkpoint.")
         if stops { try record.requireNoService("stopped with a checkpoint") }
@@ -40,6 +41,7 @@ extension JobChange {
     mutating func requestRestore(_ generation: CheckpointGeneration?, by user: UserID) throws(Refusal) {
         try record.requireNoParent()
         try record.requireNoService("restored")
+        try record.requireNoMember("restored")
         try record.requireUnmirrored("restored")
         try requireUnended(else: "its checkpoints are deleted. Submit it again.")
         if generation != .beginning { try requireRestorable(generation) }

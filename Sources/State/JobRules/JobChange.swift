@@ -214,7 +214,7 @@ extension JobChange {
             throw Refusal(.stale, "Job \(record.id) is \(record.state.rawValue); the end of its container is known.")
         }
         if let consumed { record.ledger.record(consumed) }
-        if record.state == .checkpointing, record.openCheckpoint?.stops == true {
+        if record.state == .checkpointing, record.openCheckpoint?.stops == true, !record.isMember {
             // A dump that stops ends the container itself; whether the work is saved is known when the images are.
             record.openCheckpoint?.exit = exit
             return
@@ -332,6 +332,7 @@ extension JobChange {
         }
         record.retriesUsed += 1
         let delay = Backoff.delay(attempt: record.retriesUsed, first: retries.backoff, maximum: retries.maximumBackoff)
+        if retryFromCheckpoint(after: diagnosis.sentence, ran: ran, in: delay) { return }
         fallBack(to: record.iterationBase)
         record.resumption = nil
         retireAll()
@@ -387,7 +388,7 @@ extension JobChange {
         let lost = lostWork(since: entry.consumed, from: ranSince.map { max($0, entry.taken) })
         fallBack(to: entry)
         record.resumption = Resumption(generation: entry.generation, origin: .recovery)
-        let holders = nodes.all.isEmpty ? nil : nodes.liveHolders(of: entry)
+        let holders = nodes.all.isEmpty || record.isGang ? nil : nodes.liveHolders(of: entry)
         requeue(.resumes(from: entry, on: holders, because: why, lost), notBefore: notBefore)
     }
 

@@ -18,7 +18,7 @@ package enum JobGroup: Sendable, Comparable {
     case interrupted
     /// Live ones that a node runs, ran last, is to begin, or takes part in the move of.
     case on(NodeID)
-    /// Those with checkpoints, ended or not.
+    /// Those with checkpoint files, ended or not; a gang's belong to its members.
     case checkpointed
     /// Those of them with a checkpoint that a node holds, is to copy, or has declined to copy.
     case checkpointOn(NodeID)
@@ -95,7 +95,7 @@ extension JobRecord {
     /// The groups that it belongs to, except those of ``DependencyIndex``; they follow from the record alone.
     var groups: [JobGroup] {
         var groups: [JobGroup] = [.all]
-        if !catalog.isEmpty {
+        if !catalog.isEmpty, !isGang {
             let nodes = catalog.flatMap { $0.holders + $0.wantedCopies + ($0.copies?.declined ?? []) }
             groups += [.checkpointed] + Set(nodes).sorted().map(JobGroup.checkpointOn)
         }

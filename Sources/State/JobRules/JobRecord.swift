@@ -275,7 +275,7 @@ extension JobRecord {
         case .starting: .start(incarnation)
         case .restoring: resumption.map { .restore(incarnation, from: $0.generation) } ?? .start(incarnation)
         case .running:
-            if case .checkpoint(let stops, _, _, _) = request {
+            if case .checkpoint(let stops, _, _, _) = request, !isMember {
                 .checkpoint(incarnation, stops: stops)
             } else {
                 .run(incarnation)

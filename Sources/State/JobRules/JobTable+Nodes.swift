@@ -52,7 +52,8 @@ extension JobTable {
         in cluster: JobContext,
         into acceptance: inout Acceptance
     ) {
-        for job in activeJobs where !absentHolders(for: job, in: cluster).isEmpty {
+        tendGangs(withPartsOn: node, at: time, in: cluster, into: &acceptance)
+        for job in activeJobs where job.specification.gang == nil && !absentHolders(for: job, in: cluster).isEmpty {
             var change = JobChange(job, at: time, in: cluster)
             change.nodeReturned(node)
             take(change, into: &acceptance)
@@ -132,6 +133,7 @@ extension JobTable {
         into acceptance: inout Acceptance
     ) {
         goOn(without: node, cause: cause, at: time, in: cluster, into: &acceptance)
+        tendGangs(withPartsOn: node, at: time, in: cluster, into: &acceptance)
         for job in jobs(in: .checkpointOn(node))
         where job.catalog.contains(where: { $0.state == .retiring && $0.holders.contains(node) }) {
             var change = JobChange(job, at: time, in: cluster)

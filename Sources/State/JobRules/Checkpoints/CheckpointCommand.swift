@@ -84,7 +84,8 @@ package enum CheckpointCommand: SubsystemCommand {
 extension JobTable {
     /// Carries a command out, or refuses it and changes nothing.
     package mutating func apply(_ command: CheckpointCommand, in cluster: JobContext) throws(Refusal) -> Acceptance {
-        switch command {
+        if let acceptance = try applyToGang(command, in: cluster) { return acceptance }
+        return switch command {
         case .requestCheckpoint(let job, let stops, let user, let time):
             try change(job, at: time, in: cluster) { (change) throws(Refusal) in
                 try change.requestCheckpoint(stops: stops, by: user)

@@ -28,7 +28,7 @@ extension JobChange {
             throw Refusal(.stale, "Checkpoint \(entry.generation) of job \(record.id) is known.")
         }
         var entry = entry
-        entry.state = .complete
+        entry.state = record.isMember ? .partial : .complete
         entry.damage = nil
         entry.copies = nil
         entry.runTime = record.clock?.reading(at: entry.taken)
@@ -37,12 +37,18 @@ extension JobChange {
         if record.state.isFinal || entry.completedIterations != record.completedIterations { entry.state = .retiring }
         record.catalog.append(entry)
         record.catalog.sort { $0.generation < $1.generation }
+        // Its gang records the generation when it is whole.
+        if record.isMember { return }
         let open = record.openCheckpoint?.generation == entry.generation ? record.openCheckpoint : nil
         retireSurplus()
         record.lastCheckpointAttempt = time
         record.failedCheckpoints = nil
         decide(.checkpointed(entry))
-        guard let open, record.state == .checkpointing else { return }
+        if let open, record.state == .checkpointing { closeCheckpoint(open, with: entry) }
+    }
+
+    /// Lets the job run on after a recorded checkpoint, or suspends or requeues it if that has stopped it.
+    mutating func closeCheckpoint(_ open: OpenCheckpoint, with entry: CatalogEntry) {
         record.openCheckpoint = nil
         var moves = false
         var yieldsTo: JobID?
@@ -126,6 +132,7 @@ extension JobChange {
             record.catalog[index].state = .damaged
             record.catalog[index].damage = failure.reason
         }
+        if record.isMember { return memberRestoreFailed(failure) }
         // What is wrong with it is told already.
         let isKnown = record.checkpoint(failure.generation)?.damage != nil && !failure.isDamaged
         let event = JobEvent.restoreFailed(failure.generation, isKnown ? nil : failure.reason)
@@ -176,6 +183,8 @@ extension JobChange {
     /// Chooses what follows a checkpoint that cannot be used.
     mutating func next(after failed: Resumption, because why: String) {
         if record.instance != nil { return startCold(because: why) }
+        // Its gang chooses for all members.
+        if record.isMember { return }
         record.failedRestores.append(failed.generation)
         let goesRound = keepsWaitingRestores && failed.origin == .recovery
         // Kept where all of them are tried again and again: the pauses grow with it.
@@ -230,7 +239,7 @@ extension JobChange {
         let rules = record.specification.checkpoint
         let complete = record.catalog.filter { $0.state == .complete }
         let surplus = complete.count - rules.generations
-        guard surplus > 0 || rules.spaceLimit != nil else { return }
+        guard !record.isMember, surplus > 0 || rules.spaceLimit != nil else { return }
         let newestSafe = complete.last { $0.isSafe(replicas: rules.replicas) }?.generation
         let underWay = complete.first { entry in
             !entry.wantedCopies.isEmpty && newestSafe.map { $0 < entry.generation } ?? true

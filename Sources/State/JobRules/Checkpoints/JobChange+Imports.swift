@@ -65,6 +65,7 @@ extension JobChange {
     /// The job was made for an imported checkpoint: it stands still with it, as if it had been stopped there.
     mutating func begun(with entry: CatalogEntry, by user: UserID) throws(Refusal) {
         try record.requireNoParent()
+        try record.requireSingleContainer()
         guard entry.completedIterations < record.totalIterations else {
             throw Refusal(
                 .invalid,
@@ -81,6 +82,7 @@ extension JobChange {
     /// An imported checkpoint becomes the newest generation of the job.
     mutating func importCheckpoint(_ entry: CatalogEntry, by user: UserID) throws(Refusal) {
         try record.requireNoParent()
+        try record.requireSingleContainer()
         try record.requireNoService("given a checkpoint")
         try requireUnended(else: "import the checkpoint as a job of its own.")
         guard entry.generation == record.lastGeneration.next else {
@@ -114,6 +116,7 @@ extension JobChange {
     /// Lets a generation go because a user wants it to.
     mutating func removeCheckpoint(_ generation: CheckpointGeneration, isForced: Bool, by user: UserID) throws(Refusal)
     {
+        try record.requireNoMember("stripped of a checkpoint")
         let name = record.specification.name
         guard let index = record.catalog.firstIndex(where: { $0.generation == generation && $0.state != .retiring })
         else {

@@ -20,11 +20,15 @@ extension JobChange {
         guard current == generation else {
             throw Refusal(.stale, "Checkpoint \(generation) of job \(record.id) is not being taken or restored.")
         }
+        // A lock ends with the agent that made it, so a restarted agent must not join the same checkpoint.
+        guard record.barrier == nil || record.state == .restoring else {
+            throw Refusal(.stale, "The network of job \(record.id) was locked for checkpoint \(generation) before.")
+        }
         record.barrier = record.barrier ?? .reached
     }
 
     mutating func stopForShutdown() throws(Refusal) {
-        guard record.state == .running, record.request == nil else {
+        guard record.state == .running || record.state == .checkpointing, record.request == nil, record.migration == nil else {
             throw refuse("it cannot be stopped with a checkpoint now", "Try again.")
         }
         record.request = .checkpoint(stops: true, requested: time, moves: true)

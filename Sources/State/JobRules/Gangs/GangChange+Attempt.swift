@@ -55,6 +55,10 @@ extension GangChange {
         }
         if gang.record.state == .stopping, gang.record.request?.endsAttempt == true {
             gang.ended(first.member?.end?.exit ?? .lost)
+        } else if let open = gang.record.openCheckpoint, let entry = gang.record.checkpoint(open.generation) {
+            gang.closeCheckpoint(open, with: entry)
+        } else if concludeFailedRestore() {
+            return
         } else if hasSucceeded {
             gang.record.keptOutput = members.compactMap(\.record.keptOutput).first
             gang.ended(.exited(code: 0))
@@ -62,13 +66,14 @@ extension GangChange {
             gang.trigger = end.cause == nil ? end.exit.reason(on: member.node) : Reason(.nodeLost, node: member.node)
             gang.trigger?.job = member.id
             gang.ended(end.exit, cause: member.diagnosis(of: end))
+        } else if gang.record.incarnationStarted != nil {
+            gang.record.request = nil
+            gang.moved(by: gang.record.submitter, cause: gang.record.message)
         } else {
             gang.record.request = nil
             let event = JobEvent.reported(.queued, "\(gang.record.message) All members are placed again.")
             gang.requeue(event, notBefore: members.compactMap(\.record.notBefore).max())
         }
-        guard gang.record.state == .queued else { return }
-        for number in members.indices { members[number].restartMember() }
     }
 }
 

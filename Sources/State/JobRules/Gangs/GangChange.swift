@@ -14,11 +14,15 @@ struct GangChange {
     /// Brings the gang and its members in line with each other; a second call changes nothing.
     mutating func tend() {
         if !gang.record.state.isFinal { sumUp() }
+        tendCatalog()
         if gang.record.state.mayHaveContainer {
             stopIfOver()
             if isStarting { release() }
+            tendCheckpoint()
             if gang.record.state == .stopping, !members.contains(where: \.record.isPlaced) { concludeAttempt() }
         }
+        tendResumption()
+        tendCatalog()
         for number in members.indices { members[number].follow(gang: gang.record) }
     }
 

@@ -47,14 +47,6 @@ extension JobChange {
         if let exit = open?.exit { ended(exit) }
     }
 
-    /// Lets the member wait for an attempt that starts from the beginning.
-    mutating func restartMember() {
-        fallBack(to: Duration.zero)
-        (record.resumption, record.keptOutput, record.outputWarning) = (nil, nil, nil)
-        retireAll()
-        requeue("Waits for the next attempt.")
-    }
-
     /// Takes over what users have done to the gang, and ends with it.
     mutating func follow(gang: JobRecord) {
         guard !record.state.isFinal else { return }

@@ -32,6 +32,7 @@ struct CheckpointArchiveHandler: Sendable {
         _ replies: Replies<WireCheckpointExportReply>
     ) async throws {
         let job = try await lookup.ownJob(request.job, replies.call)
+        try job.requireSingleContainer()
         let entry = try CheckpointHandler.entry(request.generation, of: job)
         guard JobSecrets.showsSecrets(of: job, to: replies.call.request.peer) else {
             throw RPCFailure(.forbidden, "a node may not export a checkpoint; ask the job's owner or an administrator")

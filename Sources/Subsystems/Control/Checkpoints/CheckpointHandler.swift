@@ -44,19 +44,24 @@ struct CheckpointHandler: Sendable {
         let (state, viewer) = await (replica.state, replica.visibility)
         let jobs =
             request.hasJob
-            ? [try await replica.resolve(request.job.nameOrID)] : state.jobs(in: .checkpointed).filter(viewer.includes)
+            ? [try await replica.resolve(request.job.nameOrID)] : Self.checkpointed(in: state).filter(viewer.includes)
         if !request.node.isEmpty, state.node(NodeID(rawValue: request.node)) == nil {
             throw RPCFailure.noNode(request.node, state)
         }
         var reply = WireCheckpointListReply()
         reply.ageSeconds = age
         for job in jobs.sorted(by: { $0.specification.name < $1.specification.name }) {
-            for entry in job.catalog where entry.state != .retiring {
+            for entry in state.listedCheckpoints(of: job) {
                 guard request.node.isEmpty || entry.holders.contains(NodeID(rawValue: request.node)) else { continue }
                 reply.checkpoints.append(Self.wire(entry, of: job))
             }
         }
         return reply
+    }
+
+    /// The jobs with checkpoints, with each gang in place of its members.
+    private static func checkpointed(in state: ClusterState) -> [JobRecord] {
+        state.jobs(in: .checkpointed).filter { $0.member?.number ?? 0 == 0 }.map { state.gang(of: $0) ?? $0 }
     }
 
     private static func wire(_ entry: CatalogEntry, of job: JobRecord) -> WireJobCheckpoint {
@@ -75,7 +80,8 @@ struct CheckpointHandler: Sendable {
         let state = await replica.state
         var reply = WireCheckpointShowReply()
         reply.ageSeconds = age
-        reply.checkpoint = Self.wire(entry, of: job)
+        let listed = state.listedCheckpoints(of: job).first { $0.generation == entry.generation }
+        reply.checkpoint = Self.wire(listed ?? entry, of: job)
         reply.incarnation = entry.incarnation.rawValue
         reply.completedIterations = UInt32(clamping: entry.completedIterations)
         reply.wanted = entry.wantedCopies.map(\.rawValue)
@@ -84,7 +90,7 @@ struct CheckpointHandler: Sendable {
         reply.replicas = UInt32(clamping: state.nodes.count > 1 ? replicas : 0)
         reply.isSafe = entry.seal != nil && entry.isSafe(replicas: replicas)
         reply.sealKey = entry.seal?.key ?? 0
-        reply.indexSha256 = entry.seal?.digest ?? ""
+        reply.indexSha256 = job.isGang ? "" : entry.seal?.digest ?? ""
         reply.damage = entry.damage ?? ""
         reply.purpose = Self.purpose(of: entry, of: job, nodeCount: state.nodes.count)
         reply.otherGenerations = job.goodCheckpoints.map(\.generation.rawValue).filter {
@@ -150,16 +156,22 @@ struct CheckpointHandler: Sendable {
         let entry = try Self.entry(request.generation, of: job)
         guard let checkpoints else { throw Self.noCheckpoints(node.node) }
         let generation = entry.generation
-        let checks = HolderChecks(entry.holders)
+        let parts = job.isGang ? await replica.state.members(of: job.id) : [job]
+        let copies = parts.flatMap { part in
+            (part.checkpoint(generation)?.holders ?? []).sorted().map {
+                HeldCopy(job: part.id, member: part.member?.number, node: $0)
+            }
+        }
+        let checks = HolderChecks(copies)
         try await withThrowingTaskGroup(of: Bool.self) { group in
-            for holder in entry.holders {
+            for holder in copies {
                 group.addTask(name: "checkpoint.verify") { [own = node.node] in
                     let hear: @Sendable (CopyCheck) -> Void = { checks.hear($0, of: holder) }
                     do {
-                        if holder == own {
-                            try await checkpoints.keeper.check(job.id, generation, hear)
+                        if holder.node == own {
+                            try await checkpoints.keeper.check(holder.job, generation, hear)
                         } else {
-                            try await checkpoints.link.checkCopy(job.id, generation, on: holder, receiving: hear)
+                            try await checkpoints.link.checkCopy(holder.job, generation, on: holder.node, receiving: hear)
                         }
                         checks.end(holder)
                     } catch let failure as RPCFailure {
@@ -170,7 +182,7 @@ struct CheckpointHandler: Sendable {
                     return true
                 }
             }
-            var running = entry.holders.count
+            var running = copies.count
             group.addTask(name: "checkpoint.verify.tick") {
                 try await Task.sleep(for: .milliseconds(500))
                 return false
@@ -204,7 +216,7 @@ struct CheckpointHandler: Sendable {
             throw RPCFailure(.invalid, "say which generation; `godwit checkpoint list` shows them")
         }
         let generation = CheckpointGeneration(rawValue: request.generation)
-        let holders = job.checkpoint(generation)?.holders ?? []
+        let holders = await replica.state.listedCheckpoints(of: job).first { $0.generation == generation }?.holders ?? []
         let removal = CheckpointRemoval(
             job: job.id,
             generation: generation,
@@ -220,39 +232,47 @@ struct CheckpointHandler: Sendable {
     }
 }
 
+/// One node's copy of a checkpoint, or of a member's part of it.
+private struct HeldCopy: Sendable, Equatable {
+    var job: JobID
+    var member: Int?
+    var node: NodeID
+}
+
 /// How far each holder is that reads its copy.
 private final class HolderChecks: Sendable {
-    private let checks: Mutex<[(node: NodeID, check: CopyCheck, problem: String?)]>
+    private let checks: Mutex<[(copy: HeldCopy, check: CopyCheck, problem: String?)]>
 
-    init(_ holders: [NodeID]) {
-        checks = Mutex(holders.sorted().map { ($0, CopyCheck(), nil) })
+    init(_ holders: [HeldCopy]) {
+        checks = Mutex(holders.map { ($0, CopyCheck(), nil) })
     }
 
-    private func change(_ holder: NodeID, _ body: (inout (node: NodeID, check: CopyCheck, problem: String?)) -> Void) {
+    private func change(_ holder: HeldCopy, _ body: (inout (copy: HeldCopy, check: CopyCheck, problem: String?)) -> Void) {
         checks.withLock { checks in
-            guard let index = checks.firstIndex(where: { $0.node == holder }) else { return }
+            guard let index = checks.firstIndex(where: { $0.copy == holder }) else { return }
             body(&checks[index])
         }
     }
 
-    func hear(_ check: CopyCheck, of holder: NodeID) { change(holder) { $0.check = check } }
+    func hear(_ check: CopyCheck, of holder: HeldCopy) { change(holder) { $0.check = check } }
 
     /// The holder has said all that it says.
-    func end(_ holder: NodeID) {
+    func end(_ holder: HeldCopy) {
         change(holder) { if $0.check.result == nil { $0.problem = "it ended without a result" } }
     }
 
-    func fail(_ holder: NodeID, _ problem: String) { change(holder) { $0.problem = problem } }
+    func fail(_ holder: HeldCopy, _ problem: String) { change(holder) { $0.problem = problem } }
 
     func reply(_ generation: CheckpointGeneration) -> WireCheckpointVerifyReply {
         let checks = checks.withLock { $0 }
         return .with { reply in
             reply.generation = generation.rawValue
-            reply.holders = checks.map { node, check, problem in
+            reply.holders = checks.map { copy, check, problem in
                 .with { holder in
-                    holder.node = node.rawValue
+                    holder.node = copy.node.rawValue
                     (holder.checkedBytes, holder.totalBytes) = (check.progress.checked, check.progress.total)
-                    holder.problem = problem ?? check.result?.problem ?? ""
+                    let member = copy.member.map { "member \($0): " } ?? ""
+                    holder.problem = (problem ?? check.result?.problem).map { member + $0 } ?? ""
                     holder.state =
                         problem != nil
                         ? "unreachable" : check.result.map { $0.problem == nil ? "good" : "damaged" } ?? "reading"

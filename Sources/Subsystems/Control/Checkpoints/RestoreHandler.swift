@@ -19,7 +19,8 @@ struct RestoreHandler: Sendable {
 
     func checkpoint(_ request: WireJobCheckpointRequest, _ call: RPCCall) async throws -> WireJobCheckpointReply {
         let record = try await lookup.ownJob(request.job, call)
-        if record.state.mayHaveContainer, let holder = record.node, await liveness.isSilent(holder) {
+        for job in await [record] + replica.state.members(of: record.id) where job.state.mayHaveContainer {
+            guard let holder = job.node, await liveness.isSilent(holder) else { continue }
             let name = record.specification.name
             throw RPCFailure(
                 .unavailable,
@@ -36,7 +37,8 @@ struct RestoreHandler: Sendable {
             if case .checkpoint = current.request { return false }
             return current.openCheckpoint == nil
         }
-        guard let entry = after.catalog.last(where: { $0.generation > before && $0.state == .complete }) else {
+        let listed = await replica.state.listedCheckpoints(of: after)
+        guard let entry = listed.last(where: { $0.generation > before && $0.state == .complete }) else {
             let decisions = try await replica.decisions(of: record.id, after: lastDecision, limit: 100)
             let reason = decisions.last { $0.decision.kind == .warned }?.decision.sentence ?? after.message
             throw RPCFailure(.conflict, "no checkpoint was taken of '\(record.specification.name)': \(reason)")

@@ -60,7 +60,7 @@ struct JobDetailHandler: Sendable {
         reply.ageSeconds = age
         reply.job = await summaries.summary(record)
         reply.specificationJson = await secrets.specification(of: record, for: call.request.peer).document.jsonText
-        reply.checkpoints = record.catalog.filter { $0.state != .retiring }.map(\.wire)
+        reply.checkpoints = await replica.state.listedCheckpoints(of: record).map(\.wire)
         reply.recentDecisions = try await replica.decisions(of: record.id, after: 0, limit: 20).map {
             $0.wire(jobName: record.specification.name)
         }

@@ -121,6 +121,9 @@ actor CheckpointShell {
             let moment = CheckpointMoment(taken: taken ?? now(), ledger: ledger, frozen: frozen, elapsed: elapsed)
             compress(moment)
         case .record(let stored): await onRecord(stored)
+        case .stop where record.specification.gang != nil:
+            // A member stays frozen: none may end before all have stored their parts.
+            events.send(.stopped)
         case .stop:
             begin(.stopping, then: .stopped) { [self] in try await host.stop(key, grace: .zero) }
         case .cancelDump, .cancelCompression:

@@ -22,6 +22,8 @@ extension JobRunner {
             let outcome = await report([
                 .checkpoint(.beginCheckpoint(job: key.job, incarnation: key.incarnation, time: now()))
             ])
+            // The state has begun it for the whole gang, and `checkpointMember` follows.
+            if record.isMember { return }
             guard outcome.first?.acceptance != nil, let begun = await newestState.job(key.job),
                 let open = begun.openCheckpoint
             else { return }
@@ -31,6 +33,8 @@ extension JobRunner {
 
     /// Takes the automatic checkpoint if it is due; false when it is not.
     func checkpointIfDue(_ record: JobRecord, at moment: Timestamp) -> Bool {
+        // The first member keeps the interval for its gang.
+        guard record.member?.number ?? 0 == 0 else { return false }
         guard let container, container.exit == nil, record.request == nil, record.node == node,
             let due = checkpointDue(record, moment), due <= moment
         else { return false }
@@ -54,11 +58,11 @@ extension JobRunner {
         )
     }
 
-    private func take(_ open: OpenCheckpoint, of record: JobRecord, _ key: ContainerKey) async {
+    func take(_ open: OpenCheckpoint, of record: JobRecord, _ key: ContainerKey) async {
         guard let host = host.checkpoints else {
             return await checkpointFailed(open.generation, "\(MissingAbility.checkpoints)", isInterrupted: false)
         }
-        let isLast = controller.isShuttingDown && !open.stops
+        let isLast = controller.isShuttingDown && !open.stops && !record.isMember
         container?.isStoppedForShutdown = isLast
         let request = CheckpointRequest(
             job: key.job,
@@ -90,6 +94,11 @@ extension JobRunner {
             }
         )
         operation?.containerEnded = { shell.containerEnded() }
+        if record.isMember {
+            operation?.recordChanged = {
+                if $0?.openCheckpoint?.generation != open.generation { shell.giveUp("another member has failed") }
+            }
+        }
         await offerGivingUp { shell.giveUp($0) }
         if container?.key != key || container?.exit != nil { shell.containerEnded() }
         switch await shell.run() {
@@ -173,7 +182,7 @@ extension JobRunner {
         await checkpointFailed(open.generation, "the agent ended while it was being taken", isInterrupted: true)
     }
 
-    private func checkpointFailed(_ generation: CheckpointGeneration, _ reason: String, isInterrupted: Bool) async {
+    func checkpointFailed(_ generation: CheckpointGeneration, _ reason: String, isInterrupted: Bool) async {
         await report([
             .checkpoint(
                 .checkpointFailed(

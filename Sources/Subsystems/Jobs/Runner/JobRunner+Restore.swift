@@ -101,6 +101,9 @@ extension JobRunner {
         } catch {
             return (.failed(reason: "\(error)", passedOver: []), nil, nil, .checkpointUnavailable)
         }
+        if plan.specification.gang != nil, await !waitToRestoreWithGang(candidate.generation, plan.key) {
+            return (.failed(reason: "its attempt has ended", passedOver: []), nil, nil, .restoreBlocked)
+        }
         // Which generation is tried when this one fails is the replicated state's to say, not this node's.
         let shell = RestoreShell(
             RestoreRequest(job: plan.key.job, candidates: [candidate], startsOver: false),

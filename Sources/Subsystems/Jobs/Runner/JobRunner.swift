@@ -161,6 +161,7 @@ import Telemetry
                 return reportLost(ContainerKey(job: record.id, incarnation: incarnation))
             }
             applyLimits(record)
+            if record.isMember { checkpointMember(record, status.key) }
         case .checkpoint(let incarnation, _):
             guard let status, status.key.incarnation == incarnation else {
                 return reportLost(ContainerKey(job: record.id, incarnation: incarnation))

@@ -1,0 +1,109 @@
+package import JobModel
+import NodeRules
+package import StateCore
+
+// A gang's catalog has an entry for each whole generation. The files belong to the members' entries, its parts.
+extension GangChange {
+    /// Each member's part of a generation; nil if one is missing.
+    func parts(of generation: CheckpointGeneration) -> [CatalogEntry]? {
+        let parts = members.compactMap { $0.record.checkpoint(generation) }.filter { $0.state != .retiring }
+        return parts.count == members.count ? parts : nil
+    }
+
+    /// Updates the gang's entries from their parts, applies its retention, and retires the parts that are left over.
+    mutating func tendCatalog() {
+        for index in gang.record.catalog.indices where gang.record.catalog[index].state != .retiring { update(index) }
+        gang.retireSurplus()
+        gang.record.catalog.removeAll { $0.state == .retiring }
+        let open = gang.record.state == .checkpointing ? gang.record.openCheckpoint?.generation : nil
+        for number in members.indices {
+            for (index, part) in members[number].record.catalog.enumerated()
+            where part.generation != open && gang.record.checkpoint(part.generation) == nil {
+                members[number].retire(index)
+            }
+        }
+    }
+
+    private mutating func update(_ index: Int) {
+        let (entry, nodes) = (gang.record.catalog[index], gang.nodes)
+        func strength(_ part: CatalogEntry) -> (Int, Int) { (nodes.liveHolders(of: part).count, part.holders.count) }
+        guard let parts = parts(of: entry.generation), let weakest = parts.min(by: { strength($0) < strength($1) })
+        else { return gang.retire(index) }
+        // The whole is as safe and as available as the part with the fewest copies.
+        gang.record.catalog[index].node = weakest.holders[0]
+        gang.record.catalog[index].changeCopies {
+            $0.holders = weakest.holders
+            $0.wanted = Set(parts.flatMap(\.wantedCopies)).sorted()
+        }
+        guard entry.state == .complete, let number = parts.firstIndex(where: { $0.state == .damaged }) else { return }
+        let damage = "member \(number): \(parts[number].damage ?? "no details")"
+        gang.record.catalog[index].state = .damaged
+        gang.record.catalog[index].damage = damage
+        gang.decide(.checkpointDamaged(entry.generation, damage))
+    }
+
+    /// Deletes a whole generation because a node has no space for its part.
+    mutating func evict(_ release: CheckpointRelease, of number: Int) throws(Refusal) {
+        guard !gang.record.needsCheckpoint(release.generation) else {
+            throw gang.refuse("checkpoint \(release.generation) is needed", "Let another one go.")
+        }
+        try members[number].release(release.generation, from: release.node, because: release.reason)
+        gang.decide(.checkpointEvicted(release.generation, from: release.node, because: release.reason))
+    }
+}
+
+extension JobRecord {
+    /// Whether the job has this generation and must keep it; see ``isNeeded(_:)``.
+    package func needsCheckpoint(_ generation: CheckpointGeneration) -> Bool {
+        checkpoint(generation).map(isNeeded) ?? false
+    }
+
+    /// Refuses to export or import a checkpoint of a gang or a member.
+    package func requireSingleContainer() throws(Refusal) {
+        guard specification.gang != nil else { return }
+        throw Refusal(
+            .invalid,
+            "Checkpoints of a job with `nodes` cannot be exported or imported, because they need its members' "
+                + "addresses. Keep one in the cluster with `godwit job checkpoint --stop`."
+        )
+    }
+}
+
+extension CatalogEntry {
+    /// The entry of a gang, with the total sizes and the longest times of its parts; there is at least one.
+    init(whole parts: [CatalogEntry], attempt: Incarnation) {
+        self = parts[0]
+        incarnation = attempt
+        for part in parts.dropFirst() {
+            (taken, frozen, total) = (max(taken, part.taken), max(frozen, part.frozen), max(total, part.total))
+            (raw, stored, consumed) = (raw + part.raw, stored + part.stored, consumed + part.consumed)
+            if let more = part.shared { shared = (shared ?? .zero) + more }
+        }
+    }
+}
+
+extension JobTable {
+    /// The checkpoints of a job as users see them; the holders of a gang's are all nodes that have a part.
+    package func listedCheckpoints(of job: JobRecord) -> [CatalogEntry] {
+        let entries = job.catalog.filter { $0.state == .complete || $0.state == .damaged }
+        guard job.isGang else { return entries }
+        let members = members(of: job.id)
+        return entries.map { entry in
+            let holders = Set(members.flatMap { $0.checkpoint(entry.generation)?.holders ?? [] })
+            var listed = entry
+            listed.changeCopies { $0.holders = holders.sorted() }
+            return listed
+        }
+    }
+
+    /// Updates the gangs with parts on a node that was lost or has returned, which changes no member's record.
+    mutating func tendGangs(
+        withPartsOn node: NodeID,
+        at time: Timestamp,
+        in cluster: JobContext,
+        into acceptance: inout Acceptance
+    ) {
+        let gangs = Set(jobs(in: .checkpointOn(node)).compactMap { $0.isMember ? $0.parent : nil })
+        for gang in gangs.sorted() { tendGang(gang, at: time, in: cluster, into: &acceptance) }
+    }
+}

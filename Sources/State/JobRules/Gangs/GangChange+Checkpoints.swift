@@ -1,0 +1,115 @@
+import JobModel
+import StateCore
+
+// Taking a checkpoint of all members. The gang follows the rules of any job, and each member stores a part.
+extension GangChange {
+    /// Begins a requested checkpoint, opens the barrier, and records a checkpoint that is whole.
+    mutating func tendCheckpoint() {
+        if gang.record.state == .running, !isMigrating {
+            takeRequestOfMember()
+            if case .checkpoint = gang.record.request { try? beginCheckpoint() }
+        }
+        if members.allSatisfy({ $0.record.barrier != nil }) {
+            for number in members.indices { members[number].record.barrier = .open }
+        }
+        guard gang.record.state == .checkpointing, let open = gang.record.openCheckpoint else { return }
+        if let ended = members.first(where: { $0.record.state != .checkpointing })?.record {
+            let reason = "\(ended.memberTitle) has ended, and a checkpoint needs all members."
+            try? failCheckpoint(open.generation, reason: reason, isInterrupted: false)
+        } else if let parts = parts(of: open.generation) {
+            record(open, parts)
+        }
+    }
+
+    private var isMigrating: Bool { members.contains { $0.record.migration != nil } }
+
+    /// A member that must leave its node and cannot migrate stops the whole gang.
+    private mutating func takeRequestOfMember() {
+        guard gang.record.request == nil,
+            let member = members.first(where: { $0.record.request?.isMovingAway == true })?.record
+        else { return }
+        gang.record.request = member.request
+        gang.decide(.reported(.preempted, "\(member.memberTitle) must leave it, so all stop with a checkpoint."))
+    }
+
+    mutating func beginCheckpoint() throws(Refusal) {
+        guard !isMigrating else { throw gang.refuse("a member is migrating", "Try again when that is done.") }
+        try gang.beginCheckpoint(gang.record.incarnation)
+        for number in members.indices where members[number].record.state == .running {
+            members[number].record.lastGeneration = gang.record.lastGeneration
+            members[number].record.openCheckpoint = gang.record.openCheckpoint
+            members[number].enter(.checkpointing, gang.record.message)
+        }
+    }
+
+    /// Gives the generation up for all members, which keep running.
+    mutating func failCheckpoint(
+        _ generation: CheckpointGeneration,
+        reason: String,
+        isInterrupted: Bool
+    ) throws(Refusal) {
+        try gang.checkpointFailed(generation, reason: reason, isInterrupted: isInterrupted)
+        closeMembers(dropsRequests: !isInterrupted)
+    }
+
+    private mutating func record(_ open: OpenCheckpoint, _ parts: [CatalogEntry]) {
+        for number in members.indices {
+            let index = members[number].record.catalog.firstIndex { $0.generation == open.generation }
+            if let index { members[number].record.catalog[index].state = .complete }
+        }
+        // A gang that is stopping keeps its open checkpoint, which `concludeAttempt` closes.
+        if open.stops { stop(grace: .zero, "Is being stopped with checkpoint \(open.generation).") }
+        // It refuses only a generation that is not the open one.
+        try? gang.recordCheckpoint(CatalogEntry(whole: parts, attempt: gang.record.incarnation))
+        closeMembers(dropsRequests: false)
+    }
+
+    private mutating func closeMembers(dropsRequests: Bool) {
+        for number in members.indices where members[number].record.state == .checkpointing {
+            members[number].record.openCheckpoint = nil
+            members[number].record.lastCheckpointAttempt = time
+            members[number].record.failedCheckpoints = gang.record.failedCheckpoints
+            if dropsRequests { members[number].record.request = nil }
+            members[number].enter(.running, members[number].record.runningMessage)
+        }
+    }
+}
+
+extension JobTable {
+    /// Applies a node's command about a member to its whole gang; nil for any other job or command.
+    mutating func applyToGang(_ command: CheckpointCommand, in cluster: JobContext) throws(Refusal) -> Acceptance? {
+        switch command {
+        case .beginCheckpoint(let job, let incarnation, let time):
+            try changeGang(of: job, at: time, in: cluster) { (change, number) throws(Refusal) in
+                try change.members[number].require(incarnation)
+                try change.beginCheckpoint()
+            }
+        case .checkpointFailed(let job, let generation, let reason, let isInterrupted, let time):
+            try changeGang(of: job, at: time, in: cluster) { (change, number) throws(Refusal) in
+                let reason = "\(change.members[number].record.memberTitle): \(reason)"
+                try change.failCheckpoint(generation, reason: reason, isInterrupted: isInterrupted)
+            }
+        case .releaseCheckpoint(let release):
+            try changeGang(of: release.job, at: release.time, in: cluster) { (change, number) throws(Refusal) in
+                try change.evict(release, of: number)
+            }
+        default: nil
+        }
+    }
+
+    private mutating func changeGang(
+        of member: JobID,
+        at time: Timestamp,
+        in cluster: JobContext,
+        _ body: (inout GangChange, _ number: Int) throws(Refusal) -> Void
+    ) throws(Refusal) -> Acceptance? {
+        guard let record = records[member], !record.state.isFinal, let number = record.member?.number,
+            let gang = record.parent
+        else { return nil }
+        var change = try gangChange(gang, at: time, in: cluster)
+        try body(&change, number)
+        var acceptance = Acceptance()
+        take(change, into: &acceptance)
+        return acceptance
+    }
+}

@@ -1,0 +1,84 @@
+import JobModel
+import NodeRules
+import StateCore
+
+// The gang chooses the checkpoint for its next attempt, and all members follow, so generations are never mixed.
+extension GangChange {
+    /// Between attempts, keeps the gang's choice valid and hands it to the members.
+    mutating func tendResumption() {
+        guard gang.record.state == .queued || gang.record.state == .suspended else { return }
+        gang.reviewResumption()
+        for number in members.indices { members[number].awaitAttempt(of: gang.record) }
+        sumUp()
+    }
+
+    /// Requeues a gang of which a member could not be restored; false if that did not end the attempt.
+    mutating func concludeFailedRestore() -> Bool {
+        guard let resumption = gang.record.resumption,
+            let member = members.first(where: { $0.record.restoreObstacle != nil })?.record,
+            let obstacle = member.restoreObstacle
+        else { return false }
+        let reason = "\(member.memberTitle): \(obstacle.reason)"
+        if let code = obstacle.code {
+            gang.waitOut(reason, .restorePostponed(gang.record, resumption, code, reason))
+        } else {
+            gang.next(after: resumption, because: JobEvent.restoreFailed(resumption.generation, reason).sentence)
+        }
+        return true
+    }
+}
+
+extension JobChange {
+    /// Ends a member's attempt; its obstacle has a code only if the cause is outside the checkpoint.
+    mutating func memberRestoreFailed(_ failure: RestoreFailure) {
+        let (exit, isCause) = (ContainerExit.notStarted(reason: failure.reason), record.state == .restoring)
+        let end = record.member?.end ?? MemberEnd(exit: exit, time: time, wasStopped: true)
+        record.flow?.member?.end = end
+        ended(exit)
+        guard isCause else { return }
+        let code = failure.isOutside == true ? failure.code ?? .restoreBlocked : nil
+        record.restoreObstacle = RestoreObstacle(reason: failure.reason, tries: 1, code: code)
+        enter(.suspended, .restoreFailed(failure.generation, failure.reason))
+    }
+
+    /// Retries a gang from a checkpoint; false if it has none to resume from.
+    ///
+    /// A killed rank looks like a failure of the program, so a retry keeps the work. A checkpoint may already contain
+    /// the fault, so each further retry drops one that the failed attempt was restored from.
+    mutating func retryFromCheckpoint(after diagnosis: String, ran: Duration?, in delay: Duration) -> Bool {
+        guard record.isGang, record.specification.checkpoint.recovery == .restore else { return false }
+        if record.retriesUsed > 1, let used = restorable(before: nil), used.incarnation < record.incarnation,
+            let index = record.catalog.firstIndex(of: used)
+        {
+            retire(index)
+        }
+        guard let entry = restorable(before: nil) else { return false }
+        let why = "\(diagnosis) Retry \(record.retriesUsed) of \(record.specification.retries.limit) in \(delay.text)."
+        goOn(from: entry, because: why, notBefore: time + delay, ranSince: ran.map { time - $0 })
+        return true
+    }
+
+    /// Chooses again if a part of the gang's checkpoint has been damaged or lost while it waits.
+    fileprivate mutating func reviewResumption() {
+        guard record.state == .queued, let resumption = record.resumption else { return }
+        guard let entry = record.checkpoint(resumption.generation), entry.state == .complete else {
+            return next(after: resumption, because: "A part of checkpoint \(resumption.generation) is damaged or gone.")
+        }
+        guard !nodes.holds(entry) else { return }
+        let why = "A part of checkpoint \(entry.generation) is on a lost node."
+        if resumption.origin == .recovery, let other = restorable(before: nil) {
+            goOn(from: other, because: why)
+        } else {
+            enter(.queued, JobEvent.awaitsHolder(record, of: entry, because: why, lostWork(since: entry.consumed)).sentence)
+        }
+    }
+
+    /// Prepares a member for the next attempt, from its part of the gang's checkpoint or from the beginning.
+    fileprivate mutating func awaitAttempt(of gang: JobRecord) {
+        (record.resumption, record.restoreObstacle) = (gang.resumption, nil)
+        (record.keptOutput, record.outputWarning) = (nil, nil)
+        guard gang.state == .queued else { return enter(.suspended, "Stopped with the other members.") }
+        fallBack(to: gang.resumption.flatMap { record.checkpoint($0.generation) }?.consumed ?? Duration.zero)
+        requeue("Waits for the next attempt.")
+    }
+}

@@ -1,0 +1,120 @@
+import ClusterState
+import JobModel
+import Logging
+
+// A member's part in the checkpoints and restores of its gang.
+extension JobRunner {
+    /// How long a member keeps its network locked for others that are not ready; Dask drops connections after 30 s.
+    private static let lockTimeout = Duration.seconds(15)
+    private static let unlockAttempts = 3
+
+    /// Stores the member's part of the open checkpoint, unless it has done so.
+    ///
+    /// It does not wait for one of the node's checkpoint slots, because all other members would stand still meanwhile.
+    func checkpointMember(_ record: JobRecord, _ key: ContainerKey) {
+        guard let open = record.openCheckpoint, record.checkpoint(open.generation) == nil, isRunning, postCopy == nil
+        else { return }
+        operate(.checkpoint) { [self] in
+            if await lockWithGang(open.generation, key) {
+                await take(open, of: record, key)
+                if open.stops, await isStoppedWithGang(open.generation) { return }
+            }
+            await resume(key, cpuLimit: record.cpuLimit)
+        }
+    }
+
+    /// Asks the whole gang to stop with a checkpoint; a migration goes first.
+    func stopGangForShutdown(_ record: JobRecord) {
+        guard record.migration == nil else { return }
+        operate(.report) { [self] in await report([.checkpoint(.stopForShutdown(job: job, time: now()))]) }
+    }
+
+    /// Locks the network and waits until all members have; otherwise unlocks it and fails the checkpoint.
+    private func lockWithGang(_ generation: CheckpointGeneration, _ key: ContainerKey) async -> Bool {
+        do { try await host.network?.lockNetwork(key) } catch {
+            await checkpointFailed(generation, "\(error)", isInterrupted: false)
+            return false
+        }
+        let deadline = ContinuousClock.now + Self.lockTimeout
+        let record = await waitForRecord(after: reachBarrier(key, generation), deadline: deadline) {
+            $0.barrier == .open || $0.openCheckpoint?.generation != generation
+        }
+        if let record { return record.openCheckpoint?.generation == generation }
+        // Before the report, which waits for a leader.
+        try? await host.network?.unlockNetwork(key)
+        let isLate = ContinuousClock.now >= deadline
+        let reason = isLate ? await latecomers() : "it was interrupted before the dump"
+        await checkpointFailed(generation, reason, isInterrupted: !isLate)
+        return false
+    }
+
+    private func latecomers() async -> String {
+        let state = await newestState
+        let members = state.job(job)?.parent.map { state.members(of: $0) } ?? []
+        let late = members.first { $0.barrier == nil }?.node.map { "node \($0)" } ?? "the other members"
+        return "it waited \(Self.lockTimeout.text) for \(late) to lock the network"
+    }
+
+    /// Keeps the container frozen until all members have stored their parts, or one has failed to.
+    private func isStoppedWithGang(_ generation: CheckpointGeneration) async -> Bool {
+        _ = await waitForRecord { $0.openCheckpoint?.generation != generation }
+        return await newestState.job(job)?.checkpoint(generation)?.state == .complete
+    }
+
+    /// Thaws and unlocks the container, or else kills it: a rollback is better than a gang that hangs.
+    private func resume(_ key: ContainerKey, cpuLimit: VCPUCount?) async {
+        for _ in 1...Self.unlockAttempts {
+            guard isRunning else { return }
+            do {
+                try await host.checkpoints?.thaw(key)
+                try await host.network?.unlockNetwork(key)
+                try? host.setCPULimit(cpuLimit, of: key)
+                return await setFrozen(key, false, cpuLimit: cpuLimit)
+            } catch {
+                logger.warning("container.thaw.failed", metadata: ["container": "\(key)", "error": "\(error)"])
+                try? await Task.sleep(for: settings.stopRetry)
+            }
+        }
+        try? await host.stop(key, grace: .zero)
+    }
+
+    /// Waits until all members have the files of a generation; false if the restore is called off.
+    ///
+    /// The gang's start timeout bounds the wait.
+    func waitToRestoreWithGang(_ generation: CheckpointGeneration, _ key: ContainerKey) async -> Bool {
+        let record = await waitForRecord(after: reachBarrier(key, generation)) {
+            $0.barrier == .open || $0.state != .restoring || $0.incarnation != key.incarnation
+        }
+        return record?.barrier == .open && record?.incarnation == key.incarnation
+    }
+
+    private func reachBarrier(_ key: ContainerKey, _ generation: CheckpointGeneration) -> Command {
+        .checkpoint(.barrierReached(job: job, incarnation: key.incarnation, generation: generation, time: now()))
+    }
+
+    /// Reports a command, and then waits for a record that meets the condition.
+    ///
+    /// Returns nil if the command is refused, the deadline passes or the operation is given up, even without a leader.
+    private func waitForRecord(
+        after command: Command? = nil,
+        deadline: ContinuousClock.Instant? = nil,
+        until isMet: (JobRecord) -> Bool
+    ) async -> JobRecord? {
+        let (records, sink) = AsyncStream<JobRecord?>.makeStream(bufferingPolicy: .bufferingNewest(1))
+        await offerGivingUp { _ in sink.finish() }
+        let following = Task(name: "gang.barrier") {
+            if let command, await report([command]).first?.acceptance == nil { return sink.finish() }
+            guard !Task.isCancelled else { return }
+            operation?.recordChanged = { sink.yield($0) }
+            sink.yield(await newestState.job(job))
+        }
+        let timer = Task(name: "gang.barrier.timeout") {
+            guard let deadline else { return }
+            try? await Task.sleep(until: deadline, clock: .continuous)
+            sink.finish()
+        }
+        defer { for task in [following, timer] { task.cancel() } }
+        for await record in records where record.map(isMet) ?? true { return record }
+        return nil
+    }
+}
