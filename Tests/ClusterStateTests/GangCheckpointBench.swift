@@ -36,7 +36,9 @@ struct GangCheckpointBench {
     }
 
     mutating func register(_ node: Int) {
-        let registration = Bench.registration(node, at: (now - Bench.start).inSeconds) { $0.stateVersion = 10 }
+        let registration = Bench.registration(node, at: (now - Bench.start).inSeconds) {
+            $0.labels = [StateVersion.label]
+        }
         apply(.node(.registerNode(registration)))
     }
 
@@ -89,7 +91,9 @@ struct GangCheckpointBench {
         let member = members[number]
         let generation = member.resumption?.generation ?? member.lastGeneration
         return apply(
-            .checkpoint(.barrierReached(job: member.id, incarnation: member.incarnation, generation: generation, time: now))
+            .checkpoint(
+                .barrierReached(job: member.id, incarnation: member.incarnation, generation: generation, time: now)
+            )
         )
     }
 
@@ -148,7 +152,13 @@ struct GangCheckpointBench {
         let (job, generation) = (members[number].id, members[number].lastGeneration)
         apply(
             .checkpoint(
-                .checkpointFailed(job: job, generation: generation, reason: "no", isInterrupted: isInterrupted, time: now)
+                .checkpointFailed(
+                    job: job,
+                    generation: generation,
+                    reason: "no",
+                    isInterrupted: isInterrupted,
+                    time: now
+                )
             )
         )
     }
@@ -170,7 +180,9 @@ struct GangCheckpointBench {
 
     mutating func damage(_ number: Int) {
         guard let generation = members[number].newestGoodCheckpoint?.generation else { return }
-        apply(.checkpoint(.checkpointDamaged(job: members[number].id, generation: generation, reason: "bad", time: now)))
+        apply(
+            .checkpoint(.checkpointDamaged(job: members[number].id, generation: generation, reason: "bad", time: now))
+        )
     }
 
     mutating func preempt() {

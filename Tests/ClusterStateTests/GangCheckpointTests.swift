@@ -109,7 +109,9 @@ struct GangCheckpointTests {
         #expect(bench.gang.state == .running && bench.gang.failedCheckpoints == 1)
     }
 
-    @Test(arguments: 1...24 as ClosedRange<UInt64>) func randomFaultsNeverMixGenerationsOrStopTheGang(seed: UInt64) throws {
+    @Test(arguments: 1...24 as ClosedRange<UInt64>) func randomFaultsNeverMixGenerationsOrStopTheGang(
+        seed: UInt64
+    ) throws {
         var generator = SeededGenerator(seed: seed)
         var bench = GangCheckpointBench()
         for step in 0..<400 {
@@ -155,7 +157,8 @@ extension GangCheckpointBench {
         if gang.state == .failed { return "it has failed: \(gang.message)" }
         if gang.ledger.total != members.reduce(.zero, { $0 + $1.ledger.total }) { return "the ledgers differ" }
         for member in members {
-            if member.state == .queued || member.state == .restoring, gang.state.mayHaveContainer || gang.state == .queued,
+            if member.state == .queued || member.state == .restoring,
+                gang.state.mayHaveContainer || gang.state == .queued,
                 member.resumption != gang.resumption
             {
                 return "generations are mixed"

@@ -60,8 +60,13 @@ package struct MigrationPlan: Sendable {
     ) -> Choice {
         if let obstacle = Self.obstacle(to: job) { return Choice(reason: "It cannot be migrated: \(obstacle).") }
         guard let source = job.node else { return Choice(reason: "It cannot be migrated: its node is unknown.") }
-        let views = nodes.filter { $0.record.node != source }
         let origin = nodes.first { $0.record.node == source }?.record
+        let site = job.specification.memberCount > 1 && job.specification.gang?.spansSites == false ? origin?.site : nil
+        let views = nodes.filter { $0.record.node != source && (site == nil || $0.record.site == site) }
+        let wished = nodes.filter { $0.record.node.rawValue == wish || $0.record.site.rawValue == wish }
+        if let site, !wished.isEmpty, !wished.contains(where: { $0.record.site == site }) {
+            return Choice(reason: "Without `nodes.severalSites` all members stay in site \(site); choose a node there.")
+        }
         if let platform = origin?.platform, platform.criu == nil {
             return Choice(
                 reason: "It cannot be migrated: node \(source) has no working CRIU; run `godwitd doctor` there."
@@ -91,14 +96,16 @@ package struct MigrationPlan: Sendable {
         // What declined it lately comes last: it may have had its reasons.
         let declined = Set(job.failedMigrations?.nodes ?? [])
         let fresh = there.filter { !declined.contains($0.record.node) }
-        for views in [fresh, there] {
+        // Members share a node only if no other one can take them.
+        let apart = job.isMember ? fresh.filter { !$0.gangs.contains(job.parent ?? job.id) } : []
+        for views in [apart, fresh, there] where !views.isEmpty {
             let choice = Placement.choose(candidate, among: views)
             if let node = choice.node { return Choice(to: node, reason: choice.reason) }
         }
         let others = there.compactMap { view in
             UnschedulableReason.first(to: candidate, on: view).map { "\(view.record.node) \($0.text)" }
         }
-        let place = wish.isEmpty ? "other node" : "node of site \(wish)"
+        let place = wish.isEmpty ? "other node" + (site.map { " of site \($0)" } ?? "") : "node of site \(wish)"
         return Choice(
             reason:
                 "No \(place) can take it\(others.isEmpty ? ": there is none" : ": " + others.joined(separator: "; "))."

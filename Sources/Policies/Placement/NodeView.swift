@@ -24,6 +24,8 @@ package struct NodeView: Sendable {
     private(set) var disk = ByteCount.zero
     /// Jobs by their labels.
     private(set) var likenesses: [String: Int] = [:]
+    /// The gangs that have a member there.
+    private(set) var gangs: Set<JobID> = []
 
     /// Those that are near or under way, for jobs that move; a ``Scheduler`` leaves them to its line.
     private(set) var reservations: [Reservation] = []
@@ -108,6 +110,7 @@ package struct NodeView: Sendable {
         }
         // It gets one when it begins.
         if let wanted = job.specification.network, wanted.address == nil, job.address == nil { freeAddresses -= 1 }
+        if job.specification.gang != nil, let gang = job.id.lineage?.parent { gangs.insert(gang) }
         if !job.likeness.isEmpty { likenesses[job.likeness, default: 0] += 1 }
     }
 

@@ -87,7 +87,9 @@ extension JobChange {
             enter(.queued, cause)
             decide(.assignedNodeGone(because: cause))
         }
-        guard !record.isMember, let entry = chosenEntry, entry.holders.contains(node), !nodes.holds(entry) else { return }
+        guard !record.isMember, let entry = chosenEntry, entry.holders.contains(node), !nodes.holds(entry) else {
+            return
+        }
         if record.state == .queued, let resumption = record.resumption {
             let why = cause + " Checkpoint \(entry.generation) is there."
             // It is as good as it was: no restore of it has failed.

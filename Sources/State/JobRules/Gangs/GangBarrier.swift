@@ -28,7 +28,8 @@ extension JobChange {
     }
 
     mutating func stopForShutdown() throws(Refusal) {
-        guard record.state == .running || record.state == .checkpointing, record.request == nil, record.migration == nil else {
+        guard record.state == .running || record.state == .checkpointing, record.request == nil, record.migration == nil
+        else {
             throw refuse("it cannot be stopped with a checkpoint now", "Try again.")
         }
         record.request = .checkpoint(stops: true, requested: time, moves: true)

@@ -69,7 +69,10 @@ extension JobChange {
         if resumption.origin == .recovery, let other = restorable(before: nil) {
             goOn(from: other, because: why)
         } else {
-            enter(.queued, JobEvent.awaitsHolder(record, of: entry, because: why, lostWork(since: entry.consumed)).sentence)
+            enter(
+                .queued,
+                JobEvent.awaitsHolder(record, of: entry, because: why, lostWork(since: entry.consumed)).sentence
+            )
         }
     }
 

@@ -171,7 +171,12 @@ struct CheckpointHandler: Sendable {
                         if holder.node == own {
                             try await checkpoints.keeper.check(holder.job, generation, hear)
                         } else {
-                            try await checkpoints.link.checkCopy(holder.job, generation, on: holder.node, receiving: hear)
+                            try await checkpoints.link.checkCopy(
+                                holder.job,
+                                generation,
+                                on: holder.node,
+                                receiving: hear
+                            )
                         }
                         checks.end(holder)
                     } catch let failure as RPCFailure {
@@ -216,7 +221,8 @@ struct CheckpointHandler: Sendable {
             throw RPCFailure(.invalid, "say which generation; `godwit checkpoint list` shows them")
         }
         let generation = CheckpointGeneration(rawValue: request.generation)
-        let holders = await replica.state.listedCheckpoints(of: job).first { $0.generation == generation }?.holders ?? []
+        let holders =
+            await replica.state.listedCheckpoints(of: job).first { $0.generation == generation }?.holders ?? []
         let removal = CheckpointRemoval(
             job: job.id,
             generation: generation,
@@ -247,7 +253,10 @@ private final class HolderChecks: Sendable {
         checks = Mutex(holders.map { ($0, CopyCheck(), nil) })
     }
 
-    private func change(_ holder: HeldCopy, _ body: (inout (copy: HeldCopy, check: CopyCheck, problem: String?)) -> Void) {
+    private func change(
+        _ holder: HeldCopy,
+        _ body: (inout (copy: HeldCopy, check: CopyCheck, problem: String?)) -> Void
+    ) {
         checks.withLock { checks in
             guard let index = checks.firstIndex(where: { $0.copy == holder }) else { return }
             body(&checks[index])
