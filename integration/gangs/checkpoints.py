@@ -1,0 +1,133 @@
+"""GangCheckpoints: the checkpoint commands on a gang, and agents that end at the worst moment."""
+
+import os
+import signal
+import statistics
+import time
+from concurrent.futures import ThreadPoolExecutor
+
+from cluster import Cluster, is_running
+from expectations import eventually, expect, expect_in_time, note
+from faults import await_health, drain, killed_member, node_of, restart
+from gang import enable_network
+from ring import MEMBERS, Ring, expect_undisturbed_results
+
+ON_REQUEST = {"interval": "6h"}
+
+
+def generations(cluster: Cluster, *words: str) -> list[tuple[str, int]]:
+    listed = cluster.ask("checkpoint", "list", *words).get("checkpoints", [])
+    return [(one["jobName"], one["checkpoint"]["generation"]) for one in listed]
+
+
+def commands(cluster: Cluster) -> None:
+    """The commands act on whole generations, also of a paused gang with two ranks in each member."""
+    ring = Ring(cluster, "whole", checkpoint=ON_REQUEST, nodes={"count": MEMBERS, "ranks": 2})
+    with ring.explaining():
+        ring.await_progress()
+        ring.command("pause")
+        ring.command("checkpoint")
+        ring.command("resume")
+        ring.await_progress()
+        for words, remedy in (
+            (("job", "checkpoint", "whole[1]"), "'whole'"),
+            (("job", "restore", "whole[1]"), "'whole'"),
+            (("checkpoint", "rm", "whole[1]", 1), "'whole'"),
+            (("job", "migrate", "whole"), "'whole[0]'"),
+            (("checkpoint", "export", "whole", "--file", ring.folder / "tar"), "--stop"),
+        ):
+            done = cluster.attempt(*words)
+            expect(done.returncode and remedy in done.stderr, f"{words}: {done.stderr}")
+        ring.command("migrate", member=1)
+        ring.command("checkpoint", "--stop")
+        expect(ring.summary()["state"] == "suspended" and not ring.processes(1), "it still runs")
+        expect(generations(cluster) == [("whole", 1), ("whole", 2)], str(generations(cluster)))
+        ring.await_copies()
+        verdicts = cluster.godwit("checkpoint", "verify", "whole")
+        expect(verdicts.count("north") >= 2 * MEMBERS, verdicts)
+        ring.command("restore")
+        ring.await_progress()
+        ring.expect_no_repeat(1)
+        ring.command("restore", "--generation", 1)
+        ring.await_progress()
+        expect(ring.trace()[-1].number < len(ring.trace()), "it did not go back")
+        cluster.godwit("checkpoint", "rm", "whole", 1)
+        expect(generations(cluster, "whole[2]") == [("whole[2]", 2)], "a part is left")
+        ring.finish()
+
+
+def killed_agents(cluster: Cluster) -> None:
+    """An agent that is killed at any step of a stopping checkpoint costs no work, and the request is carried out."""
+    await_health(cluster)
+    ring = Ring(cluster, "crash", checkpoint=ON_REQUEST)
+    with ring.explaining(), ThreadPoolExecutor() as pool:
+        ring.await_progress()
+        began = time.monotonic()
+        ring.command("checkpoint")
+        duration = time.monotonic() - began
+        for step in range(1, 7):
+            node = node_of(ring, step % MEMBERS)
+            request = pool.submit(cluster.attempt, "job", "checkpoint", ring.name, "--stop")
+            time.sleep(duration * step / 6)
+            node.kill()
+            restart(cluster, node)
+            # The agent may have died before the request reached the log.
+            if request.result().returncode:
+                cluster.attempt("job", "checkpoint", ring.name, "--stop")
+            ring.await_state("suspended")
+            ring.command("restore")
+            ring.await_progress()
+        expect_undisturbed_results(cluster, ring.finish())
+
+
+def shutdown(cluster: Cluster) -> None:
+    """When a member's machine shuts down, the gang resumes on the other nodes and repeats nothing."""
+    await_health(cluster)
+    ring = Ring(cluster, "reboot", checkpoint=ON_REQUEST)
+    with ring.explaining():
+        ring.await_progress()
+        node = node_of(ring, 1)
+        systemctl = node.folder / "bin/systemctl"
+        running = systemctl.read_text()
+        systemctl.write_text(running.replace("running", "stopping"))
+        os.kill(node.process, signal.SIGTERM)
+        eventually("the end of the agent", lambda: not is_running(node.process), 90)
+        systemctl.write_text(running)
+        ring.await_attempt(1)
+        ring.await_progress()
+        ring.expect_no_repeat(1)
+        restart(cluster, node)
+        ring.finish()
+
+
+def during_launch(cluster: Cluster) -> None:
+    """A gang is restored from checkpoints that were taken while mpirun was starting its ranks."""
+    ring = Ring(cluster, "early", checkpoint=ON_REQUEST)
+    with ring.explaining():
+        eventually("a checkpoint", lambda: ring.command("checkpoint", "--stop"), pause=0)
+        note(f"the first checkpoint came after {len(ring.trace())} steps")
+        ring.command("restore")
+        ring.command("checkpoint")
+        killed_member(ring, 0)
+        ring.await_progress()
+
+
+def standstill(cluster: Cluster) -> None:
+    """A small gang stands still for less than 2 s in a drain."""
+    await_health(cluster)
+    ring = Ring(cluster, "drained", checkpoint=ON_REQUEST)
+    times = []
+    with ring.explaining():
+        ring.await_progress()
+        for turn in range(9):
+            since = len(ring.trace())
+            drain(ring, turn % MEMBERS)
+            ring.await_progress()
+            times.append(ring.standstill(since))
+        ring.expect_no_repeat(1)
+        ring.finish()
+    note(f"it stood still for {', '.join(f'{one:.2f}' for one in times)} s, with steps of 0.05 s")
+    expect_in_time("the median standstill", statistics.median(times), 2)
+
+
+CHECKS = (enable_network, commands, killed_agents, shutdown, during_launch, standstill)
