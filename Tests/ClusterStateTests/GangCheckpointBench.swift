@@ -37,7 +37,7 @@ struct GangCheckpointBench {
 
     mutating func register(_ node: Int) {
         let registration = Bench.registration(node, at: (now - Bench.start).inSeconds) {
-            $0.labels = [StateVersion.label]
+            $0.speaks = 10
         }
         apply(.node(.registerNode(registration)))
     }

@@ -12,6 +12,8 @@ protocol ServiceScenario: SitesScenario {
     static var python: [String] { get }
     /// Words `section.key=value` for single nodes.
     static var ownSettings: [String: [String]] { get }
+    /// How long all checks may take.
+    static var timeLimit: Duration { get }
     /// Runs when the agents are one cluster, before the checks.
     func prepare(_ sites: ThreeSites) async throws
 }
@@ -21,6 +23,7 @@ extension ServiceScenario {
     static var folder: String { "services" }
     static var python: [String] { ["python3"] }
     static var ownSettings: [String: [String]] { [:] }
+    static var timeLimit: Duration { .seconds(isBenchmark ? 3600 : 600) }
 
     func prepare(_ sites: ThreeSites) async throws {}
 
@@ -40,8 +43,7 @@ extension ServiceScenario {
         var words = ["GODWIT_SITES=\(ThreeSites.label)", "PYTHONPATH=integration/\(Self.folder)"]
         words += Self.python + ["-B", "integration/services/main.py", Self.module, run.programs, run.folder]
         for agent in sites.cluster.agents { words.append("\(agent.name)=\(agent.host)=\(await agent.pid ?? 0)") }
-        let limit = Duration.seconds(Self.isBenchmark ? 3600 : 600)
-        let result = try await ProcessRunner.run(ProgramCommand("env", words), timeout: limit)
+        let result = try await ProcessRunner.run(ProgramCommand("env", words), timeout: Self.timeLimit)
         for line in result.outputText.split(separator: "\n") { run.note(String(line)) }
         try expectInTime(!result.hasTimedOut, "the checks did not end")
         try expectInTime(result.exit != .exited(code: Verdict.late.rawValue), result.errorText)

@@ -44,6 +44,7 @@ ON_BOTH_RELEASES = (
 CLUSTER = (cluster_checks.join, cluster_checks.whole_life, cluster_checks.lease, cluster_checks.lease_without_agent)
 NETWORK = (
     network_checks.reach,
+    network_checks.gang,
     network_checks.ingress,
     network_checks.networkd,
     network_checks.ufw,

@@ -5,7 +5,7 @@ import shlex
 
 from check import Setting
 from expectations import each, eventually, expect, expect_equal
-from job import Job
+from job import Job, Process
 from node import ROOTFS, Node
 
 ROUTING = "for family in -4 -6; do ip $family rule show table 7420; ip $family route show table 7420; done"
@@ -52,6 +52,37 @@ def reach(setting: Setting) -> None:
         client.command("exec", f"/usr/bin/ping -c 1 -w 20 {servers.addresses[server]}")
 
     each(servers.expect_connected, ping, first.expect_no_problem)
+
+
+def gang(setting: Setting) -> None:
+    """A job on two machines is checkpointed, rolled back, suspended and restored, and keeps its TCP connection."""
+    setting.cluster().run("godwit network enable")
+    job = setting.submit("gang", "stream", nodes=2)
+
+    def received() -> list[str]:
+        processes = job.processes()
+        expect_equal("the number of machines with a member", len(processes), 2)
+        text = "".join(one.node.run(f"cat /proc/{one.number}/root/tmp/received || true") for one in processes)
+        expect(text, "member 0 has received nothing")
+        return text.splitlines()
+
+    def expect_streaming() -> list[Process]:
+        count = len(eventually(received, 120))
+        eventually(lambda: expect(len(received()) > count, f"the stream stands at {count} lines"), 120)
+        lines = received()
+        expect_equal("the stream", lines, [f"{token} {number + 1}" for number in range(len(lines))])
+        return job.processes()
+
+    token = eventually(received, 180)[0].split()[0]
+    eventually(job.expect_running)
+    job.command("checkpoint", seconds=240)
+    before = expect_streaming()
+    job.command("restore", seconds=240)
+    expect(all(one not in before for one in expect_streaming()), "a member was not rolled back")
+    job.command("checkpoint", "--stop", seconds=240)
+    expect_equal(f"what runs of suspended {job.name}", job.processes(), [])
+    job.command("restore", seconds=240)
+    expect_streaming()
 
 
 def ingress(setting: Setting) -> None:
