@@ -69,7 +69,10 @@ let layers: [[Target]] = [
             module("ShareRules", ["JobModel", "StateCore"]),
             module("UserRules", ["StateCore", "ShareRules"]),
             module("MachineRules", ["StateCore"]),
-            module("JobRules", ["JobModel", "StateCore", "AccessRules", "NodeRules", "ShareRules", "MachineRules"]),
+            module(
+                "JobRules",
+                ["JobModel", "StateCore", "AccessRules", "NodeRules", "ShareRules", "UserRules", "MachineRules"]
+            ),
             module(
                 "ClusterState",
                 [

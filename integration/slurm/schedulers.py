@@ -98,6 +98,9 @@ class Slurm(Scheduler):
             # Long enough to be told from other numbers in the output.
             FirstJobId=10000000
             MinJobAge=3600
+            AccountingStorageType=accounting_storage/slurmdbd
+            AccountingStorageHost=127.0.0.1
+            AccountingStoragePass={folder}/munge.socket
             ProctrackType=proctrack/linuxproc
             TaskPlugin=task/none
             MpiDefault=none
@@ -109,6 +112,7 @@ class Slurm(Scheduler):
             EnforcePartLimits=ALL
             NodeName=node NodeHostname={host} NodeAddr=127.0.0.1 CPUs={CPUS} RealMemory=4096
             PartitionName=main Nodes=ALL Default=YES
+            PartitionName=short Nodes=ALL MaxTime=30
             """)
         self.variables = {"SLURM_CONF": f"{folder}/slurm.conf"}
         key = folder / "munge.key"
@@ -117,9 +121,31 @@ class Slurm(Scheduler):
         files = [f"--{name}-file={folder}/munge.{name}" for name in ("key", "pid", "seed")]
         self.start("munged", "munged", "--foreground", f"--socket={folder}/munge.socket", *files)
         wait_for((folder / "munge.socket").exists, "munged", seconds=60)
+        self.start_accounting(host)
         self.start("slurmctld", "slurmctld", "-D")
         self.start("slurmd", "slurmd", "-D", "-N", "node")
         wait_for(lambda: self.ask("sinfo", "-h", "-t", "idle", "-o", "%N").strip(), "Slurm's node", seconds=60)
+
+    def start_accounting(self, host: str) -> None:
+        """sacct answers only from a database."""
+        folder = self.folder
+        options = ["--no-defaults", f"--datadir={folder}/database", "--user=root", "--innodb-log-file-size=32M"]
+        subprocess.run(["mariadb-install-db", *options], capture_output=True, timeout=300, check=True)
+        self.start("mariadbd", "mariadbd", *options, f"--socket={folder}/database.socket", "--skip-grant-tables")
+        wait_for((folder / "database.socket").exists, "MariaDB", seconds=120)
+        (folder / "slurmdbd.conf").touch(0o600)
+        (folder / "slurmdbd.conf").write_text(f"""
+            AuthInfo=socket={folder}/munge.socket
+            DbdHost={host}
+            DbdAddr=127.0.0.1
+            SlurmUser=root
+            PidFile={folder}/slurmdbd.pid
+            StorageType=accounting_storage/mysql
+            StorageHost=127.0.0.1
+            StorageUser=root
+            """)
+        self.start("slurmdbd", "slurmdbd", "-D")
+        wait_for(lambda: self.ask("sacctmgr", "list", "cluster"), "slurmdbd", pause=1, seconds=120)
 
     def submit(self, case: Case, work: Path) -> str | None:
         script = [] if case.on_standard_input else ["job.sh", *case.arguments]

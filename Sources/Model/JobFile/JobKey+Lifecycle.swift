@@ -99,9 +99,9 @@ extension JobKey {
         JobKey("after", "a list of at most 1000 jobs, each a name or the keys below", default: "none").since(9)
             .help("dependencies: jobs that must end before this one starts")
             .field(\.after, read: { $0.dependencies($1) }, write: { $0.map { .list($0.map(\.document)) } }),
-        JobKey("after[].job", "a name or ID; `\"NAME[17]\"` for a task")
+        JobKey("after[].job", "a name, number or ID; `\"NAME[17]\"` for a task")
             .help("an existing job, array, task, workflow or service"),
-        JobKey("after[].on", "`success`, `failure`, `end` or `ready`", default: "`success`")
+        JobKey("after[].on", "`success`, `failure`, `end`, `start` or `ready`", default: "`success`")
             .help("the required outcome; cancellation counts as failure, and `ready` waits until a service is ready"),
         JobKey("ifNever", "`cancel` or `wait`", default: "`cancel`").since(9)
             .help("what the job does when a dependency ends with another outcome; `wait` waits for it to be restarted")

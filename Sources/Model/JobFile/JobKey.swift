@@ -27,7 +27,7 @@ package struct JobKey: Sendable {
             case .resources: JobKey.resources
             case .network: JobKey.network
             case .objective: JobKey.objective
-            case .terms: JobKey.terms
+            case .terms: JobKey.terms + JobKey.start
             case .place: JobKey.place
             case .gang: JobKey.gang
             case .failure: JobKey.failure

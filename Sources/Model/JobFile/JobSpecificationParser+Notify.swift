@@ -19,7 +19,9 @@ extension JobSpecificationParser {
         }
         if let node = mapping["on"] {
             notify.on = reader.choice(node, path: "notify.on") ?? .end
-            if notify.on == .ready { reader.report(node.place, "notify.on", "write end, success or failure") }
+            if [.ready, .start].contains(notify.on) {
+                reader.report(node.place, "notify.on", "write end, success or failure")
+            }
         }
         if mapping["url"] == nil, mapping["mail"] == nil {
             reader.report(node.place, "notify", "give a destination with `url` or `mail`")

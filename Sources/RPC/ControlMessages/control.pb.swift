@@ -733,6 +733,22 @@ package nonisolated struct WireNode: @unchecked Sendable {
     set {_uniqueStorage()._owner = newValue}
   }
 
+  /// these three: what its running jobs have asked for
+  package var requestedVcpus: Double {
+    get {_storage._requestedVcpus}
+    set {_uniqueStorage()._requestedVcpus = newValue}
+  }
+
+  package var requestedMemoryBytes: UInt64 {
+    get {_storage._requestedMemoryBytes}
+    set {_uniqueStorage()._requestedMemoryBytes = newValue}
+  }
+
+  package var requestedGpus: UInt32 {
+    get {_storage._requestedGpus}
+    set {_uniqueStorage()._requestedGpus = newValue}
+  }
+
   /// whose jobs it takes as well
   package var ownerAccount: String {
     get {_storage._ownerAccount}
@@ -2252,6 +2268,9 @@ package nonisolated struct WireJobSubmitRequest: Sendable {
   /// Refuse a job that cannot start because a path is missing, as far as the answering node can tell; else it is taken, and fails.
   package var refuseMissing: Bool = false
 
+  /// The hash of a key, as in TokenCreateRequest. Its holder acts as the submitter, with the role submit, while the job has a container.
+  package var tokenHash: String = String()
+
   package var unknownFields = SwiftProtobuf.UnknownStorage()
 
   package init() {}
@@ -2267,6 +2286,12 @@ package nonisolated struct WireJobSubmitReply: @unchecked Sendable {
   package var id: String {
     get {_storage._id}
     set {_uniqueStorage()._id = newValue}
+  }
+
+  /// see JobSummary
+  package var number: UInt64 {
+    get {_storage._number}
+    set {_uniqueStorage()._number = newValue}
   }
 
   package var name: String {
@@ -2496,6 +2521,12 @@ package nonisolated struct WireJobSummary: @unchecked Sendable {
   package var id: String {
     get {_storage._id}
     set {_uniqueStorage()._id = newValue}
+  }
+
+  /// from 1; 0 while an agent of 0.4.0 may be in the cluster
+  package var number: UInt64 {
+    get {_storage._number}
+    set {_uniqueStorage()._number = newValue}
   }
 
   package var name: String {
@@ -3780,6 +3811,9 @@ package nonisolated struct WireJobRestoreRequest: Sendable {
   /// without a checkpoint; absent: with one
   package var fromBeginning: Bool = false
 
+  /// answer as soon as the request is stored
+  package var noWait: Bool = false
+
   package var unknownFields = SwiftProtobuf.UnknownStorage()
 
   package init() {}
@@ -3874,7 +3908,11 @@ package nonisolated struct WireJobCancelRequest: Sendable {
   /// Clears the value of `job`. Subsequent reads from it will return its default value.
   package mutating func clearJob() {self._job = nil}
 
+  /// 0: the job's own
   package var graceSeconds: Double = 0
+
+  /// answer as soon as the request is stored
+  package var noWait: Bool = false
 
   package var unknownFields = SwiftProtobuf.UnknownStorage()
 
@@ -5089,7 +5127,7 @@ nonisolated extension WireJobDeparture: SwiftProtobuf.Message, SwiftProtobuf._Me
 
 nonisolated extension WireNode: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
   package static let protoMessageName: String = _protobuf_package + ".Node"
-  package static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}name\0\u{1}site\0\u{1}role\0\u{1}state\0\u{1}version\0\u{3}capacity_vcpus\0\u{3}allocated_vcpus\0\u{3}used_vcpus\0\u{3}memory_bytes\0\u{3}memory_used_bytes\0\u{1}gpus\0\u{1}capabilities\0\u{3}running_jobs\0\u{3}uptime_seconds\0\u{1}kernel\0\u{1}address\0\u{3}reported_unix_seconds\0\u{3}certificate_not_after_unix_seconds\0\u{1}processor\0\u{2}\u{15}owner\0\u{3}owner_account\0\u{2}\u{9}labels\0")
+  package static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}name\0\u{1}site\0\u{1}role\0\u{1}state\0\u{1}version\0\u{3}capacity_vcpus\0\u{3}allocated_vcpus\0\u{3}used_vcpus\0\u{3}memory_bytes\0\u{3}memory_used_bytes\0\u{1}gpus\0\u{1}capabilities\0\u{3}running_jobs\0\u{3}uptime_seconds\0\u{1}kernel\0\u{1}address\0\u{3}reported_unix_seconds\0\u{3}certificate_not_after_unix_seconds\0\u{1}processor\0\u{2}\u{15}owner\0\u{3}owner_account\0\u{2}\u{9}labels\0\u{4}P\u{1}requested_vcpus\0\u{3}requested_memory_bytes\0\u{3}requested_gpus\0")
 
   fileprivate class _StorageClass {
     var _name: String = String()
@@ -5113,6 +5151,9 @@ nonisolated extension WireNode: SwiftProtobuf.Message, SwiftProtobuf._MessageImp
     var _certificateNotAfterUnixSeconds: Double = 0
     var _processor: WireProcessor? = nil
     var _owner: String = String()
+    var _requestedVcpus: Double = 0
+    var _requestedMemoryBytes: UInt64 = 0
+    var _requestedGpus: UInt32 = 0
     var _ownerAccount: String = String()
 
       // This property is used as the initial default value for new instances of the type.
@@ -5145,6 +5186,9 @@ nonisolated extension WireNode: SwiftProtobuf.Message, SwiftProtobuf._MessageImp
       _certificateNotAfterUnixSeconds = source._certificateNotAfterUnixSeconds
       _processor = source._processor
       _owner = source._owner
+      _requestedVcpus = source._requestedVcpus
+      _requestedMemoryBytes = source._requestedMemoryBytes
+      _requestedGpus = source._requestedGpus
       _ownerAccount = source._ownerAccount
     }
   }
@@ -5186,6 +5230,9 @@ nonisolated extension WireNode: SwiftProtobuf.Message, SwiftProtobuf._MessageImp
         case 40: try { try decoder.decodeSingularStringField(value: &_storage._owner) }()
         case 41: try { try decoder.decodeSingularStringField(value: &_storage._ownerAccount) }()
         case 50: try { try decoder.decodeMapField(fieldType: SwiftProtobuf._ProtobufMap<SwiftProtobuf.ProtobufString,SwiftProtobuf.ProtobufString>.self, value: &_storage._labels) }()
+        case 130: try { try decoder.decodeSingularDoubleField(value: &_storage._requestedVcpus) }()
+        case 131: try { try decoder.decodeSingularUInt64Field(value: &_storage._requestedMemoryBytes) }()
+        case 132: try { try decoder.decodeSingularUInt32Field(value: &_storage._requestedGpus) }()
         default: break
         }
       }
@@ -5264,6 +5311,15 @@ nonisolated extension WireNode: SwiftProtobuf.Message, SwiftProtobuf._MessageImp
       if !_storage._labels.isEmpty {
         try visitor.visitMapField(fieldType: SwiftProtobuf._ProtobufMap<SwiftProtobuf.ProtobufString,SwiftProtobuf.ProtobufString>.self, value: _storage._labels, fieldNumber: 50)
       }
+      if _storage._requestedVcpus.bitPattern != 0 {
+        try visitor.visitSingularDoubleField(value: _storage._requestedVcpus, fieldNumber: 130)
+      }
+      if _storage._requestedMemoryBytes != 0 {
+        try visitor.visitSingularUInt64Field(value: _storage._requestedMemoryBytes, fieldNumber: 131)
+      }
+      if _storage._requestedGpus != 0 {
+        try visitor.visitSingularUInt32Field(value: _storage._requestedGpus, fieldNumber: 132)
+      }
     }
     try unknownFields.traverse(visitor: &visitor)
   }
@@ -5294,6 +5350,9 @@ nonisolated extension WireNode: SwiftProtobuf.Message, SwiftProtobuf._MessageImp
         if _storage._certificateNotAfterUnixSeconds != rhs_storage._certificateNotAfterUnixSeconds {return false}
         if _storage._processor != rhs_storage._processor {return false}
         if _storage._owner != rhs_storage._owner {return false}
+        if _storage._requestedVcpus != rhs_storage._requestedVcpus {return false}
+        if _storage._requestedMemoryBytes != rhs_storage._requestedMemoryBytes {return false}
+        if _storage._requestedGpus != rhs_storage._requestedGpus {return false}
         if _storage._ownerAccount != rhs_storage._ownerAccount {return false}
         return true
       }
@@ -8136,7 +8195,7 @@ nonisolated extension WireEnclosure.Need: SwiftProtobuf._ProtoNameProviding {
 
 nonisolated extension WireJobSubmitRequest: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
   package static let protoMessageName: String = _protobuf_package + ".JobSubmitRequest"
-  package static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}document\0\u{3}allow_infeasible\0\u{3}idempotency_key\0\u{3}refuse_missing\0")
+  package static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}document\0\u{3}allow_infeasible\0\u{3}idempotency_key\0\u{3}refuse_missing\0\u{4}~\u{1}token_hash\0")
 
   package mutating func decodeMessage<D: SwiftProtobuf.Decoder>(decoder: inout D) throws {
     while let fieldNumber = try decoder.nextFieldNumber() {
@@ -8148,6 +8207,7 @@ nonisolated extension WireJobSubmitRequest: SwiftProtobuf.Message, SwiftProtobuf
       case 2: try { try decoder.decodeSingularBoolField(value: &self.allowInfeasible) }()
       case 3: try { try decoder.decodeSingularStringField(value: &self.idempotencyKey) }()
       case 4: try { try decoder.decodeSingularBoolField(value: &self.refuseMissing) }()
+      case 130: try { try decoder.decodeSingularStringField(value: &self.tokenHash) }()
       default: break
       }
     }
@@ -8170,6 +8230,9 @@ nonisolated extension WireJobSubmitRequest: SwiftProtobuf.Message, SwiftProtobuf
     if self.refuseMissing != false {
       try visitor.visitSingularBoolField(value: self.refuseMissing, fieldNumber: 4)
     }
+    if !self.tokenHash.isEmpty {
+      try visitor.visitSingularStringField(value: self.tokenHash, fieldNumber: 130)
+    }
     try unknownFields.traverse(visitor: &visitor)
   }
 
@@ -8178,6 +8241,7 @@ nonisolated extension WireJobSubmitRequest: SwiftProtobuf.Message, SwiftProtobuf
     if lhs.allowInfeasible != rhs.allowInfeasible {return false}
     if lhs.idempotencyKey != rhs.idempotencyKey {return false}
     if lhs.refuseMissing != rhs.refuseMissing {return false}
+    if lhs.tokenHash != rhs.tokenHash {return false}
     if lhs.unknownFields != rhs.unknownFields {return false}
     return true
   }
@@ -8185,10 +8249,11 @@ nonisolated extension WireJobSubmitRequest: SwiftProtobuf.Message, SwiftProtobuf
 
 nonisolated extension WireJobSubmitReply: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
   package static let protoMessageName: String = _protobuf_package + ".JobSubmitReply"
-  package static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}id\0\u{1}name\0\u{1}admission\0\u{1}node\0\u{3}waits_for\0\u{1}missing\0\u{2}\u{e}estimate\0\u{4}\u{a}size_warning\0\u{4}\u{a}wait_reason\0")
+  package static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}id\0\u{1}name\0\u{1}admission\0\u{1}node\0\u{3}waits_for\0\u{1}missing\0\u{2}\u{e}estimate\0\u{4}\u{a}size_warning\0\u{4}\u{a}wait_reason\0\u{2}Z\u{1}number\0")
 
   fileprivate class _StorageClass {
     var _id: String = String()
+    var _number: UInt64 = 0
     var _name: String = String()
     var _admission: WireAdmission? = nil
     var _node: String = String()
@@ -8208,6 +8273,7 @@ nonisolated extension WireJobSubmitReply: SwiftProtobuf.Message, SwiftProtobuf._
 
     init(copying source: _StorageClass) {
       _id = source._id
+      _number = source._number
       _name = source._name
       _admission = source._admission
       _node = source._node
@@ -8243,6 +8309,7 @@ nonisolated extension WireJobSubmitReply: SwiftProtobuf.Message, SwiftProtobuf._
         case 20: try { try decoder.decodeSingularMessageField(value: &_storage._estimate) }()
         case 30: try { try decoder.decodeSingularStringField(value: &_storage._sizeWarning) }()
         case 40: try { try decoder.decodeSingularMessageField(value: &_storage._waitReason) }()
+        case 130: try { try decoder.decodeSingularUInt64Field(value: &_storage._number) }()
         default: break
         }
       }
@@ -8282,6 +8349,9 @@ nonisolated extension WireJobSubmitReply: SwiftProtobuf.Message, SwiftProtobuf._
       try { if let v = _storage._waitReason {
         try visitor.visitSingularMessageField(value: v, fieldNumber: 40)
       } }()
+      if _storage._number != 0 {
+        try visitor.visitSingularUInt64Field(value: _storage._number, fieldNumber: 130)
+      }
     }
     try unknownFields.traverse(visitor: &visitor)
   }
@@ -8292,6 +8362,7 @@ nonisolated extension WireJobSubmitReply: SwiftProtobuf.Message, SwiftProtobuf._
         let _storage = _args.0
         let rhs_storage = _args.1
         if _storage._id != rhs_storage._id {return false}
+        if _storage._number != rhs_storage._number {return false}
         if _storage._name != rhs_storage._name {return false}
         if _storage._admission != rhs_storage._admission {return false}
         if _storage._node != rhs_storage._node {return false}
@@ -8503,10 +8574,11 @@ nonisolated extension WireAdmission.Verdict: SwiftProtobuf._ProtoNameProviding {
 
 nonisolated extension WireJobSummary: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
   package static let protoMessageName: String = _protobuf_package + ".JobSummary"
-  package static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}id\0\u{1}name\0\u{1}kind\0\u{1}state\0\u{1}node\0\u{1}policy\0\u{3}submitted_unix_seconds\0\u{3}started_unix_seconds\0\u{3}ended_unix_seconds\0\u{3}deadline_unix_seconds\0\u{3}predicted_end_unix_seconds\0\u{3}slack_seconds\0\u{1}progress\0\u{3}consumed_cpu_seconds\0\u{3}desired_cpu_seconds\0\u{3}allocation_vcpus\0\u{3}usage_vcpus\0\u{3}memory_bytes\0\u{1}condition\0\u{1}message\0\u{1}incarnation\0\u{1}user\0\u{3}completed_iterations\0\u{3}total_iterations\0\u{3}checkpoint_count\0\u{1}retries\0\u{1}address\0\u{3}waits_for\0\u{2}\u{c}estimate\0\u{2}\u{a}account\0\u{1}queue\0\u{1}reservation\0\u{1}priority\0\u{3}longest_run_seconds\0\u{3}run_seconds\0\u{1}halt\0\u{2}\u{e}counts\0\u{3}parent_id\0\u{4}\u{13}output_warning\0\u{4}\u{a}wait_reason\0\u{3}member_count\0\u{3}member_nodes\0\u{3}is_member\0\u{4}\u{7}state_reason\0\u{4}\u{a}node_suspect\0")
+  package static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}id\0\u{1}name\0\u{1}kind\0\u{1}state\0\u{1}node\0\u{1}policy\0\u{3}submitted_unix_seconds\0\u{3}started_unix_seconds\0\u{3}ended_unix_seconds\0\u{3}deadline_unix_seconds\0\u{3}predicted_end_unix_seconds\0\u{3}slack_seconds\0\u{1}progress\0\u{3}consumed_cpu_seconds\0\u{3}desired_cpu_seconds\0\u{3}allocation_vcpus\0\u{3}usage_vcpus\0\u{3}memory_bytes\0\u{1}condition\0\u{1}message\0\u{1}incarnation\0\u{1}user\0\u{3}completed_iterations\0\u{3}total_iterations\0\u{3}checkpoint_count\0\u{1}retries\0\u{1}address\0\u{3}waits_for\0\u{2}\u{c}estimate\0\u{2}\u{a}account\0\u{1}queue\0\u{1}reservation\0\u{1}priority\0\u{3}longest_run_seconds\0\u{3}run_seconds\0\u{1}halt\0\u{2}\u{e}counts\0\u{3}parent_id\0\u{4}\u{13}output_warning\0\u{4}\u{a}wait_reason\0\u{3}member_count\0\u{3}member_nodes\0\u{3}is_member\0\u{4}\u{7}state_reason\0\u{4}\u{a}node_suspect\0\u{2}\u{a}number\0")
 
   fileprivate class _StorageClass {
     var _id: String = String()
+    var _number: UInt64 = 0
     var _name: String = String()
     var _kind: String = String()
     var _state: String = String()
@@ -8562,6 +8634,7 @@ nonisolated extension WireJobSummary: SwiftProtobuf.Message, SwiftProtobuf._Mess
 
     init(copying source: _StorageClass) {
       _id = source._id
+      _number = source._number
       _name = source._name
       _kind = source._kind
       _state = source._state
@@ -8669,6 +8742,7 @@ nonisolated extension WireJobSummary: SwiftProtobuf.Message, SwiftProtobuf._Mess
         case 103: try { try decoder.decodeSingularBoolField(value: &_storage._isMember) }()
         case 110: try { try decoder.decodeSingularMessageField(value: &_storage._stateReason) }()
         case 120: try { try decoder.decodeSingularBoolField(value: &_storage._nodeSuspect) }()
+        case 130: try { try decoder.decodeSingularUInt64Field(value: &_storage._number) }()
         default: break
         }
       }
@@ -8816,6 +8890,9 @@ nonisolated extension WireJobSummary: SwiftProtobuf.Message, SwiftProtobuf._Mess
       if _storage._nodeSuspect != false {
         try visitor.visitSingularBoolField(value: _storage._nodeSuspect, fieldNumber: 120)
       }
+      if _storage._number != 0 {
+        try visitor.visitSingularUInt64Field(value: _storage._number, fieldNumber: 130)
+      }
     }
     try unknownFields.traverse(visitor: &visitor)
   }
@@ -8826,6 +8903,7 @@ nonisolated extension WireJobSummary: SwiftProtobuf.Message, SwiftProtobuf._Mess
         let _storage = _args.0
         let rhs_storage = _args.1
         if _storage._id != rhs_storage._id {return false}
+        if _storage._number != rhs_storage._number {return false}
         if _storage._name != rhs_storage._name {return false}
         if _storage._kind != rhs_storage._kind {return false}
         if _storage._state != rhs_storage._state {return false}
@@ -10708,7 +10786,7 @@ nonisolated extension WireJobCheckpointReply: SwiftProtobuf.Message, SwiftProtob
 
 nonisolated extension WireJobRestoreRequest: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
   package static let protoMessageName: String = _protobuf_package + ".JobRestoreRequest"
-  package static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}job\0\u{1}generation\0\u{3}from_beginning\0")
+  package static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}job\0\u{1}generation\0\u{3}from_beginning\0\u{4}\u{7f}\u{1}no_wait\0")
 
   package mutating func decodeMessage<D: SwiftProtobuf.Decoder>(decoder: inout D) throws {
     while let fieldNumber = try decoder.nextFieldNumber() {
@@ -10719,6 +10797,7 @@ nonisolated extension WireJobRestoreRequest: SwiftProtobuf.Message, SwiftProtobu
       case 1: try { try decoder.decodeSingularMessageField(value: &self._job) }()
       case 2: try { try decoder.decodeSingularUInt32Field(value: &self.generation) }()
       case 3: try { try decoder.decodeSingularBoolField(value: &self.fromBeginning) }()
+      case 130: try { try decoder.decodeSingularBoolField(value: &self.noWait) }()
       default: break
       }
     }
@@ -10738,6 +10817,9 @@ nonisolated extension WireJobRestoreRequest: SwiftProtobuf.Message, SwiftProtobu
     if self.fromBeginning != false {
       try visitor.visitSingularBoolField(value: self.fromBeginning, fieldNumber: 3)
     }
+    if self.noWait != false {
+      try visitor.visitSingularBoolField(value: self.noWait, fieldNumber: 130)
+    }
     try unknownFields.traverse(visitor: &visitor)
   }
 
@@ -10745,6 +10827,7 @@ nonisolated extension WireJobRestoreRequest: SwiftProtobuf.Message, SwiftProtobu
     if lhs._job != rhs._job {return false}
     if lhs.generation != rhs.generation {return false}
     if lhs.fromBeginning != rhs.fromBeginning {return false}
+    if lhs.noWait != rhs.noWait {return false}
     if lhs.unknownFields != rhs.unknownFields {return false}
     return true
   }
@@ -10886,7 +10969,7 @@ nonisolated extension WireJobResizeReply: SwiftProtobuf.Message, SwiftProtobuf._
 
 nonisolated extension WireJobCancelRequest: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
   package static let protoMessageName: String = _protobuf_package + ".JobCancelRequest"
-  package static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}job\0\u{3}grace_seconds\0")
+  package static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}job\0\u{3}grace_seconds\0\u{4}@\u{2}no_wait\0")
 
   package mutating func decodeMessage<D: SwiftProtobuf.Decoder>(decoder: inout D) throws {
     while let fieldNumber = try decoder.nextFieldNumber() {
@@ -10896,6 +10979,7 @@ nonisolated extension WireJobCancelRequest: SwiftProtobuf.Message, SwiftProtobuf
       switch fieldNumber {
       case 1: try { try decoder.decodeSingularMessageField(value: &self._job) }()
       case 2: try { try decoder.decodeSingularDoubleField(value: &self.graceSeconds) }()
+      case 130: try { try decoder.decodeSingularBoolField(value: &self.noWait) }()
       default: break
       }
     }
@@ -10912,12 +10996,16 @@ nonisolated extension WireJobCancelRequest: SwiftProtobuf.Message, SwiftProtobuf
     if self.graceSeconds.bitPattern != 0 {
       try visitor.visitSingularDoubleField(value: self.graceSeconds, fieldNumber: 2)
     }
+    if self.noWait != false {
+      try visitor.visitSingularBoolField(value: self.noWait, fieldNumber: 130)
+    }
     try unknownFields.traverse(visitor: &visitor)
   }
 
   package static func ==(lhs: WireJobCancelRequest, rhs: WireJobCancelRequest) -> Bool {
     if lhs._job != rhs._job {return false}
     if lhs.graceSeconds != rhs.graceSeconds {return false}
+    if lhs.noWait != rhs.noWait {return false}
     if lhs.unknownFields != rhs.unknownFields {return false}
     return true
   }

@@ -34,3 +34,10 @@ extension Method<WireChangesRequest, WireChangesReply> {
         isEndless: { _ in true }
     )
 }
+
+extension Method<WireJobRowsRequest, WireJobRowsReply> {
+    /// Jobs and tasks with their resources and exits.
+    ///
+    /// Only the leader answers: workflow engines take a job that is not listed for one that has ended.
+    package static let jobRows = Self(.jobRows, place: .leader, right: .user(.read), on: .anyJob, flow: .replies)
+}

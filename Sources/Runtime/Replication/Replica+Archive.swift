@@ -25,6 +25,15 @@ extension Replica {
         return task.id == id ? task : nil
     }
 
+    /// The job or task with a number; nil when it is forgotten.
+    package func job(numbered number: JobNumber) async throws -> JobRecord? {
+        var found = state.job(numbered: number)
+        if found == nil { found = try await archived(.jobNumber(upTo: number.value)).first?.itselfOrTask(number) }
+        // An array knows less of an ended task than the archive does.
+        guard let task = found, task.isTask else { return found }
+        return try await job(task.id) ?? task
+    }
+
     /// The job that a user's submission with this idempotency key made.
     package func job(submittedBy user: UserID, withKey key: String) async throws -> JobRecord? {
         if let id = state.job(submittedBy: user, withKey: key) { return state.job(id) }
@@ -74,6 +83,10 @@ extension Replica {
             return record
         }
         if let record = try await archived(wanted, for: viewer) { return record }
+        if let number = JobNumber(reference) {
+            if let record = try await job(numbered: number), viewer.includes(record) { return record }
+            if number.value <= state.lastJobNumber { throw number.notFound }
+        }
         guard case .failure(let error) = found, (error as? Refusal)?.code == .notFound else { return try found.get() }
         if let task = try await job(JobID(rawValue: reference)), viewer.includes(task) { return task }
         let limit = viewer.isRestricted ? Self.candidateLimit : 2
@@ -122,6 +135,7 @@ extension ArchivedJob {
         guard let job = archived.record as? JobRecord, let bytes = try? StateCoding.encode(job) else { return nil }
         self.init(number: archived.number, id: job.id)
         (name, state, submitted, ended) = (job.specification.name, job.state, job.submitted, job.ended ?? job.submitted)
+        jobNumber = job.indexedNumber
         array = job.isTask ? job.parent : nil
         submission = job.idempotencyKey.map { Self.submission(by: job.submitter, key: $0) }
         (self.summary, record) = (Data(summary(job)), Data(bytes))

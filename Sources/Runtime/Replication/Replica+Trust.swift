@@ -1,4 +1,4 @@
-import JobModel
+package import JobModel
 package import ClusterState
 package import Raft
 
@@ -29,6 +29,13 @@ struct UnsettledTrust {
 extension Replica {
     /// As the state says; whoever holds a copy of the whole state makes the next change copy its tables.
     package var users: UserTable { state.users }
+
+    /// The valid tokens of these jobs, by default of all.
+    package func activeTokens(of jobs: [JobID]? = nil) -> [JobID: UserKey] {
+        var tokens: [JobID: UserKey] = [:]
+        for id in jobs ?? state.jobs(in: .active).map(\.id) { tokens[id] = state.job(id)?.activeToken }
+        return tokens
+    }
 
     /// The state by which certificates are judged, and for nothing else: with the changes of trust that the log held at
     /// the start, until a leader has committed them or cut them off.

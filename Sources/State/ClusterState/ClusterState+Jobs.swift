@@ -78,6 +78,12 @@ extension ClusterState {
     /// The number of the newest job that left for the archive.
     package var lastArchived: UInt64 { jobTable.lastArchived }
 
+    /// The greatest number that a job or task has had.
+    package var lastJobNumber: Int { jobTable.lastNumber }
+
+    /// The job or task with a number; nil when the state does not have it.
+    package func job(numbered number: JobNumber) -> JobRecord? { jobTable.job(numbered: number) }
+
     /// How many more ended jobs the state has than it is to keep.
     package var surplusJobCount: Int { jobTable.surplusJobCount }
 
@@ -123,8 +129,8 @@ extension ClusterState {
         jobTable.job(submittedBy: user, withKey: key)
     }
 
-    /// Finds a job by the name of one that has not ended, by its identity, by the name of the newest ended one, or by
-    /// an identity's unambiguous beginning, in this order.
+    /// Finds a job by the name of one that has not ended, by its identity, by the name of the newest ended one, by its
+    /// number, or by an identity's unambiguous beginning, in this order.
     package func resolve(_ reference: String, for viewer: Viewer = .agent) throws(Refusal) -> JobRecord {
         try jobTable.resolve(reference, for: visibility(for: viewer))
     }

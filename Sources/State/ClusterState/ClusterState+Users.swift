@@ -19,6 +19,7 @@ extension ClusterState {
             auditLog.add(what, reason: Reason(.tokenChanged), by: key.user.rawValue, at: key.created)
         case .revokeKey(let id, let user, let time):
             guard let key = users.revoke(id) else { return }
+            endKeys(madeWith: .token(id: id), into: &acceptance)
             let what = "Revoked \(key.kind) \(id) of user \(key.user)."
             auditLog.add(what, reason: Reason(.tokenChanged), by: user.rawValue, at: time)
         case .openSession(let link, let hash, let time):
@@ -41,6 +42,7 @@ extension ClusterState {
             }
         case .disableUser(let name, let isDisabled, let user, let time):
             guard try set(name, isDisabled: isDisabled, by: user) else { return }
+            if isDisabled { endKeys(into: &acceptance) { $0.user == name } }
             note("User \(name) is \(isDisabled ? "disabled" : "enabled").", by: user, at: time)
             try reconcile(name, by: user, at: time, into: &acceptance)
         case .finishSetup(let name, let result, let time):
@@ -52,16 +54,26 @@ extension ClusterState {
     }
 
     /// Deletes the keys that an accepted revocation ends.
-    mutating func endKeys(after command: TrustCommand) {
+    mutating func endKeys(after command: TrustCommand, into acceptance: inout Acceptance) {
         switch command {
-        case .distrust(let fingerprint, _, _): users.removeKeys(madeWith: .authority(fingerprint: fingerprint))
+        case .distrust(let fingerprint, _, _):
+            endKeys(madeWith: .authority(fingerprint: fingerprint), into: &acceptance)
         case .revoke(let revocation):
             switch revocation.subject {
-            case .certificate(let serial, _): users.removeKeys(madeWith: UserKey.Origin(serial: serial))
-            case .identity(let uri): users.removeKeys { uri.hasSuffix("/user/\($0.user)") }
+            case .certificate(let serial, _): endKeys(madeWith: UserKey.Origin(serial: serial), into: &acceptance)
+            case .identity(let uri): endKeys(into: &acceptance) { uri.hasSuffix("/user/\($0.user)") }
             }
         default: break
         }
+    }
+
+    private mutating func endKeys(madeWith origin: UserKey.Origin, into acceptance: inout Acceptance) {
+        endKeys(into: &acceptance) { $0.origins.contains(origin) }
+    }
+
+    private mutating func endKeys(into acceptance: inout Acceptance, where isEnded: (UserKey) -> Bool) {
+        users.removeKeys(where: isEnded)
+        jobTable.endTokens(into: &acceptance, where: isEnded)
     }
 
     private static let leader = UserID(rawValue: "leader")

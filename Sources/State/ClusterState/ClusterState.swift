@@ -102,13 +102,13 @@ package struct ClusterState: Sendable, Equatable {
     }
 
     private mutating func accept(_ command: TrustCommand) throws(Refusal) -> Acceptance {
-        let acceptance = try trustRecords.apply(
+        var acceptance = try trustRecords.apply(
             command,
             keys: &keys,
             neededKeys: { [jobTable, secrets] in jobTable.neededKeys().union(secrets.all.map(\.key)) },
             audit: &auditLog
         )
-        endKeys(after: command)
+        endKeys(after: command, into: &acceptance)
         return acceptance
     }
 
@@ -144,7 +144,7 @@ extension ClusterState: Codable {
         case network
         case perimeter, secrets
         // From version 10.
-        case users
+        case users, lastJobNumber
         case runNumbers, handledObjects, invitations
         // Only after a recovery; a program that does not know it is not heard by the others then.
         case recovery
@@ -182,6 +182,7 @@ extension ClusterState: Codable {
         trustRecords = try container.decodeIfPresent(TrustRecords.self, forKey: .trust) ?? TrustRecords()
         access = try container.decodeIfPresent(AccessPolicy.self, forKey: .access) ?? AccessPolicy()
         shares = try container.decodeIfPresent(ShareTable.self, forKey: .shares) ?? ShareTable()
+        jobTable.lastNumber = try container.decodeIfPresent(Int.self, forKey: .lastJobNumber) ?? 0
         jobTable.usage = try container.decodeIfPresent(UsageLedger.self, forKey: .usage) ?? UsageLedger()
         jobTable.runNumbers = try container.decodeIfPresent(RunNumbers.self, forKey: .runNumbers) ?? RunNumbers()
         let handled = try container.decodeIfPresent([String: HandledObjects].self, forKey: .handledObjects)
@@ -203,6 +204,7 @@ extension ClusterState: Codable {
         try container.encode(limits, forKey: .limits)
         try container.encode(lastDecision, forKey: .lastDecision)
         if lastArchived > 0 { try container.encode(lastArchived, forKey: .lastArchived) }
+        if lastJobNumber > 0 { try container.encode(lastJobNumber, forKey: .lastJobNumber) }
         try container.encode(jobs, forKey: .jobs)
         try container.encode(nodes, forKey: .nodes)
         if sites != SiteTable() { try container.encode(sites, forKey: .sites) }

@@ -18,13 +18,18 @@ package struct ExitDiagnosis: Sendable, Equatable {
 
     /// Explains an exit of a job's container.
     package init(_ exit: ContainerExit, of record: JobRecord) {
-        self.init(exit, specification: record.specification, memoryLimit: record.memoryLimit, task: record.index)
+        self.init(exit, specification: record.specification, memoryLimit: record.memoryLimit, logFile: record.logFile)
     }
 
     /// Explains an exit.
-    package init(_ exit: ContainerExit, specification: JobSpecification, memoryLimit: ByteCount?, task: Int? = nil) {
+    package init(
+        _ exit: ContainerExit,
+        specification: JobSpecification,
+        memoryLimit: ByteCount?,
+        logFile: String? = nil
+    ) {
         let program = specification.command.first.map { "'\($0)'" } ?? "The image's command"
-        let file = specification.logFile(ofTask: task)
+        let file = logFile ?? specification.logFile(ofTask: nil)
         let ownLog = "see `godwit job logs \(specification.name)`"
         let logs = file.map { "see \($0)" } ?? ownLog
         switch exit {

@@ -144,6 +144,7 @@ extension JobChange {
         try requireReleased()
         record.node = node
         record.notBefore = nil
+        fitTimeLimit()
         nextIncarnation()
     }
 

@@ -1,6 +1,7 @@
 package import AccessRules
 package import JobModel
 package import StateCore
+package import UserRules
 
 /// What users ask of a job, what its agent sees, and what policies decide about it.
 package enum JobCommand: SubsystemCommand {
@@ -140,6 +141,8 @@ package struct Submission: Sendable, Codable, Equatable {
     package var admission: AdmissionSummary?
     /// With whose rights it uses paths of a node; nil when it uses none, or is free to use any; version 8.
     package var account: Account?
+    /// The key with which the job's containers act as its owner; version 10.
+    @Rare package var token: UserKey?
     /// What the leader has found out about its ties to other jobs; version 9.
     @Rare package var flow: Flow?
     /// The wait reason that the admission describes; ignored before version 10.

@@ -44,6 +44,8 @@ package enum JobGroup: Sendable, Comparable {
     case after(String)
     /// Schedules with a turn to come.
     case scheduled
+    /// Those that wait and have a ``JobRecord/latestStart``; these are in the order of that time.
+    case expiring
     /// The parent records of live services.
     case services
     /// Live functions.
@@ -66,7 +68,7 @@ package enum JobGroup: Sendable, Comparable {
     case plainParts
     /// Ended ones whose end is still to be told.
     case owingNotifications
-    /// Ended ones that nothing keeps in the state; these alone are in the order of their ends.
+    /// Ended ones that nothing keeps in the state; these are in the order of their ends.
     case leaving
     /// The tasks among such, which are not in that group: they leave at once, since their array has their end.
     case leavingTasks
@@ -110,6 +112,7 @@ extension JobRecord {
         groups += flowGroups
         if onlyWaits, !isGated, specification.objective != nil { groups.append(.waitingDeadline) }
         if tasks != nil, hasPromise { groups.append(.promisedArray) }
+        if latestStart != nil { groups.append(.expiring) }
         if needsFiles { groups.append(.needingFiles) }
         if !onlyWaits, state == .queued, assignment == nil, !isMember { groups.append(.interrupted) }
         if isGang, state.mayHaveContainer { groups.append(.placedGangs) }

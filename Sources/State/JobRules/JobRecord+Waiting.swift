@@ -11,6 +11,9 @@ extension JobRecord {
             return Reason(open.isBroken ? .dependencyFailed : .dependency, job: open.job)
         }
         if isThrottled { return Reason(.throttled, job: parent) }
+        if let notBefore, notBefore == specification.notBefore, firstStarted == nil, reportedWait == nil {
+            return Reason(.notBefore, numbers: ["startUnixSeconds": notBefore.seconds])
+        }
         if isParent { return nil }
         if let reportedWait { return reportedWait }
         if LegacyMessages.awaitsCompatibleNode(message) { return Reason(.noCompatibleNode) }
@@ -42,6 +45,8 @@ extension Reason.Code {
     package static let throttled = Self(rawValue: "throttled")
     /// The agent that answers knows no leader, and only a leader starts jobs.
     package static let awaitingLeader = Self(rawValue: "awaitingLeader")
+    /// It may not start before its `notBefore`.
+    package static let notBefore = Self(rawValue: "notBefore")
     /// It pauses before its next attempt.
     package static let backoff = Self(rawValue: "backoff")
     /// Its node cannot restore checkpoints, or lacks the network that the job needs.

@@ -1,6 +1,7 @@
 package import AccessRules
 package import JobModel
 import ShareRules
+package import UserRules
 
 /// Everything the cluster knows about one job: what was asked for, where it stands, and what it has behind it.
 ///
@@ -8,6 +9,8 @@ import ShareRules
 /// alone (`task`), so an agent that was killed at any moment reads it again and goes on.
 package struct JobRecord: Sendable, Codable, Equatable {
     package internal(set) var id: JobID
+    /// From 1, in the order of submission; nil before version 10.
+    package internal(set) var number: Int?
     /// The values of its environment are empty once there is a ``sealedEnvironment``.
     package internal(set) var specification: JobSpecification
     /// Nil for a job without variables, and before version 8.
@@ -21,6 +24,8 @@ package struct JobRecord: Sendable, Codable, Equatable {
     @Rare package internal(set) var admission: AdmissionSummary?
     /// With whose rights it uses paths of a node; nil when it uses none, or is free to use any.
     @Rare package internal(set) var account: Account?
+    /// The key with which its containers act as its owner; version 10.
+    @Rare package internal(set) var token: UserKey?
     /// Nil for a job that has nothing to do with others.
     @Rare package internal(set) var flow: Flow?
 
@@ -140,6 +145,7 @@ package struct JobRecord: Sendable, Codable, Equatable {
         idempotencyKey = submission.idempotencyKey
         admission = submission.admission
         account = submission.account
+        token = submission.token
         stateSince = submission.time
     }
 }

@@ -30,8 +30,8 @@ extension JobTable {
         return matches.first.flatMap { records[$0.mark.id] }
     }
 
-    /// Finds a job by the name of one that has not ended, by its identity, by the name of the newest ended one, or by
-    /// an identity's unambiguous beginning, in this order.
+    /// Finds a job by the name of one that has not ended, by its identity, by the name of the newest ended one, by its
+    /// number, or by an identity's unambiguous beginning, in this order.
     package func resolve(_ reference: String, for viewer: Visibility) throws(Refusal) -> JobRecord {
         func visible(_ record: JobRecord?) -> JobRecord? { record.flatMap { viewer.includes($0) ? $0 : nil } }
         let identified = visible(records[JobID(rawValue: reference)])
@@ -49,6 +49,11 @@ extension JobTable {
             return task
         }
         if let named { return named }
+        if let number = JobNumber(reference) {
+            if let found = visible(job(numbered: number)) { return found }
+            // The number of a forgotten job must not match the ID of another.
+            if number.value <= lastNumber || number.isUnambiguous { throw number.notFound }
+        }
         // The identities of tasks begin with that of their array.
         let matches = records.ids(beginningWith: reference).filter {
             $0.lineage == nil && (!viewer.isRestricted || visible(records[$0]) != nil)

@@ -41,6 +41,8 @@ package struct JobTable: Sendable, Equatable {
     package var runNumbers = RunNumbers()
     /// What the trigger of each function has made calls for.
     package var handled: [JobID: HandledObjects] = [:]
+    /// The greatest number that a job or task has had.
+    package var lastNumber = 0
     var records = RecordTable()
     /// The number of the newest decision.
     package private(set) var lastDecision: UInt64
@@ -150,6 +152,7 @@ extension JobTable {
         change.count(in: &usage)
         let id = change.record.id
         let old = records[id]
+        if change.usesVersion10Rules { giveNumber(to: &change.record, after: old) }
         if let used = change.takeUsage(after: old) { acceptance.usage.append(used) }
         if old != change.record {
             acceptance.changed.append(id)
@@ -233,6 +236,7 @@ extension JobTable {
         var change = JobChange(JobRecord(submission), at: submission.time, in: cluster)
         change.submitted(submission)
         change.report(wait: submission.waitReason)
+        try change.applyStartKeys()
         try link(&change)
         var acceptance = Acceptance()
         acceptance.submitted = submission.id

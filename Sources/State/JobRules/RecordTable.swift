@@ -35,6 +35,7 @@ struct RecordTable: Sendable, Equatable {
     private var dependents = DependencyIndex()
     private var names = SortedMap<NameKey, JobID>()
     private var submissions = SortedMap<String, JobID>()
+    private var numbers = SortedMap<Int, JobID>()
     private(set) var stateCounts: [JobState: Int] = [:]
 
     /// See ``JobRecord/textByteCount``.
@@ -54,6 +55,7 @@ struct RecordTable: Sendable, Equatable {
             dependents.replace(old?.record, by: newValue)
             names.move(id, from: old.map { NameKey($0.record) }, to: newValue.map(NameKey.init))
             submissions.move(id, from: old?.record.submissionKey, to: newValue?.submissionKey)
+            numbers.move(id, from: old?.record.indexedNumber, to: newValue?.indexedNumber)
             textByteCount += (newValue?.textByteCount ?? 0) - (old?.record.textByteCount ?? 0)
             listByteCount += (box?.listByteCount ?? 0) - (old?.listByteCount ?? 0)
             // Users see a gang as one job.
@@ -118,6 +120,9 @@ struct RecordTable: Sendable, Equatable {
 
     func job(submittedBy user: UserID, withKey key: String) -> JobID? { submissions["\(user) \(key)"] }
 
+    /// The job with the greatest number up to this one.
+    func job(numberedUpTo number: Int) -> JobID? { numbers.reversed { $0 > number }.first { _ in true }?.value }
+
     func ids(beginningWith text: String) -> [JobID] {
         boxes.entries { $0 >= text }.prefix { $0.key.hasPrefix(text) }.map { JobID(rawValue: $0.key) }
     }
@@ -173,7 +178,10 @@ extension JobRecord {
     fileprivate var submissionKey: String? { idempotencyKey.map { "\(submitter) \($0)" } }
 
     fileprivate var places: [(group: JobGroup, mark: JobMark)] {
-        groups.map { ($0, $0 == .leaving ? JobMark(time: ended ?? submitted, id: id) : mark) }
+        groups.map { group in
+            let time = group == .leaving ? ended : group == .expiring ? latestStart : nil
+            return (group, JobMark(time: time ?? submitted, id: id))
+        }
     }
 }
 

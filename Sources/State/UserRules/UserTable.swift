@@ -111,8 +111,11 @@ package struct UserTable: Sendable, Codable, Equatable {
     // MARK: Keys
 
     /// A key with the role and expiry that its owner's membership leaves it; nil when it has ended for good.
-    package func current(_ id: String) -> UserKey? {
-        guard var key = keys[id] else { return nil }
+    package func current(_ id: String) -> UserKey? { keys[id].flatMap(limited) }
+
+    /// The same for a key that is stored elsewhere, as those of jobs are.
+    package func limited(_ key: UserKey) -> UserKey? {
+        var key = key
         guard let membership = self[key.user]?.membership else { return key }
         guard let role = role(of: membership), let lapse = lapse(of: membership) else { return nil }
         (key.role, key.expires) = (min(key.role, role), min(key.expires, lapse))

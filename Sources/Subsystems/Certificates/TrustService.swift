@@ -32,6 +32,8 @@ package actor TrustService: Service {
     private var records: [NodeRecord] = []
     /// The users whose keys the handshakes know, and when the first of those keys expires.
     private var bound: (users: UserTable, until: Timestamp?) = (UserTable(), nil)
+    /// Those of the jobs that have containers, and whether the handshakes have yet to learn of a change.
+    private var jobTokens: (all: [JobID: UserKey], hasChanged: Bool) = ([:], false)
     /// The last entry that was applied at the last pass.
     private var applied: LogIndex = 0
     /// What another agent has told, which counts until the log has come as far.
@@ -79,10 +81,8 @@ package actor TrustService: Service {
             if let subscription = hub?.subscribe(toAll: true) {
                 group.addTask(name: "trust.users") {
                     defer { subscription.end() }
-                    for await _ in subscription.changes {
-                        _ = subscription.take()
-                        await self.followUsers()
-                    }
+                    await self.followUsers(andJobs: nil)
+                    for await _ in subscription.changes { await self.followUsers(andJobs: subscription.take()) }
                 }
             }
             while !Task.isCancelled {
@@ -98,12 +98,24 @@ package actor TrustService: Service {
 
     private var hasKeyExpired: Bool { bound.until.map { $0 <= now() } ?? false }
 
-    private func followUsers() async { if await replica.users != bound.users { await reconcile() } }
+    /// Nil stands for all jobs.
+    private func followUsers(andJobs jobs: [JobID]?) async {
+        let tokens = await replica.activeTokens(of: jobs)
+        for id in jobs ?? Array(tokens.keys) where jobTokens.all[id] != tokens[id] {
+            jobTokens.all[id] = tokens[id]
+            jobTokens.hasChanged = true
+        }
+        if await replica.users != bound.users || jobTokens.hasChanged { await reconcile() }
+    }
 
     /// Tells the handshakes whose keys are registered; true when that is news.
     private func bind(_ users: UserTable) -> Bool {
-        guard users != bound.users || hasKeyExpired else { return false }
-        let (keys, cluster) = (users.keys(at: now()), tls.identity.cluster)
+        guard users != bound.users || hasKeyExpired || jobTokens.hasChanged else { return false }
+        jobTokens.hasChanged = false
+        let (moment, cluster) = (now(), tls.identity.cluster)
+        // Of two keys with one hash the last in this list counts, so a job cannot displace a key that was there.
+        let ofJobs = jobTokens.all.values.compactMap(users.limited).filter { moment < $0.expires }
+        let keys = ofJobs.sorted { $0.created > $1.created } + users.keys(at: moment)
         var registered = RegisteredUsers()
         for key in keys {
             registered.keys[key.hash] =

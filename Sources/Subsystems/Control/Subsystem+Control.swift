@@ -107,6 +107,7 @@ extension Subsystem {
         let routes = [
             JobListHandler(node: node, replica: replica, controller: controller, summaries: summaries, now: now).routes,
             JobSearchHandler(node: node, replica: replica, summaries: summaries, now: now).routes,
+            JobRowsHandler(replica: replica, summaries: summaries, now: now).routes,
             ChangesHandler(replica: replica, hub: lookup.hub, liveness: summaries.liveness).routes,
             JobDetailHandler(
                 node: node,

@@ -85,7 +85,7 @@ package struct Notifier: Sendable {
     }
 
     private func mail(to address: String, about job: JobRecord, key: String) async -> Outcome {
-        let file = job.specification.logFile(ofTask: job.index)
+        let file = job.logFile
         let output = file.map { NotificationText.line($0) } ?? "`godwit job logs \(job.id)`"
         let text = """
             To: \(address)

@@ -1,3 +1,4 @@
+import Certificates
 import ClusterModel
 import ClusterState
 import ControlMessages
@@ -20,7 +21,7 @@ struct LoginHandler: Sendable {
     func options(_ request: WireLoginOptionsRequest, _ call: RPCCall) async throws -> WireLoginOptionsReply {
         var reply = WireLoginOptionsReply()
         reply.providers = await store.replica.users.providers.map(\.client)
-        reply.caPem = try store.authorities.map { try $0.pem }.joined()
+        reply.caPem = try store.callers.authorities.map { try $0.pem }.joined()
         return reply
     }
 
@@ -30,7 +31,7 @@ struct LoginHandler: Sendable {
         }
         var login: Login
         do {
-            let key = try store.certificate(of: call).own.keyHash
+            let key = try store.callers.certificate(of: call).own.keyHash
             login = try await Self.read(request, of: provider, key: key, verifier: verifier, now: store.now())
         } catch let error as OpenIDError {
             logger.notice("login.refused", metadata: ["provider": "\(provider.name)", "reason": "\(error)"])

@@ -44,21 +44,12 @@ struct UserStore: Sendable {
     let trust: TrustService?
     let now: @Sendable () -> Timestamp
 
-    /// The root CAs that this agent trusts.
-    var authorities: [Certificate] { trust.map { $0.tls.bundle.authorities + $0.tls.furtherAuthorities } ?? [] }
+    var callers: CallerCredentials { CallerCredentials(replica: replica, signer: signer, tls: trust?.tls) }
 
     /// Proposes a change, and returns when this agent's handshakes follow it.
     func commit(_ command: UserCommand) async throws {
         if let refusal = try await replica.propose(.user(command)).refusal { throw refusal }
         await trust?.reconcile()
-    }
-
-    /// The certificate that the caller has signed the request with, and the CA that issued it.
-    func certificate(of call: RPCCall) throws -> (own: Certificate, authority: Certificate?) {
-        guard let signed = SignedRequest(call.request), (try? signed.signer(judgedBy: signer)) == call.peer,
-            let found = signed.signature.certificate(among: authorities)
-        else { throw RPCFailure(.forbidden, "this request must be signed with the caller's own key") }
-        return found
     }
 
     /// The reply with a key that was just registered.

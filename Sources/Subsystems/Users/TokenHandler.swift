@@ -1,3 +1,4 @@
+import Certificates
 import ClusterModel
 import ClusterState
 import ControlMessages
@@ -23,37 +24,24 @@ struct TokenHandler: Sendable {
         guard role <= caller.role else {
             throw RPCFailure(.forbidden, "a token has at most its owner's role, which is \(caller.role)")
         }
-        let maker = try await credential(of: call)
+        let maker = try await store.callers.grant(of: call, at: now)
+        // It would outlive the job.
+        if maker.isOfJob { throw RPCFailure(.forbidden, "a job cannot create tokens; use your own login") }
         var key = UserKey(
             hash: request.keyHash,
             kind: request.isLink ? .link : .token,
             user: caller.name,
             role: role,
             created: now,
-            expires: try Self.expiry(request, limit: request.isLink ? maker.expires : maker.grantLimit, now: now)
+            expires: try Self.expiry(request, limit: request.isLink ? maker.expires : maker.limit, now: now)
         )
         (key.name, key.origins, key.grantLimit) = (request.name, maker.origins, key.expires)
         if request.isLink {
-            (key.sessionExpires, key.grantLimit) = (key.expires, maker.grantLimit)
+            (key.sessionExpires, key.grantLimit) = (key.expires, maker.limit)
             key.expires = min(key.expires, now + UserKey.linkLifetime)
         }
         try await store.commit(.createKey(key))
         return try await store.reply(withKey: key.hash)
-    }
-
-    /// What the caller's credential passes on to the keys that it makes.
-    private func credential(
-        of call: RPCCall
-    ) async throws -> (expires: Timestamp, grantLimit: Timestamp?, origins: [UserKey.Origin]) {
-        let (own, authority) = try store.certificate(of: call)
-        guard own.isSelfIssued else {
-            let issuer = authority.map { [UserKey.Origin.authority(fingerprint: $0.fingerprintDigits)] } ?? []
-            return (own.notAfter, own.notAfter, [UserKey.Origin(serial: own.serial)] + issuer)
-        }
-        guard let key = await store.replica.users.key(hash: own.keyHash, at: store.now()) else {
-            throw RPCServer.keyEnded
-        }
-        return (key.expires, key.grantLimit, key.origins + (key.kind == .token ? [.token(id: key.id)] : []))
     }
 
     /// Without a lifetime, the usual one is shortened to the limit; one that is asked for is refused instead.
@@ -92,7 +80,7 @@ struct TokenHandler: Sendable {
     }
 
     func open(_ request: WireSessionOpenRequest, _ call: RPCCall) async throws -> WireTokenReply {
-        let link = try store.certificate(of: call).own.keyHash
+        let link = try store.callers.certificate(of: call).own.keyHash
         // Strangers can come this far, and must not be able to fill the log.
         guard await store.replica.users.key(hash: link, at: store.now())?.kind == .link else {
             throw RPCFailure(.forbidden, "this link has been used or has expired; ask for a new one")

@@ -25,6 +25,7 @@ struct ArchiveTable: JobArchive {
         CREATE INDEX IF NOT EXISTS archive_for_search ON archive (array, submitted, id, state, ended, name, summary)
             WHERE array IS NULL;
         CREATE INDEX IF NOT EXISTS archive_by_end ON archive (ended);
+        CREATE TABLE IF NOT EXISTS jobNumbers (jobNumber INTEGER PRIMARY KEY, id TEXT NOT NULL UNIQUE);
         CREATE TABLE IF NOT EXISTS archiveSettled (first INTEGER PRIMARY KEY, beyond INTEGER NOT NULL);
         """
 
@@ -43,6 +44,12 @@ struct ArchiveTable: JobArchive {
                 .integer(job.ended.rawValue),
                 .bytes(Array(job.summary)),
                 .bytes(Array(job.record))
+            )
+            guard let number = job.jobNumber else { continue }
+            try database.execute(
+                "INSERT OR REPLACE INTO jobNumbers VALUES (?, ?)",
+                value(number),
+                .text(job.id.rawValue)
             )
         }
         let settled = try settledNumbers(database).union(batch.settledNumbers)
@@ -80,13 +87,14 @@ struct ArchiveTable: JobArchive {
                 case .idBeginning(let text):
                     ("id >= ? AND id < ? AND id NOT LIKE '%-%' ORDER BY id", [.text(text), .text(text + "~")])
                 case .submission(let text): ("submission = ?", [.text(text)])
+                case .jobNumber(let limit): ("jobNumber <= ? ORDER BY jobNumber DESC", [Self.value(limit)])
                 case .numbers(let range):
                     (
                         "number >= ? AND number < ? ORDER BY number",
                         [range.lowerBound, range.upperBound].map(Self.value)
                     )
                 }
-            let sql = "SELECT * FROM archive WHERE \(condition) LIMIT ?"
+            let sql = "SELECT * FROM archive LEFT JOIN jobNumbers USING (id) WHERE \(condition) LIMIT ?"
             return try database.rows(sql, values + [Self.value(limit)]) { row in
                 var job = ArchivedJob(number: UInt64(row.integer(0)), id: JobID(rawValue: row.text(1)))
                 job.name = row.text(2)
@@ -97,6 +105,7 @@ struct ArchiveTable: JobArchive {
                 job.ended = Timestamp(rawValue: row.integer(7))
                 job.summary = row.data(8)
                 job.record = row.data(9)
+                job.jobNumber = row.isNull(10) ? nil : Int(row.integer(10))
                 return job
             }
         }

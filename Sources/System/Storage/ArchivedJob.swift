@@ -6,6 +6,8 @@ package struct ArchivedJob: Sendable, Codable, Equatable {
     /// From 1, the same on every agent.
     package var number: UInt64
     package var id: JobID
+    /// The number that users know it by.
+    package var jobNumber: Int?
     /// Several may have had it.
     package var name = ""
     /// The array that it is a task of.
@@ -33,6 +35,8 @@ package enum ArchiveQuery: Sendable {
     case name(String, containing: String = "")
     case idBeginning(String)
     case submission(String)
+    /// The greatest first.
+    case jobNumber(upTo: Int)
     /// In their order.
     case numbers(Range<UInt64>)
 }

@@ -28,6 +28,8 @@ final class InMemoryArchive: JobArchive {
             case .idBeginning(let text):
                 all.filter { $0.id.rawValue.hasPrefix(text) && !$0.id.rawValue.contains("-") }.sorted { $0.id < $1.id }
             case .submission(let text): all.filter { $0.submission == text }
+            case .jobNumber(let limit):
+                all.filter { $0.jobNumber ?? .max <= limit }.sorted { $0.jobNumber ?? 0 > $1.jobNumber ?? 0 }
             case .numbers(let range): all.filter { range.contains($0.number) }
             }
         return Array(found.prefix(limit))

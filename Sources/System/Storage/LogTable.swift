@@ -31,6 +31,7 @@ enum LogTable {
         try ArchiveTable.write(batch, to: database)
         for job in batch.forgotten {
             try database.execute("DELETE FROM archive WHERE id = ?", .text(job.rawValue))
+            try database.execute("DELETE FROM jobNumbers WHERE id = ?", .text(job.rawValue))
             try database.execute("DELETE FROM decision WHERE job = ?", .text(job.rawValue))
             try database.execute("DELETE FROM sample WHERE job = ?", .text(job.rawValue))
         }

@@ -39,6 +39,8 @@ extension JobSpecification {
             case success, failure, end
             /// A service has a ready instance, or sleeps; state version 10.
             case ready
+            /// It has started, or ended without a start; state version 10.
+            case start
         }
 
         /// A name or an ID, with `[17]` for a task.
@@ -53,13 +55,14 @@ extension JobSpecification {
         case cancel, wait
     }
 
-    /// Whether it comes in numbers, repeats or depends.
-    package var hasFlow: Bool { array != nil || schedule != nil || after != nil }
+    /// Whether it comes in numbers, repeats, depends or starts later.
+    package var hasFlow: Bool { array != nil || schedule != nil || after != nil || startsHeld || notBefore != nil }
 
     /// The same as a job that stands alone, which is what an exported checkpoint becomes.
     package var untied: JobSpecification {
         var result = self
         (result.name, result.after, result.ifNever) = (nameAsLabel, nil, nil)
+        for key in StartKey.allCases { result.extraKeys[key.rawValue] = nil }
         return result
     }
 

@@ -60,6 +60,7 @@ extension Presentation {
         var lines = [jobTitle(job)]
         var fields = FieldList()
         fields.add("id", job.id)
+        if job.number > 0 { fields.add("number", "\(job.number)") }
         let kind = [job.kind, job.policy.isEmpty ? "" : "policy \(job.policy)"].filter { !$0.isEmpty }
         fields.add("kind", kind.joined(separator: dot))
         // "running: Runs." says nothing twice.

@@ -23,8 +23,8 @@ extension Command {
         case .flow(.restartTasks(let job, _, _, _, _, _)): .onJob(job, "Restarted tasks of")
         case .flow(.cancelRange(let job, _, _, _, _)): .onJob(job, "Cancelled a part of")
         case .flow(.trigger(let job, _, _)): .onJob(job, "Started a run of")
-        case .flow(.raiseVersion): nil
         case .flow(.leaseTasks), .flow(.reportTasks), .flow(.returnTasks): nil
+        case .flow(.raiseVersion), .flow(.expire): nil
         case .flow(.takeTurn), .flow(.settleNotification), .flow(.keepOutput): nil
         case .flow(.warnOfOutput), .flow(.mirror): nil
         case .job(.requestCancel(let job, _, _, _)): .onJob(job, "Cancelled")

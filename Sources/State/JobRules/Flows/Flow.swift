@@ -61,7 +61,7 @@ package struct Awaited: Sendable, Codable, Equatable {
     package internal(set) var owner: UserID?
     /// Set when it was skipped.
     var isSkipped: Bool?
-    /// Set once the service has been ready.
+    /// Set once the service has been ready, or the job has started.
     var wasReady: Bool?
 
     /// Waits for a job that has not ended.
@@ -83,6 +83,7 @@ package struct Awaited: Sendable, Codable, Equatable {
             throw Refusal(.invalid, "'\(record.specification.name)' \(remedy).")
         }
         if on == .ready, record.service?.isReady == true { wasReady = true }
+        if on == .start, index == nil, record.firstStarted != nil { wasReady = true }
         if let index {
             let position = try record.position(ofTask: index)
             end = record.tasks?[position].end
@@ -96,7 +97,7 @@ package struct Awaited: Sendable, Codable, Equatable {
 extension JobSpecification.Dependency.Condition {
     /// A skipped job has ended, but has neither succeeded nor failed.
     func holds(for end: JobState, isSkipped: Bool) -> Bool {
-        self == .end || self != .ready && !isSkipped && (self == .success) == (end == .completed)
+        self == .end || self == .start || self != .ready && !isSkipped && (self == .success) == (end == .completed)
     }
 }
 
@@ -210,7 +211,7 @@ extension JobRecord {
         (child.state, child.firstStarted, child.ended, child.message) = (
             .queued, nil, nil, "Waits for its first start."
         )
-        child.outputWarning = nil
+        (child.number, child.outputWarning) = (nil, nil)
         child.specification.name += "[\(index)]"
         (child.specification.schedule, child.specification.after, child.specification.ifNever) = (nil, nil, nil)
         child.sealedEnvironment?.job = sealedEnvironment?.job ?? id

@@ -9,6 +9,8 @@ package enum FlowCommand: SubsystemCommand {
     case restartTasks(job: JobID, index: Int?, onlyFailed: Bool, by: UserID, time: Timestamp, range: TaskIndices? = nil)
     /// Cancels some tasks of an array or runs of a schedule; without a grace each has its own.
     case cancelRange(job: JobID, range: TaskIndices, grace: Duration?, by: UserID, time: Timestamp)
+    /// Fails a waiting job that can no longer end by its `notAfter`.
+    case expire(job: JobID, time: Timestamp)
     /// Starts a run of a schedule now.
     case trigger(job: JobID, by: UserID, time: Timestamp)
     /// Changes nothing but the version of a single node, which marks in its log where newer rules begin.
@@ -33,7 +35,7 @@ package enum FlowCommand: SubsystemCommand {
     /// The names in the stored form.
     package enum CodingKeys: String, CodingKey, CaseIterable {
         case submitTogether, restartTasks, takeTurn, settleNotification, keepOutput
-        case cancelRange, trigger, raiseVersion
+        case cancelRange, trigger, raiseVersion, expire
         case warnOfOutput, mirror
         case leaseTasks, reportTasks, returnTasks
     }
@@ -42,6 +44,7 @@ package enum FlowCommand: SubsystemCommand {
         switch self {
         case .warnOfOutput, .mirror, .cancelRange, .trigger, .raiseVersion, .restartTasks(_, _, _, _, _, .some): 10
         case .leaseTasks, .reportTasks, .returnTasks: 10
+        case .expire: 10
         case .submitTogether(let first, _) where first.flow?.templates != nil: 10
         case .submitTogether(let first, let others): ([first] + others).reduce(9) { max($0, $1.requiredVersion) }
         default: 9
@@ -58,6 +61,7 @@ package enum FlowCommand: SubsystemCommand {
         case .submitTogether(let first, _): first.time
         case .raiseVersion: nil
         case .leaseTasks(_, _, _, let time), .reportTasks(_, _, let time), .returnTasks(_, _, _, let time): time
+        case .expire(_, let time): time
         case .cancelRange(_, _, _, _, let time), .trigger(_, _, let time), .mirror(_, _, _, let time): time
         case .restartTasks(_, _, _, _, let time, _), .takeTurn(_, _, _, let time),
             .settleNotification(_, _, _, let time),
@@ -71,7 +75,7 @@ extension Submission {
     /// The state version that its job, its place in a workflow and its encrypted values need.
     var requiredVersion: Int {
         let sealing = sealedEnvironment.map { $0.hasParts ? 10 : 8 } ?? StateVersion.oldest
-        return max(specification.requiredVersion, sealing, flow == nil ? 0 : 9)
+        return max(specification.requiredVersion, sealing, flow == nil ? 0 : 9, token == nil ? 0 : 10)
     }
 }
 
@@ -107,6 +111,7 @@ extension JobTable {
         case .reportTasks(let runs, let node, let time): return record(runs, on: node, at: time, in: cluster)
         case .returnTasks(let tasks, let block, let node, let time):
             return returnTasks(tasks, of: block, from: node, at: time, in: cluster)
+        case .expire(let job, let time): return try expire(job, at: time, in: cluster)
         case .takeTurn(let job, let due, let next, let time):
             return try takeTurn(of: job, due: due, next: next, at: time, in: cluster)
         case .settleNotification(let notification, let isSent, let sentence, let time):

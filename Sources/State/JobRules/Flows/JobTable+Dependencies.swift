@@ -12,6 +12,9 @@ extension JobTable {
         else {
             throw Refusal(.invalid, "A job with `after` or `schedule` can only be created with `godwit job submit`.")
         }
+        if let task = flow.awaited?.first(where: { $0.on == .start && $0.index != nil }) {
+            throw Refusal(.invalid, "No job can wait for the start of the task '\(task.reference)'. Name its array.")
+        }
         if let array = specification.array, flow.turns == nil, flow.tasks == nil, flow.isTemplate == nil {
             flow.tasks = TaskTable(count: array.indices.count, of: id)
         }

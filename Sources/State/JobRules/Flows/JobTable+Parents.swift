@@ -26,6 +26,9 @@ extension JobTable {
             }
             if let block = job.flow?.block { advance(block, at: time, in: cluster, into: &acceptance) }
             if job.parent != nil, !job.isMember { report(job, &pending, at: time, in: cluster, into: &acceptance) }
+            if job.firstStarted == time, cluster.usesVersion10Rules {
+                tellDependents(of: job, at: time, in: cluster, into: &acceptance)
+            }
             if job.isParent { tend(job.id, at: time, in: cluster, into: &acceptance) }
         }
         if isTied || acceptance.changed.count > count { acceptance.changed = Set(acceptance.changed).sorted() }

@@ -27,6 +27,7 @@ extension JobRecord {
         let variables = [("GODWIT_TASK_COUNT", "\(tasks.count)"), (Self.indexVariable, "\(index)")]
         var task = child(index, id: id, variables: variables)
         task.specification.array = nil
+        task.takeNumber(at: position, of: self)
         if let end = tasks[position].end {
             (task.state, task.lastExit, task.ended) = (end, tasks[position].exit, ended ?? submitted)
             task.message = task.lastExit.map { ExitDiagnosis($0, of: task).sentence } ?? "It is \(end.rawValue)."

@@ -98,7 +98,7 @@ extension JobChange {
         else {
             return nil
         }
-        return .stoppedAtTimeLimit(limit, logFile: job.logFile(ofTask: record.index))
+        return .stoppedAtTimeLimit(limit, logFile: record.logFile)
     }
 
     /// The event for a container that ended because the job's time is over, or nearly; nil when it did not.

@@ -146,6 +146,7 @@ struct Assembly: Sendable {
                 group: dependencies.group,
                 containers: dependencies.containers
             ),
+            parts.containerListeners(),
             ingress.map(Subsystem.ingress),
             .monitoring(base.registry),
             .nodeLogs(base.recentLines, of: base.node, replica: base.replica),

@@ -11,6 +11,7 @@ import Files
 import Gossip
 import Jobs
 import Peers
+import Ports
 import Replication
 import Scaling
 import Secrets
@@ -259,6 +260,20 @@ struct Parts: Sendable {
         )
     }
 
+    func containerListeners() -> Subsystem? {
+        guard let tls = dependencies.tls else { return nil }
+        let listeners = ContainerListeners(
+            node: base.node,
+            replica: base.replica,
+            hub: base.hub,
+            containers: dependencies.containers,
+            logger: base.logger,
+            group: dependencies.group,
+            serve: tls.server.accept
+        )
+        return Subsystem("listeners", services: [listeners])
+    }
+
     func departure() -> DepartureService {
         DepartureService(
             node: base.node,
@@ -355,6 +370,7 @@ struct Parts: Sendable {
             replica: replica,
             secrets: secrets,
             notifyRules: settings.notify,
+            callers: CallerCredentials(replica: replica, signer: dependencies.signer, tls: dependencies.tls?.context),
             now: now
         )
         let liveness = Liveness(

@@ -62,6 +62,7 @@ struct RestoreHandler: Sendable {
             .checkpoint(.requestRestore(job: record.id, generation: generation, by: call.user, time: asked))
         )
         await deadlines.withdrawPromises(of: [record.id])
+        if request.noWait { return WireJobRestoreReply() }
         // A restore that was under way already is the one that was asked for.
         let next = record.state == .restoring ? record.incarnation : record.nextIncarnation
         let after = try await lookup.wait(for: record.id) { Self.isRestoreDecided($0, from: next) }

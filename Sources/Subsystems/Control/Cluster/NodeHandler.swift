@@ -117,7 +117,7 @@ struct NodeHandler: Sendable {
         wire.memoryUsedBytes = UInt64(max(0, reading.memoryUsed.rawValue))
         wire.gpus = reading.devices.map(\.wire)
         wire.capabilities = node.capabilities.map(\.wire)
-        wire.runningJobs = UInt32(jobs.count)
+        wire.count(running: jobs)
         wire.uptimeSeconds = node.startedAt.duration(to: .now).inSeconds
         wire.kernel = node.kernel
         wire.labels = await replica.state.shares.labels(of: node.node).wire

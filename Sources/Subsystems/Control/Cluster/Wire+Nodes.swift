@@ -31,7 +31,7 @@ extension NodeRecord {
         wire.capacityVcpus = vcpus.rawValue
         wire.allocatedVcpus = jobs.reduce(0) { $0 + $1.allocation.rawValue }
         wire.memoryBytes = UInt64(max(0, memory.rawValue))
-        wire.runningJobs = UInt32(jobs.count)
+        wire.count(running: jobs)
         if let facts, state == .active {
             wire.usedVcpus = facts.load.used.rawValue
             if facts.load.memoryTotal > .zero {
@@ -68,5 +68,17 @@ extension WireNode {
     mutating func fallSilent() {
         state = "suspect"
         (uptimeSeconds, usedVcpus, memoryUsedBytes) = (0, 0, 0)
+    }
+}
+
+extension WireNode {
+    /// Sums up the jobs that have a container on it.
+    mutating func count(running jobs: [JobRecord]) {
+        runningJobs = UInt32(jobs.count)
+        for job in jobs {
+            requestedVcpus += job.specification.resources.cpus.rawValue
+            requestedMemoryBytes += UInt64(clamping: job.memoryLimit?.rawValue ?? 0)
+            requestedGpus += UInt32(job.specification.resources.gpus)
+        }
     }
 }

@@ -19,7 +19,7 @@ struct CancelHandler: Sendable {
     func cancel(_ request: WireJobCancelRequest, _ call: RPCCall) async throws -> WireJobCancelReply {
         let given: Duration? = request.graceSeconds > 0 ? .seconds(min(request.graceSeconds, 86400)) : nil
         if let range = try await lookup.ownRange(request.job.nameOrID, call) {
-            return try await cancel(range, grace: given, call)
+            return try await cancel(range, grace: given, waits: !request.noWait, call)
         }
         let record = try await lookup.ownJob(request.job, call)
         let state = await replica.state
@@ -28,6 +28,7 @@ struct CancelHandler: Sendable {
         let grace: Duration? = own == nil ? given ?? ContainerSetup.standardGrace : nil
         let id = record.id
         _ = try await replica.commit(.job(.requestCancel(job: id, grace: grace, by: call.user, time: now())))
+        if request.noWait { return .with { $0.state = JobState.stopping.rawValue } }
         let waitLimit = Duration.seconds(30)
         let reached = try await withThrowingTaskGroup(of: String.self) { group -> String? in
             defer { group.cancelAll() }
@@ -48,7 +49,12 @@ struct CancelHandler: Sendable {
         return reply
     }
 
-    func cancel(_ range: JobLookup.JobRange, grace: Duration?, _ call: RPCCall) async throws -> WireJobCancelReply {
+    func cancel(
+        _ range: JobLookup.JobRange,
+        grace: Duration?,
+        waits: Bool,
+        _ call: RPCCall
+    ) async throws -> WireJobCancelReply {
         let command = FlowCommand.cancelRange(
             job: range.parent.id,
             range: range.indices,
@@ -60,7 +66,7 @@ struct CancelHandler: Sendable {
         let state = await replica.state
         let stopping = lookup.children(in: range, state)
         // The caller does not know the jobs' own grace, and would give up before a long one is over.
-        if grace == nil, stopping.contains(where: { state.ownGrace(of: $0) ?? .zero > .seconds(30) }) {
+        if !waits || grace == nil && stopping.contains(where: { state.ownGrace(of: $0) ?? .zero > .seconds(30) }) {
             return .with { $0.state = JobState.stopping.rawValue }
         }
         for job in stopping { _ = try await lookup.wait(for: job.id) { $0.state.isFinal } }

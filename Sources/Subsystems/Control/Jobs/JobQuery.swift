@@ -130,7 +130,7 @@ extension ArchiveSearch {
     }
 
     /// An encoded summary contains the encoding of each of its fields.
-    fileprivate static func fragment(_ path: WritableKeyPath<WireJobSummary, String>, _ value: String) throws -> Data {
+    static func fragment(_ path: WritableKeyPath<WireJobSummary, String>, _ value: String) throws -> Data {
         try WireJobSummary.with { $0[keyPath: path] = value }.serializedBytes()
     }
 

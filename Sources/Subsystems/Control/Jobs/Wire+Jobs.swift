@@ -9,6 +9,7 @@ extension JobRecord {
     func wireSummary(status: JobRuntimeStatus?, now: Timestamp) -> WireJobSummary {
         var summary = WireJobSummary()
         summary.id = id.rawValue
+        summary.number = UInt64(number ?? 0)
         summary.name = specification.name
         summary.kind = specification.kind.rawValue
         summary.state = state.rawValue

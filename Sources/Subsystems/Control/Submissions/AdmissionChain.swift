@@ -1,3 +1,4 @@
+package import Certificates
 import ClusterState
 import ControlMessages
 package import JobModel
@@ -42,17 +43,21 @@ package struct AdmissionChain: Sendable {
     let replica: Replica
     let secrets: JobSecrets
     let notifyRules: NotifyRules
+    /// Nil where requests have no signatures; jobs get no tokens then.
+    let callers: CallerCredentials?
     let now: @Sendable () -> Timestamp
 
     package init(
         replica: Replica,
         secrets: JobSecrets,
         notifyRules: NotifyRules,
+        callers: CallerCredentials? = nil,
         now: @escaping @Sendable () -> Timestamp
     ) {
         self.replica = replica
         self.secrets = secrets
         self.notifyRules = notifyRules
+        self.callers = callers
         self.now = now
     }
 
@@ -130,6 +135,11 @@ package struct AdmissionChain: Sendable {
             }
         }
         return (job, account)
+    }
+
+    /// The token with which a job of the caller acts as the caller; nil for an empty hash.
+    func token(hash: String, _ call: RPCCall) async throws -> UserKey? {
+        hash.isEmpty ? nil : try await callers?.jobToken(hash: hash, for: call, at: now())
     }
 
     /// Refuses the import of a checkpoint to a caller who may not run whatever it holds.

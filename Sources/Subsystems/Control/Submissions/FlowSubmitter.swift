@@ -160,7 +160,8 @@ struct FlowSubmitter: Sendable {
         let found = try await Viewer.$present.withValue(viewer) { try await replica.resolve(reference) }
         // A mistyped name such as `a` is the beginning of some identity.
         let whole = String(reference.prefix { $0 != "[" })
-        guard found.specification.name.prefix(while: { $0 != "[" }) == whole || whole.count >= 12 else {
+        let isNumber = JobNumber(whole) != nil && !found.id.rawValue.hasPrefix(whole) || Int(whole) ?? 0 == found.number
+        guard found.specification.name.prefix(while: { $0 != "[" }) == whole || whole.count >= 12 || isNumber else {
             throw Refusal(.notFound, "There is no job of that name. Write a whole name or ID.")
         }
         let (record, index) = try await lookup.arrayOrItself(found)

@@ -214,6 +214,7 @@ struct RestartHandler: Sendable {
         } else {
             job = try await secrets.unsealed(record)
         }
+        job.extraKeys[JobSpecification.StartKey.hold.rawValue] = nil
         // Once its reservation is over, a job is like any other.
         let shares = await replica.state.shares
         if job.terms.reservation.flatMap(shares.reservation).map({ $0.end > now() }) != true {
@@ -224,6 +225,7 @@ struct RestartHandler: Sendable {
         let isOwn = record.submitter == restart.call.user
         let admitted = try await checks.admit(job, .restart(of: record.submitter, checksShares: isOwn), restart.call)
         (result.specification, result.account) = (admitted.job, admitted.account ?? record.account)
+        if isOwn { result.token = try await checks.token(hash: record.token?.hash ?? "", restart.call) }
         result.flow?.variables = record.flow?.variables
         // A job stays in its workflow; a run that is repeated no longer counts for its schedule.
         if let parent = record.parent, try await replica.job(parent)?.flow?.turns == nil {

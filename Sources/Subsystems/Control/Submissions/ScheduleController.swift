@@ -3,7 +3,9 @@ import JobModel
 import ClusterState
 import LinuxSystem
 
-/// Takes the turns of schedules; only here are the files of time zones read.
+/// Starts the runs of schedules, and fails jobs that are too late for their `notAfter`.
+///
+/// Only here are the files of time zones read.
 struct ScheduleController: LeaderController {
     let name = "job.schedule"
 
@@ -19,7 +21,9 @@ struct ScheduleController: LeaderController {
         {
             return [.propose(raise)]
         }
+        let expired = view.state.jobs(in: .expiring).prefix(100).prefix { $0.latestStart ?? view.now < view.now }
         return view.state.dueTurns(at: view.now, zone: Self.zone).map { .propose($0) }
+            + expired.map { .propose(.flow(.expire(job: $0.id, time: view.now))) }
     }
 
     /// Where a new schedule stands, and a sentence with its first turns.

@@ -42,6 +42,7 @@ extension SubmitHandler {
         return .with {
             $0.sizeWarning = warning
             ($0.id, $0.name) = (record.id.rawValue, record.specification.name)
+            $0.number = UInt64(record.number ?? 0)
             if let admission = record.admission { $0.admission = admission.wire }
             if let estimate = dryRun?.estimate { $0.estimate = estimate.wire }
             if let reason = record.waitReason ?? dryRun?.reason?.reason { $0.waitReason = reason.wire }
@@ -60,6 +61,7 @@ extension SubmitHandler {
             throw RPCFailure.infeasible(nil, cause: Reason(cause, node: node.node), message)
         }
         all[0].idempotencyKey = request.idempotencyKey.isEmpty ? nil : request.idempotencyKey
+        all[0].token = try await checks.token(hash: request.tokenHash, call)
         let dryRun = await forecaster.dryRun(ofArray: all[0])
         let record = try await submitter.submit(all)
         if let estimate = dryRun?.estimate { await controller.estimator.note(estimate, for: all[0].id) }

@@ -36,12 +36,13 @@ struct SubmitHandler: Sendable {
         if let impossible = await controller.impossibility(specification) {
             throw RPCFailure.neverRuns(specification.name, on: node.node, impossible)
         }
+        let token = try await checks.token(hash: request.tokenHash, call)
         // A job without an objective is promised nothing, so nobody needs to see it first, and many share one write.
         var reply =
             specification.objective == nil
-            ? try await submit(specification, request, by: call.user, as: account)
+            ? try await submit(specification, request, by: call.user, as: account, token: token)
             : try await controller.submissions.run {
-                try await submit(specification, request, by: call.user, as: account)
+                try await submit(specification, request, by: call.user, as: account, token: token)
             }
         // Programs of earlier releases do not ask for a refusal, and expect only this node to be checked.
         let isUnchecked = request.refuseMissing ? request.allowInfeasible : reply.node == node.node.rawValue
@@ -56,7 +57,8 @@ struct SubmitHandler: Sendable {
         _ specification: JobSpecification,
         _ request: WireJobSubmitRequest,
         by user: UserID,
-        as account: Account?
+        as account: Account?,
+        token: UserKey?
     ) async throws -> WireJobSubmitReply {
         if let reply = try await repetition(of: specification, key: request.idempotencyKey, by: user) { return reply }
         let moment = now()
@@ -89,7 +91,7 @@ struct SubmitHandler: Sendable {
             admission: admission,
             account: account
         )
-        submission.waitReason = forecast.obstacle?.reason
+        (submission.waitReason, submission.token) = (forecast.obstacle?.reason, token)
         // Submission and first start are one write to the disk when there is room at once.
         var commands: [Command] = [.job(.submit(try await secrets.sealed(submission)))]
         if let start = forecast.prospect.start, !forecast.prospect.needsPass {
@@ -106,6 +108,7 @@ struct SubmitHandler: Sendable {
         }
         var reply = WireJobSubmitReply()
         reply.id = id.rawValue
+        reply.number = UInt64(try await replica.job(id)?.number ?? 0)
         reply.name = specification.name
         reply.admission = admission.wire
         reply.sizeWarning = controller.sizeWarning(specification, await replica.state) ?? ""
@@ -187,6 +190,7 @@ struct SubmitHandler: Sendable {
         try await secrets.requireSameValues(specification, as: record.id)
         return .with { reply in
             (reply.id, reply.name, reply.node) = (record.id.rawValue, specification.name, record.node?.rawValue ?? "")
+            reply.number = UInt64(record.number ?? 0)
             if let admission = record.admission { reply.admission = admission.wire }
         }
     }

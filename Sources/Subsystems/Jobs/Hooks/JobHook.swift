@@ -52,7 +52,8 @@ extension NodeController {
     /// The environment comes first: it needs a leader, and without one the start is postponed before any download.
     package nonisolated static var standardHooks: [any JobHook] {
         [
-            SecretsHook(), ImageHook(), FilesHook(), TimeLimitHook(), OutputHook(), CallHook(), MemoryKillHook(),
+            SecretsHook(), AgentAddressHook(), ImageHook(), FilesHook(), TimeLimitHook(), OutputHook(), CallHook(),
+            MemoryKillHook(),
             LateEndHook(),
             HealthHook(),
         ]

@@ -8,7 +8,21 @@ struct SecretsHook: JobHook {
         if let port = record.specification.service?.port, !environment.contains(where: { $0.name == "PORT" }) {
             environment.append(JobSpecification.EnvironmentVariable(name: "PORT", value: "\(port)"))
         }
-        try plan.specification.start(with: environment + (record.flow?.variables ?? []))
+        try plan.specification.start(with: environment + record.ownVariables)
+    }
+}
+
+/// Tells a job that has a token where it finds agents.
+struct AgentAddressHook: JobHook {
+    func prestart(_ plan: inout ContainerPlan, of record: JobRecord, in runner: JobRunner) async throws {
+        guard record.token != nil else { return }
+        let (state, name) = (await runner.newestState, "GODWIT_AGENT")
+        guard let node = state.node(runner.node) else { return }
+        // More than its own node, which it may leave by a migration.
+        var agents = [node.address] + state.seeds(at: node.site)
+        agents += plan.specification.environment.filter { $0.name == name }.map(\.value)
+        if let port = record.agentPort { agents = ["127.0.0.1:\(port)"] + (node.owner == nil ? [] : agents) }
+        plan.specification.environment.append(.init(name: name, value: agents.joined(separator: ",")))
     }
 }
 

@@ -1,0 +1,66 @@
+package import JobModel
+import StateCore
+
+// The job keys `hold`, `notBefore` and `notAfter`.
+extension JobRecord {
+    /// When a waiting job must start to have its time limit before `notAfter`; nil for all others.
+    package var latestStart: Timestamp? {
+        guard state == .queued, assignment == nil, !isMember, let end = specification.notAfter,
+            !isParent || tasks?.unbornCount ?? 0 > 0
+        else { return nil }
+        // A job that has run keeps its work, and gets the time that is left.
+        return resumption == nil ? end - (specification.terms.longestRun ?? .zero) : end
+    }
+}
+
+extension JobChange {
+    mutating func applyStartKeys() throws(Refusal) {
+        let job = record.specification
+        guard !record.isTemplate || !job.startsHeld && job.notBefore ?? job.notAfter == nil else {
+            throw Refusal(.invalid, "'\(job.name)' runs on a schedule. Remove `hold`, `notBefore` and `notAfter`.")
+        }
+        if let start = job.notBefore, start > time {
+            record.notBefore = start
+            record.message = "Waits until \(start.secondsText)."
+        }
+        if let latest = record.latestStart, let end = job.notAfter, latest < record.notBefore ?? time {
+            throw Refusal(
+                .invalid,
+                "'\(job.name)' cannot run for its time limit before \(end.secondsText). Choose a later end or a "
+                    + "shorter time limit."
+            )
+        }
+        guard job.startsHeld else { return }
+        record.hold = JobHalt(by: record.submitter, isAdministrator: false)
+        decide(.halted(JobControl(.hold, by: record.submitter, time: time)))
+    }
+
+    /// Lets the time limit of a job that begins end no later than its `notAfter`.
+    mutating func fitTimeLimit() {
+        guard let end = record.specification.notAfter else { return }
+        let limit = record.runTime(at: time) + max(.seconds(1), end - time)
+        record.specification.terms.longestRun = min(limit, record.specification.terms.longestRun ?? limit)
+    }
+}
+
+extension JobTable {
+    mutating func expire(_ id: JobID, at time: Timestamp, in cluster: JobContext) throws(Refusal) -> Acceptance {
+        var acceptance = try change(id, at: time, in: cluster) { (change) throws(Refusal) in
+            guard let latest = change.record.latestStart, latest < time, let end = change.record.specification.notAfter
+            else { throw Refusal(.stale, "Job \(id) has started, or still has time to.") }
+            guard let tasks = change.record.tasks else {
+                change.record.lastExit = nil
+                let sentence = "It did not start in time to end by \(end.secondsText)."
+                return change.finish(JobEvent(.failed, code: "expired", sentence))
+            }
+            // Tasks with records expire by themselves.
+            for position in 0..<tasks.count where tasks[position].kind == .unborn {
+                change.record.flow?.tasks?[position].kind = .failed
+            }
+        }
+        if let array = records[id], array.tasks != nil {
+            tellDependents(of: array, at: time, in: cluster, into: &acceptance)
+        }
+        return acceptance
+    }
+}

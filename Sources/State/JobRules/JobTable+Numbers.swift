@@ -1,0 +1,65 @@
+package import JobModel
+package import StateCore
+
+// Job numbers. The tasks of an array have the numbers that follow its own, so they need no record to be found.
+extension JobTable {
+    /// Numbers a new job, and one from before version 10 at its next change.
+    mutating func giveNumber(to record: inout JobRecord, after old: JobRecord?) {
+        guard record.number == nil, !record.isTask else { return }
+        if let known = old?.number { return record.number = known }
+        if record.isMember { return record.number = record.parent.flatMap { records[$0]?.number } }
+        record.number = lastNumber + 1
+        lastNumber += 1 + (record.tasks?.count ?? 0)
+    }
+
+    /// The job or task with a number; nil when the state does not have it.
+    package func job(numbered number: JobNumber) -> JobRecord? {
+        let found = records.job(numberedUpTo: number.value).flatMap { records[$0]?.itselfOrTask(number) }
+        return found.map { records[$0.id] ?? unborn($0.id) ?? $0 }
+    }
+}
+
+extension JobRecord {
+    /// The number by which the state and the archive find it; nil where they find it through its parent.
+    package var indexedNumber: Int? { isTask || isMember ? nil : number }
+
+    /// What a number means, if that is this job or one of its tasks.
+    package func itselfOrTask(_ wanted: JobNumber) -> JobRecord? {
+        guard let number, number <= wanted.value else { return nil }
+        guard let index = wanted.index else {
+            return number == wanted.value ? self : task(at: wanted.value - number - 1)
+        }
+        return number == wanted.value ? try? task(at: position(ofTask: index)) : nil
+    }
+
+    /// The environment variables that tell a container which job it is.
+    package var ownVariables: [JobSpecification.EnvironmentVariable] {
+        (flow?.variables ?? []) + (number.map { [.init(name: "GODWIT_JOB_NUMBER", value: "\($0)")] } ?? [])
+    }
+
+    /// Of a task: the number of its array.
+    package var arrayNumber: Int? { flow?.variables?.first { $0.name == Self.arrayVariable }.flatMap { Int($0.value) } }
+
+    /// Where the program writes its own output, with its numbers filled in.
+    package var logFile: String? {
+        let index = flow?.variables?.last { $0.name == Self.indexVariable }.flatMap { Int($0.value) } ?? index
+        let (own, array) = tasks == nil ? (number, arrayNumber) : (nil, number)
+        return specification.logFile(ofTask: index)?.replacing("$GODWIT_JOB_NUMBER", with: own?.description ?? "*")
+            .replacing("$" + Self.arrayVariable, with: array?.description ?? "*")
+    }
+
+    private static let arrayVariable = "GODWIT_ARRAY_NUMBER"
+
+    mutating func takeNumber(at position: Int, of array: JobRecord) {
+        guard let first = array.number else { return }
+        number = first + 1 + position
+        flow?.variables?.insert(.init(name: Self.arrayVariable, value: "\(first)"), at: 0)
+    }
+}
+
+extension JobNumber {
+    /// The answer when no visible job has it.
+    package var notFound: Refusal {
+        Refusal(.notFound, "There is no job \(self). `godwit job list --all` shows every job.")
+    }
+}

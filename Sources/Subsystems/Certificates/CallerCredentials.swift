@@ -1,0 +1,72 @@
+package import ClusterState
+package import JobModel
+package import Replication
+package import TLS
+package import Transport
+
+/// Finds out from a request's signature which certificate or key its caller holds.
+package struct CallerCredentials: Sendable {
+    /// What a credential passes on to the keys that are made with it.
+    package struct Grant: Sendable {
+        package let expires: Timestamp
+        /// See `UserKey.grantLimit`.
+        package let limit: Timestamp?
+        package let origins: [UserKey.Origin]
+        /// Whether it is the token of a job.
+        package var isOfJob = false
+    }
+
+    let replica: Replica
+    let signer: any Signer
+    let tls: ReloadableTLSContext?
+
+    package init(replica: Replica, signer: any Signer, tls: ReloadableTLSContext?) {
+        (self.replica, self.signer, self.tls) = (replica, signer, tls)
+    }
+
+    /// The root CAs that this agent trusts.
+    package var authorities: [Certificate] { tls.map { $0.bundle.authorities + $0.furtherAuthorities } ?? [] }
+
+    /// The certificate that the caller has signed the request with, and the CA that issued it.
+    package func certificate(of call: RPCCall) throws -> (own: Certificate, authority: Certificate?) {
+        guard let signed = SignedRequest(call.request), (try? signed.signer(judgedBy: signer)) == call.peer,
+            let found = signed.signature.certificate(among: authorities)
+        else { throw RPCFailure(.forbidden, "this request must be signed with the caller's own key") }
+        return found
+    }
+
+    /// What the caller's credential passes on.
+    package func grant(of call: RPCCall, at time: Timestamp) async throws -> Grant {
+        let (own, authority) = try certificate(of: call)
+        guard own.isSelfIssued else {
+            let issuer = authority.map { [UserKey.Origin.authority(fingerprint: $0.fingerprintDigits)] } ?? []
+            return Grant(
+                expires: own.notAfter,
+                limit: own.notAfter,
+                origins: [UserKey.Origin(serial: own.serial)] + issuer
+            )
+        }
+        let hash = own.keyHash
+        if let key = await replica.users.key(hash: hash, at: time), key.user.rawValue == call.peer.commonName {
+            let origins = key.origins + (key.kind == .token ? [.token(id: key.id)] : [])
+            return Grant(expires: key.expires, limit: key.grantLimit, origins: origins)
+        }
+        let tokens = await replica.activeTokens().values
+        guard let key = tokens.first(where: { $0.hash == hash && $0.user.rawValue == call.peer.commonName }) else {
+            throw RPCServer.keyEnded
+        }
+        return Grant(expires: key.expires, limit: key.expires, origins: key.origins, isOfJob: true)
+    }
+
+    /// The token of a job that the caller submits; it ends when one made by `godwit token create` would at the latest.
+    package func jobToken(hash: String, for call: RPCCall, at time: Timestamp) async throws -> UserKey {
+        guard hash.utf8.count == 64, hash.allSatisfy("0123456789abcdef".contains) else {
+            throw RPCFailure(.invalid, "the hash of a key has 64 hexadecimal digits")
+        }
+        let (grant, user) = (try await grant(of: call, at: time), UserID(rawValue: call.peer.commonName))
+        let expires = grant.limit ?? time + UserKey.lifetimeLimit
+        var key = UserKey(hash: hash, kind: .token, user: user, role: .submit, created: time, expires: expires)
+        key.origins = grant.origins
+        return key
+    }
+}

@@ -1,0 +1,173 @@
+import ClusterState
+import ControlMessages
+import JobModel
+import Methods
+import Replication
+import Storage
+import SwiftProtobuf
+import Transport
+
+/// Answers `squeue` and `sacct`: jobs and tasks from the state and the archive.
+struct JobRowsHandler: Sendable {
+    let replica: Replica
+    let summaries: JobSummaries
+    let now: @Sendable () -> Timestamp
+
+    var routes: [Route] { [Route(streaming: .jobRows, list)] }
+
+    private static let batchSize = 200
+    private static let messageByteLimit = 256 << 10
+
+    /// One call; all of it reads the same state, so that a job that moves to the archive meanwhile is listed once.
+    private struct Listing {
+        let request: WireJobRowsRequest
+        let state: ClusterState
+        let viewer: Visibility
+        let replies: Replies<WireJobRowsReply>
+
+        var since: Timestamp? {
+            request.hasEndedSinceUnixSeconds ? Timestamp(seconds: min(9e9, max(0, request.endedSinceUnixSeconds))) : nil
+        }
+
+        func wants(_ job: JobRecord) -> Bool {
+            (request.users.isEmpty || request.users.contains(job.submitter.rawValue))
+                && job.specification.name.hasPrefix(request.namePrefix) && viewer.includes(job) && !job.isMember
+                && (!job.isParent || job.tasks != nil)
+                && job.ended.map { end in since.map { $0 <= end } ?? false } ?? true
+        }
+    }
+
+    func list(_ request: WireJobRowsRequest, _ replies: Replies<WireJobRowsReply>) async throws {
+        var named: [JobID: JobRecord] = [:]
+        for reference in Set(request.jobs) {
+            do {
+                let job = try await replica.resolve(reference)
+                named[job.id] = job
+            } catch let refusal as Refusal where refusal.code == .notFound {}
+        }
+        let listing = await Listing(
+            request: request,
+            state: replica.state,
+            viewer: replica.visibility,
+            replies: replies
+        )
+        guard request.jobs.isEmpty else {
+            let jobs = named.values.filter { job in !job.isTask || job.parent.flatMap { named[$0] } == nil }
+            return try await send(jobs.map { listing.state.job($0.id) ?? $0 }, listing)
+        }
+        try await send(listing.state.jobs(in: listing.since == nil ? .live : .all).lazy.filter { !$0.isTask }, listing)
+        if let since = listing.since, listing.state.lastArchived > 0 { try await sendArchived(since: since, listing) }
+    }
+
+    private func sendArchived(since: Timestamp, _ listing: Listing) async throws {
+        var search = ArchiveSearch(order: JobOrder(.ended))
+        search.after = JobOrder.Key(mark: JobMark(time: since, id: JobID(rawValue: "")))
+        search.name = listing.request.namePrefix
+        if (1...100).contains(listing.request.users.count) {
+            search.fragments = [try listing.request.users.map { try ArchiveSearch.fragment(\.user, $0) }]
+        }
+        try search.narrow(to: listing.viewer)
+        while search.after != nil {
+            let keys = try await replica.archive().summaries(search, limit: 2000).map(\.key)
+            var jobs: [JobRecord] = []
+            for id in keys.map(\.mark.id) where listing.state.job(id) == nil {
+                if let job = try await replica.job(id) { jobs.append(job) }
+            }
+            try await send(jobs, listing)
+            search.after = keys.count < 2000 ? nil : keys.last
+        }
+    }
+
+    private func send(_ jobs: some Sequence<JobRecord>, _ listing: Listing) async throws {
+        var batch: [JobRecord] = []
+        for job in jobs where listing.wants(job) {
+            if job.tasks == nil { batch.append(job) } else { try await sendTasks(of: job, listing) }
+            guard batch.count == Self.batchSize else { continue }
+            try await send(rows: rows(batch), listing)
+            batch = []
+        }
+        try await send(rows: rows(batch), listing)
+    }
+
+    private func sendTasks(of array: JobRecord, _ listing: Listing) async throws {
+        guard let tasks = array.tasks, let indices = array.specification.array?.indices else { return }
+        let children = Array(listing.state.jobs(in: .children(of: array.id)))
+        let apart = children.filter { !$0.onlyWaits || $0.hold != array.hold }
+        try await send(apart, listing)
+        let listed = Set(apart.compactMap { $0.index.flatMap(indices.position(of:)) })
+        var (waiting, ended) = (RangeSet<Int>(), [JobRecord]())
+        for position in 0..<tasks.count where !listed.contains(position) {
+            if tasks[position].end == nil {
+                waiting.insert(contentsOf: position..<position + 1)
+            } else if listing.since != nil, let task = array.task(at: position) {
+                ended.append(try await replica.job(task.id) ?? task)
+            }
+            if ended.count == Self.batchSize { try await send(exchange(&ended, with: []), listing) }
+        }
+        try await send(ended, listing)
+        guard !waiting.isEmpty else { return }
+        var row = await rows([array])[0]
+        (row.isGroup, row.arrayNumber) = (true, row.job.number)
+        (row.job.state, row.job.startedUnixSeconds) = (JobState.queued.rawValue, 0)
+        if !row.job.hasWaitReason {
+            let next = listing.state.jobs(in: .next(of: array.id)).first { _ in true }
+            row.job.waitReason = (next?.waitReason ?? Reason(.throttled)).wire
+        }
+        // A list of indices has a limited number of ranges.
+        let ranges = waiting.ranges.flatMap { indices[$0].description.split(separator: ",") }
+        for start in stride(from: 0, to: ranges.count, by: 500) {
+            row.indices = ranges[start...].prefix(500).joined(separator: ",")
+            try await send(rows: [row], listing)
+        }
+    }
+
+    private func rows(_ jobs: [JobRecord]) async -> [WireJobRow] {
+        let moment = now()
+        var rows = jobs.map { JobRow($0, status: nil, now: moment) }
+        await summaries.addEstimates(to: &rows)
+        return zip(jobs, rows).map { $0.wireRow(summary: $1.summary) }
+    }
+
+    private func send(rows: [WireJobRow], _ listing: Listing) async throws {
+        try Task.checkCancellation()
+        var (reply, byteCount) = (WireJobRowsReply(), 0)
+        for row in rows {
+            reply.rows.append(row)
+            byteCount += (try row.serializedBytes() as [UInt8]).count
+            guard byteCount > Self.messageByteLimit else { continue }
+            try await listing.replies.send(reply)
+            (reply.rows, byteCount) = ([], 0)
+        }
+        if !reply.rows.isEmpty { try await listing.replies.send(reply) }
+    }
+}
+
+extension JobRecord {
+    fileprivate func wireRow(summary: WireJobSummary) -> WireJobRow {
+        var row = WireJobRow()
+        row.job = summary
+        if isTask, let index { (row.arrayNumber, row.indices) = (UInt64(arrayNumber ?? 0), "\(index)") }
+        row.atOnce = UInt32(specification.array?.atOnce ?? 0)
+        for label in specification.labels { row.labels[label.key] = label.value }
+        (row.vcpus, row.gpus) = (specification.resources.cpus.rawValue, UInt32(specification.resources.gpus))
+        row.memoryLimitBytes = UInt64(clamping: memoryLimit?.rawValue ?? 0)
+        row.nodeCount = UInt32(specification.gang?.count ?? 1)
+        row.nodes = (flow?.memberNodes ?? node.map { [$0] } ?? []).map(\.rawValue)
+        row.workingDirectory = specification.workingDirectory ?? ""
+        if let lastExit { row.exit = lastExit.reason(on: nil).wire }
+        row.dependencies = zip(flow?.awaited ?? [], specification.after ?? []).filter { !$0.0.isMet }.map {
+            awaited,
+            written in
+            .with {
+                $0.job = JobNumber(written.job)?.description ?? awaited.reference
+                ($0.on, $0.isBroken) = (awaited.on.rawValue, awaited.isBroken)
+            }
+        }
+        row.notBeforeUnixSeconds = specification.notBefore?.seconds ?? 0
+        row.notAfterUnixSeconds = specification.notAfter?.seconds ?? 0
+        (row.isResuming, row.isHeldByAdministrator) = (resumption != nil, hold?.isAdministrator == true)
+        if case .checkpoint = request { row.isResuming = true }
+        row.restartsWhenLost = specification.checkpoint.recovery != .fail
+        return row
+    }
+}
