@@ -270,6 +270,10 @@ package struct LimitConfiguration: Sendable, Equatable {
     package var fileCache = ByteCount.gibibytes(50)
     /// Linux capabilities that jobs may add here, sorted.
     package var capabilities: [String] = []
+    /// CDI names and kinds of the devices that jobs may ask for here.
+    package var devices: [String] = []
+    /// Whether isolated jobs may ask for this node's network.
+    package var hostNetwork = false
     /// Whether jobs with `checkpoint.portable` run here.
     package var portableJobs = true
     /// Older ended jobs that this agent keeps on its disk.

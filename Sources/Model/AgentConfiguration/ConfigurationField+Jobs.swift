@@ -312,6 +312,23 @@ extension ConfigurationField {
         } read: { node, path, configuration, reader in
             configuration.limits.capabilities = reader.capabilities(node, path: path)
         },
+        Self(
+            section: .limits,
+            key: "devices",
+            unit: "list of CDI names or kinds such as example.com/infiniband",
+            range: "",
+            effect: "The devices of this node that any user's job may name in `devices`. Jobs share them."
+        ) {
+            "[" + $0.limits.devices.joined(separator: ", ") + "]"
+        } read: { node, path, configuration, reader in
+            configuration.limits.devices = reader.deviceNames(node, path: path)
+        },
+        .flag(
+            .limits,
+            "hostNetwork",
+            \.limits.hostNetwork,
+            "Whether isolated jobs may use this node's network with `hostNetwork`. They then reach all that the node does."
+        ),
         .flag(
             .limits,
             "portableJobs",
@@ -358,4 +375,21 @@ extension ConfigurationField {
             "Log entries between two snapshots; fewer make startup faster, and more reduce disk writes."
         ),
     ]
+}
+
+extension DocumentReader {
+    /// Reads a list, or one text with commas.
+    fileprivate mutating func deviceNames(_ node: DocumentNode, path: String) -> [String] {
+        var elements = [node]
+        if case .sequence(let nodes) = node.content { elements = nodes }
+        let names = elements.flatMap { (text($0, path: path) ?? "").split(whereSeparator: ", []".contains) }
+        for name in names where name.prefix(while: { $0 != "=" }).split(separator: "/").count != 2 {
+            report(node.place, path, "'\(name.prefix(40))' is no CDI name; write VENDOR/CLASS or VENDOR/CLASS=NAME")
+        }
+        // They are published in a label.
+        if names.joined(separator: ",").utf8.count > 1000 {
+            report(node.place, path, "the list is longer than 1000 characters; name kinds instead of their devices")
+        }
+        return names.map(String.init)
+    }
 }

@@ -119,7 +119,9 @@ extension JobSpecification {
     package var isIsolated: Bool { givenContainer?.isIsolated == true }
 
     /// Whether it is isolated without an address, and so can connect only to itself.
-    package var hasOnlyLoopback: Bool { isIsolated && network == nil && hasContainer && !asksForOwnedNode }
+    package var hasOnlyLoopback: Bool {
+        isIsolated && network == nil && hasContainer && !asksForOwnedNode && !usesHostNetwork
+    }
 
     /// The vCPUs that its node must have; nil when any node will do.
     package var requiredCPUs: VCPUCount? { givenContainer?.requiresCPUs == true ? resources.cpus : nil }

@@ -38,6 +38,7 @@ package struct MigrationPlan: Sendable {
             return
                 "it has `checkpoint.recovery: fail`, which forbids restoring it; submit it with `restore`"
         }
+        if let obstacle = job.specification.checkpointObstacle { return obstacle }
         if job.specification.resources.gpus > 0 {
             return "it uses GPUs, whose memory cannot be migrated; cancel it and submit it again, or let it end here"
         }

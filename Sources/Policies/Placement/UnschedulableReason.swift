@@ -21,6 +21,8 @@ package enum UnschedulableReason: Sendable, Equatable {
     case gpuKind(GPUKind)
     /// Its administrators do not allow a capability that the job adds.
     case capability(String)
+    /// They do not allow a device that the job names, or the use of its network.
+    case hostAccess(String)
     /// Its agent lacks something that the job needs.
     case lacks(NodeFeature)
     /// The node takes only jobs that name it or its role.
@@ -116,6 +118,7 @@ package enum UnschedulableReason: Sendable, Equatable {
             "has \(found.map { "\(key): \($0)" } ?? "no label \(key)"), the job wants \(key): \(wanted)"
         case .queue(let queue): "lacks the labels of queue \(queue)"
         case .gpuKind(let kind): "has too few GPUs \(kind)"
+        case .hostAccess(let denied): "does not allow \(denied)"
         case .capability(let name): "does not allow the capability \(name)"
         case .lacks(let feature): "cannot \(feature.ability)"
         case .takesNoJobs: "takes only jobs that name it or its role"
@@ -154,6 +157,7 @@ package enum UnschedulableReason: Sendable, Equatable {
         case .label(let key, let wanted, _): "without label \(key): \(wanted)"
         case .queue(let queue): "without the labels of queue \(queue)"
         case .gpuKind(let kind): "with too few GPUs \(kind)"
+        case .hostAccess(let denied): "not allowing \(denied)"
         case .capability(let name): "not allowing the capability \(name)"
         case .lacks(let feature): "unable to \(feature.ability)"
         case .takesNoJobs: "taking only jobs that name them"
@@ -223,6 +227,9 @@ package enum UnschedulableReason: Sendable, Equatable {
             return .gpuKind(kind)
         }
         if let name = specification.container.capability(refusedBy: record.labels) { return .capability(name) }
+        if specification.needsHostAccess, let denied = HostAccess(record.labels).denial(of: specification) {
+            return .hostAccess(denied)
+        }
         if let feature = specification.feature(among: record.missingFeatures) { return .lacks(feature) }
         if let wanted = specification.container.disk, let total = record.disk, wanted > total {
             return .disk(free: total, total: total, wanted: wanted)

@@ -35,6 +35,7 @@ extension ClusterState {
         if isNamed, self.node(node)?.owner != nil, job.state.mayHaveContainer { return true }
         guard job.submitter == user || job.shareAccount == owner(user).account else { return false }
         return isNamed || isKnown || job.submitter == user && machines[node] == nil
+            || siblings(of: job).contains { $0.isHeld(by: node) }
     }
 
     /// Changes a view as the leader says, and returns the jobs that changed.
@@ -103,7 +104,7 @@ package struct ViewFeed: Sendable {
         for group in state.machines[node] == nil ? [JobGroup.all] : [.on(node), .leased(to: node), .checkpointOn(node)]
         {
             state.visit(group) { job in
-                if state.shows(job, toOwned: node, isKnown: false) { found.insert(job.id) }
+                if state.shows(job, toOwned: node, isKnown: false) { found.formUnion([job.id] + state.siblings(of: job).map(\.id)) }
                 return true
             }
         }

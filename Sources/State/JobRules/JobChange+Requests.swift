@@ -9,6 +9,9 @@ extension JobChange {
         try record.requireNoMember("checkpointed")
         try record.requireUnmirrored("checkpointed")
         try requireUnended(else: "nothing is left to checkpoint.")
+        if let obstacle = record.specification.checkpointObstacle {
+            throw refuse("it cannot be checkpointed: \(obstacle)", "Let the program write its own checkpoints.")
+        }
         if stops { try record.requireNoService("stopped with a checkpoint") }
         guard record.state == .running || record.state == .checkpointing else {
             throw refuse("only a running job can be checkpointed", remedyUntilItRuns)

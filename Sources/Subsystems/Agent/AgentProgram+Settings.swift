@@ -77,6 +77,8 @@ extension AgentProgram {
         settings.startsContainers = configuration.limits.schedulesJobs
         settings.network = network
         settings.allowedCapabilities = configuration.limits.capabilities
+        settings.hostAccess.devices = configuration.limits.devices
+        settings.hostAccess.allowsNetwork = configuration.limits.hostNetwork
         let disk = StateDisk(folder: configuration.folders.state)
         settings.disk = configuration.limits.disk > .zero ? configuration.limits.disk : disk.room
         settings.diskProblem = { disk.problem() }

@@ -160,7 +160,7 @@ extension FileService {
     private static func mayGiveImage(_ other: NodeRecord, to job: JobSpecification) -> Bool {
         let hasNothing =
             job.environment.isEmpty && job.mounts.isEmpty && job.container.furtherCapabilities.isEmpty
-            && job.files.inputs == nil && job.files.secrets == nil && !job.files.hasOutput
+            && job.files.inputs == nil && job.files.secrets == nil && !job.files.hasOutput && !job.needsHostAccess
         return hasNothing
             || UnschedulableReason.constraint(of: job, on: other) == nil
                 && !UnschedulableReason.isRefused(job, by: other)

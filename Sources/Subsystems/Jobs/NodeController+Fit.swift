@@ -4,10 +4,11 @@ import Placement
 
 // Whether this node is what a job asks for.
 extension NodeController {
-    /// Says so when a job gets less than its owner may expect: fewer vCPUs, or no network.
+    /// Says so when a job gets less than its owner may expect: fewer vCPUs, no network, or no checkpoints.
     package nonisolated func sizeWarning(_ job: JobSpecification, _ state: ClusterState) -> String? {
         let network = job.hasOnlyLoopback ? "\(job.name) gets \(JobEvent.onlyLoopbackText)" : nil
-        let warnings = [cpuWarning(job, state), network].compactMap(\.self)
+        let checkpoints = job.checkpointObstacle.map { "\(job.name) cannot be checkpointed or migrated: \($0)" }
+        let warnings = [cpuWarning(job, state), network, job.needsHostAccess ? checkpoints : nil].compactMap(\.self)
         return warnings.isEmpty ? nil : warnings.joined(separator: "; ")
     }
 

@@ -28,6 +28,8 @@ package import Telemetry
     let copies: any CopySource
     /// A job's specification with the values of its environment.
     let unsealed: @Sendable (JobRecord) async throws -> JobSpecification
+    /// The secret that a member shares with the others of its attempt.
+    let gangSecret: @Sendable (JobRecord) async throws -> [UInt8]
     /// Where jobs come from that move here.
     let link: any MigrationLink
     /// Gives what is here of jobs that leave.
@@ -106,6 +108,9 @@ package import Telemetry
         settings: NodeControllerSettings,
         copies: any CopySource = NoCopies(),
         unsealed: @escaping @Sendable (JobRecord) async throws -> JobSpecification = { $0.specification },
+        gangSecret: @escaping @Sendable (JobRecord) async throws -> [UInt8] = { _ in
+            (0..<16).map { _ in .random(in: 0 ... .max) }
+        },
         link: any MigrationLink = NoMigrations(),
         endpoint: MigrationEndpoint = MigrationEndpoint(bytesPerSecond: 0, facts: { _ in MigrationFacts() }),
         fence: any Fence = NoFence(),
@@ -118,7 +123,7 @@ package import Telemetry
         self.replica = replica
         self.host = host
         self.images = images
-        (self.copies, self.unsealed) = (copies, unsealed)
+        (self.copies, self.unsealed, self.gangSecret) = (copies, unsealed, gangSecret)
         (self.link, self.endpoint) = (link, endpoint)
         self.qos = settings.policyMemory.recall(with: qos) ?? QoSController(configuration: qos)
         subscription = hub.subscribe()

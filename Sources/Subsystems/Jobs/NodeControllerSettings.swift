@@ -29,6 +29,8 @@ package struct NodeControllerSettings: Sendable {
     package var policyMemory = PolicyMemory(path: nil)
     /// The Linux capabilities that jobs may add here.
     package var allowedCapabilities: [String] = []
+    /// The devices and the network that jobs may ask for.
+    package var hostAccess = HostAccess()
     /// Whether this node starts containers.
     package var startsContainers = true
     /// Why there is no room on the disk for another container; nil when there is.

@@ -7,6 +7,7 @@ package import Peers
 import Raft
 package import Replication
 import SwiftProtobuf
+import TLS
 import Transport
 
 /// What a checkpoint key is wanted for.
@@ -39,10 +40,11 @@ package struct SecretKeeper: Sendable {
     /// The submission as it may enter the log.
     package func sealed(_ submission: Submission) async throws -> Submission {
         var (values, parts) = (submission.specification.environment.map(\.value), submission.specification.privateParts)
-        guard !values.isEmpty || !parts.isEmpty else { return submission }
+        let gangSeed = submission.specification.gang == nil ? [] : [try SecureRandom.bytes(32).base64]
+        guard !values.isEmpty || !parts.isEmpty || !gangSeed.isEmpty else { return submission }
         let state = await replica.state
         if !state.sealsParts { parts = [] }
-        values += parts
+        values += parts + gangSeed
         guard !SealingPlan.isTooLong(values) else {
             throw RPCFailure(
                 .invalid,
@@ -50,8 +52,8 @@ package struct SecretKeeper: Sendable {
                     + "put what is long into a file, and name that in `files` with `from`"
             )
         }
-        guard state.sealsSecrets, !values.isEmpty else { return submission }
-        guard let key = keys.open(state.checkpointKeys.last) else {
+        guard state.sealsSecrets && !values.isEmpty || !gangSeed.isEmpty else { return submission }
+        guard state.sealsSecrets, let key = keys.open(state.checkpointKeys.last) else {
             throw RPCFailure(.unavailable, "node \(node) has no encryption key yet; try again", wasNotBegun: true)
         }
         var sealed = submission
@@ -66,11 +68,8 @@ package struct SecretKeeper: Sendable {
         within timeout: Duration = defaultTimeout
     ) async throws -> JobSpecification {
         guard let sealed = record.sealedEnvironment else { return record.specification }
-        let values = try await trying(for: timeout) { limit in
-            if let values = keys.values(of: record, in: await replica.state) { return values }
-            let request = WireJobEnvironmentRequest.with { $0.job = record.id.rawValue }
-            return try await link.call(.jobEnvironment, request, on: leader(opening: sealed.key), timeout: limit).values
-        }
+        var values = try await values(of: record, under: sealed.key, within: timeout)
+        if record.specification.gang != nil { _ = values.popLast() }
         var specification = record.specification
         let count = specification.environment.count
         guard values.count == count + (sealed.hasParts ? specification.privateParts.count : 0) else {
@@ -82,6 +81,22 @@ package struct SecretKeeper: Sendable {
         for index in 0..<count { specification.environment[index].value = values[index] }
         if sealed.hasParts { specification.privateParts = Array(values[count...]) }
         return specification
+    }
+
+    /// The secret of a member's gang and attempt, derived from the last value in the box of its environment.
+    package func gangSecret(of record: JobRecord) async throws -> [UInt8] {
+        guard let gang = record.parent, let member = record.member, let sealed = record.sealedEnvironment,
+            let seed = try await values(of: record, under: sealed.key, within: Self.defaultTimeout).last
+        else { throw RPCFailure(.notFound, "the job has no secret for its members; submit it again") }
+        return try KeyDerivation.expand([UInt8](base64: seed), info: Array("godwit gang \(gang) \(member.attempt)".utf8))
+    }
+
+    private func values(of record: JobRecord, under key: UInt64, within timeout: Duration) async throws -> [String] {
+        try await trying(for: timeout) { limit in
+            if let values = keys.values(of: record, in: await replica.state) { return values }
+            let request = WireJobEnvironmentRequest.with { $0.job = record.id.rawValue }
+            return try await link.call(.jobEnvironment, request, on: leader(opening: key), timeout: limit).values
+        }
     }
 
     /// The key with its secret for one job; nil when none is needed, or the cluster has no such key.

@@ -40,7 +40,7 @@ struct BundleBuilder {
         }
         if image.hasLauncher == true { arguments.insert(SIFLauncher.path, at: 0) }
         var (user, home) = try user(of: request)
-        let devices = try DeviceEdits(request.devices)
+        let devices = try DeviceEdits(request.devices, named: request.setup.devices ?? [])
         let hasAllIDs = privileges.hasAllIDs && portable == nil
         // Without root, the files of the agent's user belong to root in the container.
         let isAgentsUser = !privileges.isRoot && user.uid == privileges.user && request.user != nil
@@ -74,8 +74,8 @@ struct BundleBuilder {
                     in: ContainerFiles(root: root, mounts: mounts, user: user)
                 )
             } : arguments
-        if portable != nil || request.id.isReused { words = InitProcess.forced(words) }
-        if request.setup.stopsAllProcesses == true {
+        if portable != nil || request.id.isReused || request.member != nil { words = InitProcess.forced(words) }
+        if request.setup.stopsAllProcesses == true || request.member?.isIdle == true {
             words = InitProcess.stoppingAll(words, with: request.setup.stopSignal ?? request.image.stopSignal ?? 15)
         }
         if request.setup.isAttended == true {
@@ -92,6 +92,10 @@ struct BundleBuilder {
             try requireInit()
             let index = request.environment.last { $0.name == "GODWIT_TASK_INDEX" }?.value ?? ""
             words = InitProcess.redirecting(words, stream, to: file.replacing("$GODWIT_TASK_INDEX", with: index))
+        }
+        if let member = request.member {
+            try requireInit()
+            words = InitProcess.member(words, isIdle: member.isIdle)
         }
         if portable != nil, request.setup.isAttended != true {
             words = InitProcess.portable(words, isRestored: request.checkpoint != nil)
@@ -131,8 +135,8 @@ struct BundleBuilder {
             )
         )
         if hasUserNamespace {
-            try specification.addUserNamespace(deviceGroups: devices.groups)
-        } else if request.isolation != nil, networkPath == nil {
+            try specification.addUserNamespace(deviceGroups: devices.groups, sharesNetwork: request.setup.usesHostNetwork == true)
+        } else if request.isNetworkIsolated, networkPath == nil {
             specification.addNetworkNamespace()
         }
         if let portable { specification.makePortable(as: portable.hostUser, criu: portable.criu, in: folder) }
@@ -218,6 +222,7 @@ struct BundleBuilder {
         set(request.image.environment)
         set(devices)
         for variable in request.environment { set(variable.name, variable.value) }
+        if request.member != nil { set("PATH", "\(GangLaunch.programFolder):\(values["PATH"] ?? "")") }
         if request.image.hasLauncher == true { set([SIFLauncher.variable(keeping: request.environment.map(\.name))]) }
         return names.map { "\($0)=\(values[$0] ?? "")" }
     }

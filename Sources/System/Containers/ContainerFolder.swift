@@ -76,7 +76,8 @@ struct ContainerFolder: Sendable, Equatable {
         hostname: String,
         network: ContainerNetwork? = nil,
         nameServerFile: String? = nil,
-        isIsolated: Bool = false
+        isIsolated: Bool = false,
+        memberHosts: String = ""
     ) throws {
         guard !FileSystem.exists(path) else {
             throw ContainerError(
@@ -107,7 +108,7 @@ struct ContainerFolder: Sendable, Equatable {
                 let content =
                     isIsolated && network == nil
                     ? NameFiles.content(of: file, withLoopbackOnly: hostname)
-                    : NameFiles.content(of: file, hostname: hostname, network: network, server: server)
+                    : NameFiles.content(of: file, hostname: hostname, network: network, server: server, members: memberHosts)
                 try FileSystem.writeReadable(Array(content.utf8), to: self.network(file))
                 try FileSystem.writeReadable([], to: "\(skeleton)/etc/\(file)")
             }

@@ -41,7 +41,8 @@ extension ContainerRuntime {
                 hostname: specification.hostname,
                 network: request.network,
                 nameServerFile: configuration.nameServerFile,
-                isIsolated: request.isolation != nil
+                isIsolated: request.isolation != nil,
+                memberHosts: request.member?.hosts ?? ""
             )
             // What arrives before its sockets are there would be answered with a reset.
             if !specification.makesNetwork {

@@ -117,14 +117,15 @@ package final class ContainerRuntime: Sendable {
                 hostname: request.hostname,
                 network: request.network,
                 nameServerFile: configuration.nameServerFile,
-                isIsolated: request.isolation != nil
+                isIsolated: request.isNetworkIsolated,
+                memberHosts: request.member?.hosts ?? ""
             )
             let record = ContainerFolder.Record(
                 image: request.image,
                 cgroupPath: group.path,
                 stopSignal: InitProcess.stopSignal(of: specification.process.args) ?? request.setup.stopSignal
                     ?? request.image.stopSignal,
-                devices: request.devices.isEmpty ? nil : request.devices.map { String($0.number) },
+                devices: request.devices.isEmpty && request.setup.devices == nil ? nil : request.devices.map { String($0.number) },
                 network: request.network,
                 isolation: request.isolation
             )

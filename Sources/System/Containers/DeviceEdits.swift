@@ -2,7 +2,7 @@ internal import Glibc
 internal import LinuxSystem
 internal import YAML
 
-/// What the GPU devices of a container add to its configuration, from the node's CDI specification where there is one.
+/// What the devices of a container add to its configuration, from the node's CDI specification where there is one.
 struct DeviceEdits {
     var nodes: [RuntimeSpecification.Device] = []
     var mounts: [RuntimeSpecification.Mount] = []
@@ -40,33 +40,54 @@ struct DeviceEdits {
     /// Collects the edits for these devices; CDI specifications lie in `folders`, and `deviceFolder` stands for `/dev`.
     init(
         _ devices: [ContainerDevice],
+        named names: [String] = [],
         folders: [String] = standardFolders,
         deviceFolder: String = "/dev"
     ) throws {
         self.deviceFolder = deviceFolder
         let makers = Dictionary(grouping: devices) { Maker(of: $0) }
         for (maker, devices) in makers.sorted(by: { $0.key.rawValue < $1.key.rawValue }) {
-            if let specification = Self.specification(of: maker, in: folders) {
+            if let specification = Self.specifications(of: maker.rawValue, in: folders).first {
                 try apply(specification, to: devices, of: maker)
             } else {
                 try applyDriverFiles(devices, of: maker)
             }
         }
+        try apply(named: names, from: folders)
+    }
+
+    /// Takes names of the form `KIND=NAME`; the devices of one kind may be spread over several files.
+    private mutating func apply(named names: [String], from folders: [String]) throws {
+        var missing = Set(names)
+        for kind in Set(names.map { String($0.prefix { $0 != "=" }) }).sorted() {
+            for specification in Self.specifications(of: kind, in: folders) {
+                let found = specification.devices.filter { missing.remove("\(kind)=\($0.name)") != nil }
+                for device in found { try apply(device.containerEdits, of: nil) }
+                if !found.isEmpty, let common = specification.containerEdits { try apply(common, of: nil) }
+            }
+        }
+        guard let name = missing.min() else { return }
+        throw ContainerError(
+            .deviceMissing,
+            "No valid CDI specification in \(folders.joined(separator: " or ")) has the device \(name).",
+            remedy: "Correct `devices`, or ask an administrator to describe the device there."
+        )
     }
 
     /// Reads the node's specifications, which may be YAML or JSON, which YAML contains.
-    private static func specification(of maker: Maker, in folders: [String]) -> CDI? {
+    private static func specifications(of kind: String, in folders: [String]) -> [CDI] {
+        var all: [CDI] = []
         for folder in folders.reversed() {
             for name in ((try? FileSystem.list(folder)) ?? []).sorted()
             where [".json", ".yaml", ".yml"].contains(where: { name.hasSuffix($0) }) {
                 guard let text = try? FileSystem.readText("\(folder)/\(name)", limit: 8 << 20),
                     let document = try? YAMLDocument.read(Array(text.utf8), byteLimit: 8 << 20),
-                    let found = try? CDI(document), found.kind == maker.rawValue
+                    let found = try? CDI(document), found.kind == kind
                 else { continue }
-                return found
+                all.append(found)
             }
         }
-        return nil
+        return all
     }
 
     private mutating func apply(_ specification: CDI, to devices: [ContainerDevice], of maker: Maker) throws {
@@ -84,7 +105,7 @@ struct DeviceEdits {
         if let common = specification.containerEdits { try apply(common, of: maker) }
     }
 
-    private mutating func apply(_ edits: CDI.Edits, of maker: Maker) throws {
+    private mutating func apply(_ edits: CDI.Edits, of maker: Maker?) throws {
         for node in edits.deviceNodes { try add(node: node.path, of: node.hostPath ?? node.path, maker) }
         groups.formUnion(edits.additionalGids)
         for mount in edits.mounts {
@@ -160,14 +181,14 @@ struct DeviceEdits {
         path.hasPrefix("/dev/") ? deviceFolder + path.dropFirst("/dev".count) : path
     }
 
-    private mutating func add(node path: String, of hostPath: String, _ maker: Maker) throws {
+    private mutating func add(node path: String, of hostPath: String, _ maker: Maker?) throws {
         if nodes.contains(where: { $0.path == path }) { return }
         var raw = stat()
         guard unsafe stat(onNode(hostPath), &raw) == 0, [S_IFCHR, S_IFBLK].contains(raw.st_mode & S_IFMT) else {
             throw ContainerError(
                 .deviceMissing,
                 "The device file \(hostPath) does not exist on this node.",
-                remedy: "Check the GPU driver with \(maker.tool)"
+                remedy: (maker.map { "Check the GPU driver with \($0.tool)" } ?? "Check its driver")
                     + (maker == .nvidia ? "; `nvidia-modprobe -u -c 0` makes missing device files." : ".")
             )
         }

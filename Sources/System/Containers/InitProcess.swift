@@ -57,6 +57,11 @@ enum InitProcess {
         return arguments[..<position] + [option] + arguments[position...]
     }
 
+    /// The same arguments for a member of a gang; an idle one does not run the program.
+    static func member(_ arguments: [String], isIdle: Bool) -> [String] {
+        [path, isIdle ? "--idle-member" : "--member"] + arguments.dropFirst()
+    }
+
     /// The same arguments for a ``PortableContainer``, which always has an init.
     static func portable(_ arguments: [String], isRestored: Bool) -> [String] {
         [path, isRestored ? "--adopt" : "--portable"] + arguments.dropFirst()
@@ -75,7 +80,7 @@ enum InitProcess {
 
     /// The signal that stops a first process with these arguments; nil when it is the job's own stop signal.
     static func stopSignal(of arguments: [String]) -> Int32? {
-        let first = arguments.dropFirst().first { !["--portable", "--adopt", "--tasks"].contains($0) }
+        let first = arguments.dropFirst().first { !["--portable", "--adopt", "--tasks", "--member", "--idle-member"].contains($0) }
         return arguments.first == path && first?.hasPrefix(stopAll.option) == true ? stopAll.signal : nil
     }
 

@@ -20,8 +20,9 @@ enum NameFiles {
     }
 
     /// `/etc/hosts` of one with an address of its own: the node's would name interfaces that it does not have.
-    static func hosts(_ hostname: String, _ network: ContainerNetwork) -> String {
-        "127.0.0.1\tlocalhost\n::1\tlocalhost ip6-localhost ip6-loopback\n\(network.address.address)\t\(hostname)\n"
+    static func hosts(_ hostname: String, _ network: ContainerNetwork, members: String = "") -> String {
+        "127.0.0.1\tlocalhost\n::1\tlocalhost ip6-localhost ip6-loopback\n"
+            + (members.isEmpty ? "\(network.address.address)\t\(hostname)\n" : members)
     }
 
     /// `/etc/resolv.conf` of one with an address of its own, which reaches no server that listens on the node's
@@ -71,7 +72,7 @@ enum NameFiles {
     }
 
     /// What the node has, as a container is to see it.
-    static func content(of file: String, hostname: String, network: ContainerNetwork?, server: String? = nil) -> String
+    static func content(of file: String, hostname: String, network: ContainerNetwork?, server: String? = nil, members: String = "") -> String
     {
         let node = (try? FileSystem.readText("/etc/\(file)")) ?? ""
         if file == "resolv.conf", let server, network == nil || network?.routed != nil {
@@ -80,8 +81,8 @@ enum NameFiles {
         }
         return switch (file, network) {
         case ("hostname", _): "\(hostname)\n"
-        case ("hosts", let network?): hosts(hostname, network)
-        case ("hosts", nil): hosts(hostname, node: node)
+        case ("hosts", let network?): hosts(hostname, network, members: members)
+        case ("hosts", nil): hosts(hostname, node: members + node)
         case ("resolv.conf", .some):
             resolver(node: node, upstream: upstreamResolvers.compactMap { try? FileSystem.readText($0) })
         default: node

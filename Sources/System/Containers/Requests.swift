@@ -22,6 +22,16 @@ package enum MemoryKillOrder: Sendable, Equatable, CaseIterable {
     }
 }
 
+/// What a member of a gang has beyond its files and variables.
+package struct ContainerMember: Sendable {
+    /// Lines of `/etc/hosts` for all members.
+    var hosts: String
+    /// Whether it runs only what other members start in it.
+    var isIdle: Bool
+
+    package init(hosts: String, isIdle: Bool) { (self.hosts, self.isIdle) = (hosts, isIdle) }
+}
+
 /// What one container is to be: an unpacked image and what the job says about it.
 package struct StartRequest: Sendable {
     package var id: ContainerID
@@ -69,6 +79,10 @@ package struct StartRequest: Sendable {
     package var isolation: ContainerIsolation?
     /// For a ``PortableContainer``: the folder with the checkpoint that it resumes from, as `checkpoint` wrote it.
     package var checkpoint: String?
+    package var member: ContainerMember?
+
+    /// Whether it is kept from its node's network.
+    var isNetworkIsolated: Bool { isolation != nil && setup.usesHostNetwork != true }
 
     package init(id: ContainerID, image: PreparedImage) {
         (self.id, self.image) = (id, image)
@@ -154,6 +168,7 @@ package struct RestoreRequest: Sendable {
     ///
     /// The container then runs before it has arrived: see ``ContainerRuntime/arrival(of:)``.
     package var pages: (any PageSource)?
+    package var member: ContainerMember?
     /// The mounts that the job names; needed with a confinement.
     package var mounts: [JobSpecification.Mount] = []
     /// Those that the dumped container shared; the checkpoint holds the others.

@@ -51,6 +51,17 @@ extension Machine {
         return addresses().contains(name) ? name : nil
     }
 
+    /// Whether a TCP port can be bound on all IPv4 addresses.
+    package static func isFree(port: UInt16) -> Bool {
+        let descriptor = socket(AF_INET, Int32(SOCK_STREAM.rawValue | SOCK_CLOEXEC.rawValue), 0)
+        guard descriptor >= 0 else { return false }
+        defer { close(descriptor) }
+        var address = sockaddr()
+        address.sa_family = sa_family_t(AF_INET)
+        (address.sa_data.0, address.sa_data.1) = (CChar(truncatingIfNeeded: port >> 8), CChar(truncatingIfNeeded: port))
+        return unsafe bind(descriptor, &address, socklen_t(MemoryLayout<sockaddr>.size)) == 0
+    }
+
     private static func text(of address: UnsafePointer<sockaddr>, length: socklen_t) -> String? {
         var text = [CChar](repeating: 0, count: Int(NI_MAXHOST))
         guard unsafe getnameinfo(address, length, &text, socklen_t(text.count), nil, 0, NI_NUMERICHOST) == 0 else {

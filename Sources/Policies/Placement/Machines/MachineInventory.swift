@@ -114,7 +114,7 @@ struct MachineInventory {
                 network: known?.network ?? networks[kind],
                 platform: like?.platform,
                 labels: known?.labels ?? like?.labels.filter {
-                    [LinuxCapability.labelKey, NodeFeature.labelKey].contains($0.key)
+                    [LinuxCapability.labelKey, HostAccess.labelKey, NodeFeature.labelKey].contains($0.key)
                 } ?? [],
                 time: .epoch
             )

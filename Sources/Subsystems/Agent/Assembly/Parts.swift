@@ -95,6 +95,7 @@ struct Parts: Sendable {
             settings: settings.controller,
             copies: keeper,
             unsealed: { try await secrets.specification(of: $0) },
+            gangSecret: { try await secrets.gangSecret(of: $0) },
             link: PeerMigrationLink(peers: dependencies.link),
             endpoint: endpoint,
             fence: fence,
@@ -139,6 +140,7 @@ struct Parts: Sendable {
     ) -> ClusterNode {
         let node = settings.controller
         let missing = NodeFeature.labels(missing: node.missingFeatures)
+        let allowed = LinuxCapability.labels(allowing: node.allowedCapabilities) + node.hostAccess.labels
         var offer = NodeOffer(
             vcpus: node.capacity,
             memory: node.memory,
@@ -150,7 +152,7 @@ struct Parts: Sendable {
             mayVote: settings.mayVote,
             isIssuer: settings.issuerFolder != nil,
             passingLabels: {
-                keeper.labels + machineLabels + LinuxCapability.labels(allowing: node.allowedCapabilities)
+                keeper.labels + machineLabels + allowed
                     + (dependencies.proxy?.isEnabled == true ? [NodeRecord.ingressLabel] : [])
                     + (dependencies.host.mirroring?.isEnabled == true ? [NodeRecord.mirrorLabel] : [])
                     + missing

@@ -17,6 +17,8 @@ package struct AdmissionChain: Sendable {
         case access
         /// Whether it is kept apart from its node and from other accounts; gives it an address.
         case isolation
+        /// Whether any node offers the network and the devices that it needs.
+        case network
     }
 
     /// How a job enters, which decides the checks and their order.
@@ -132,6 +134,8 @@ package struct AdmissionChain: Sendable {
                 if job.hasOnlyLoopback, state.givesAddress(to: job, of: owner) {
                     job.network = JobSpecification.Network()
                 }
+            case .network:
+                if let refusal = await replica.state.refusal(ofNetworkOf: job) { throw RPCFailure(.conflict, refusal) }
             }
         }
         return (job, account)

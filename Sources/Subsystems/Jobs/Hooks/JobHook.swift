@@ -50,12 +50,13 @@ extension NodeController {
     /// The hooks of every job, in order.
     ///
     /// The environment comes first: it needs a leader, and without one the start is postponed before any download.
+    /// The wait for the other members of a gang comes last.
     package nonisolated static var standardHooks: [any JobHook] {
         [
             SecretsHook(), AgentAddressHook(), ImageHook(), FilesHook(), TimeLimitHook(), OutputHook(), CallHook(),
             MemoryKillHook(),
             LateEndHook(),
-            HealthHook(),
+            HealthHook(), GangHook(),
         ]
     }
 }

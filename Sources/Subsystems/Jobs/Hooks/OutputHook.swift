@@ -45,8 +45,10 @@ struct OutputHook: JobHook {
         } else {
             commands.append(note(.outputStored(in: place, hasWholeLog: report.hasWholeLog)))
         }
-        let required = report.missing.filter { output?.requiredPaths?.contains($0) == true }
-        let optional = report.missing.filter { !required.contains($0) }
+        // In most gangs only the first member writes results.
+        let missing = record.member?.number ?? 0 == 0 ? report.missing : []
+        let required = missing.filter { output?.requiredPaths?.contains($0) == true }
+        let optional = missing.filter { !required.contains($0) }
         if !required.isEmpty { warnings.append("It wrote nothing at \(listed(required)), which is required.") }
         if !optional.isEmpty { warnings.append("It wrote nothing at \(listed(optional)).") }
         let sentence = (warnings + report.warnings).joined(separator: " ")
@@ -72,9 +74,10 @@ struct OutputHook: JobHook {
 }
 
 extension JobRecord {
-    /// The folders below `output.to` that a run of a schedule or a task of an array stores its output in.
+    /// The folders below `output.to` that a run, a task or a further member of a gang stores its output in.
     package var outputSubfolders: [String] {
         (flow?.variables ?? []).filter { ["GODWIT_TURN", "GODWIT_TASK_INDEX"].contains($0.name) }.map(\.value)
+            + [member?.number ?? 0].filter { $0 > 0 }.map(GangLaunch.hostname)
     }
 
     /// Where its output goes, for messages.

@@ -8,6 +8,10 @@ struct SecretsHook: JobHook {
         if let port = record.specification.service?.port, !environment.contains(where: { $0.name == "PORT" }) {
             environment.append(JobSpecification.EnvironmentVariable(name: "PORT", value: "\(port)"))
         }
+        if let member = record.member {
+            let port = record.address == nil ? nil : GangLaunch.standardPort
+            environment.add(defaults: GangLaunch.variables(of: member.number, in: record.specification, port: port))
+        }
         try plan.specification.start(with: environment + record.ownVariables)
     }
 }

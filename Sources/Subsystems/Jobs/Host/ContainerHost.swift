@@ -5,6 +5,7 @@ package import ResourceSamples
 package import struct Containers.ContainerAlarm
 package import struct Containers.ContainerFile
 package import struct Containers.ContainerIsolation
+package import struct Containers.ContainerMember
 package import struct Containers.PreparedImage
 
 /// One incarnation of one job: what a container on a node is known by.
@@ -52,6 +53,8 @@ package struct ContainerPlan: Sendable {
     var image: PreparedImage?
     /// Input files and secrets that are put into the container.
     var files: [ContainerFile] = []
+    /// Set for a member of a gang.
+    var member: ContainerMember?
 
     init(
         key: ContainerKey,

@@ -32,6 +32,7 @@ extension JobRunner {
         if record.specification.isIsolated {
             plan.isolation = ContainerIsolation(owner: record.submitter, diskLimit: record.specification.container.disk)
         }
+        if record.isMember { plan.member = await newestState.containerMember(record) }
         // A user's services call each other `db`, as they do under Compose and Kubernetes.
         if record.specification.service != nil || plan.isolation != nil { plan.nameOwner = record.submitter }
         return plan
@@ -60,6 +61,9 @@ extension JobRunner {
             let making = Task(name: "container.start") {
                 var plan = plan
                 if plan.network != nil, host.network == nil { throw MissingAbility.network }
+                if let denied = settings.hostAccess.denial(of: plan.specification) {
+                    throw RPCFailure(.forbidden, "node \(node) does not allow \(denied)")
+                }
                 for hook in controller.hooks { try await hook.prestart(&plan, of: record, in: self) }
                 try await host.start(plan)
             }

@@ -72,7 +72,7 @@ extension RuntimeSpecification {
     }
 
     /// Gives it a user namespace, in which it keeps the node's groups that its devices need.
-    mutating func addUserNamespace(deviceGroups: Set<UInt32>) throws {
+    mutating func addUserNamespace(deviceGroups: Set<UInt32>, sharesNetwork: Bool = false) throws {
         let (user, count) = (process.user, UserNamespace.idCount)
         guard
             ([user.uid, user.gid] + (user.additionalGids ?? [])).allSatisfy({ $0 < count || deviceGroups.contains($0) })
@@ -89,6 +89,6 @@ extension RuntimeSpecification {
         linux.gidMappings = [shift] + kept.map { IDMapping(containerID: count + $0, hostID: $0, size: 1) }
         if !kept.isEmpty { process.user.additionalGids = (user.additionalGids ?? []) + kept.map { count + $0 } }
         linux.namespaces.append(.init(type: "user"))
-        addNetworkNamespace()
+        if sharesNetwork { fitUserNamespace(hasAllIDs: true) } else { addNetworkNamespace() }
     }
 }

@@ -208,7 +208,7 @@ package final class SystemContainerHost: ContainerHost, LogSource {
         (request.network, request.isolation) = (try network(of: plan), plan.isolation)
         request.isFenced = plan.isFenced
         request.securityContext = plan.securityContext
-        request.mounts = mounts(of: plan)
+        (request.mounts, request.member) = (mounts(of: plan), plan.member)
         (request.files, request.keepsMoreLogs) = (plan.files, plan.specification.files.output != nil)
         return request
     }
@@ -257,7 +257,7 @@ package final class SystemContainerHost: ContainerHost, LogSource {
         // Requests wait in the proxy while an instance wakes. Only its migration has connections to keep.
         request.holdsFrames = plan.staysLocked || plan.specification.service == nil
         request.isFenced = plan.isFenced
-        request.pages = pages
+        (request.pages, request.member) = (pages, plan.member)
         (request.securityContext, request.mounts) = (plan.securityContext, mounts(of: plan))
         (request.files, request.keepsMoreLogs) = (files, plan.specification.files.output != nil)
         do { _ = try await runtime.restore(request) } catch let error as ContainerError {

@@ -1,0 +1,85 @@
+/// The names, files and environment variables by which the members of a gang find each other.
+package enum GangLaunch {
+    /// Where a member has these files; godwit-init knows it too.
+    package static let folder = "/.godwit/gang"
+    /// First in a member's `PATH`.
+    package static let programFolder = folder + "/bin"
+    /// Where godwit-init listens in a member with its own address; the next port is `MASTER_PORT`.
+    package static let standardPort: UInt16 = 29499
+
+    private static let shell = programFolder + "/ssh"
+
+    /// The same in every job: launchers misread long names, and those with dots.
+    package static func hostname(of member: Int) -> String { "member-\(member)" }
+
+    /// The host names of so many members, with commas.
+    package static func hostnames(count: Int) -> String { (0..<count).map(hostname).joined(separator: ",") }
+
+    /// What `mpirun` needs in any container with several ranks.
+    package static let mpiVariables = [
+        "OMPI_ALLOW_RUN_AS_ROOT": "1", "OMPI_ALLOW_RUN_AS_ROOT_CONFIRM": "1",
+        // Containers share all cores of their node, so every job would bind its first rank to the first core.
+        "OMPI_MCA_hwloc_base_binding_policy": "none", "PRTE_MCA_hwloc_default_binding_policy": "none",
+        // The variables of a batch script must not make it look for that batch system.
+        "OMPI_MCA_ras": "^slurm,tm", "OMPI_MCA_plm": "^slurm,tm", "PRTE_MCA_ras": "^slurm,pbs",
+        "PRTE_MCA_plm": "^slurm,tm", "HYDRA_RMK": "user", "HYDRA_LAUNCHER": "ssh",
+    ]
+
+    /// The formats of host files: what stands between a name and its ranks, and the variables that name the file.
+    package static let hostFiles = [
+        (
+            name: "hostfile", separator: " slots=",
+            variables: ["GODWIT_HOSTFILE", "OMPI_MCA_orte_default_hostfile", "PRTE_MCA_prte_default_hostfile"]
+        ),
+        (name: "machinefile", separator: ":", variables: ["HYDRA_HOST_FILE"]),
+    ]
+
+    /// A member's variables; `port` is where member 0 listens, if that is known.
+    package static func variables(of member: Int, in job: JobSpecification, port: UInt16?) -> [String: String] {
+        var all = [
+            "GODWIT_MEMBER": "\(member)", "GODWIT_MEMBER_COUNT": "\(job.memberCount)",
+            "GODWIT_MEMBERS": hostnames(count: job.memberCount), "GODWIT_RANKS_PER_MEMBER": "\(job.ranksPerMember)",
+            "OMPI_MCA_plm_rsh_agent": shell, "PRTE_MCA_plm_ssh_agent": shell, "HYDRA_LAUNCHER_EXEC": shell,
+            // A daemon that started others would pass its own variables on to them.
+            "OMPI_MCA_plm_rsh_no_tree_spawn": "1", "PRTE_MCA_plm_ssh_no_tree_spawn": "1",
+            "PET_NNODES": "\(job.memberCount)", "PET_NPROC_PER_NODE": "\(job.ranksPerMember)",
+            "PET_NODE_RANK": "\(member)", "PET_MASTER_ADDR": hostname(of: 0), "MASTER_ADDR": hostname(of: 0),
+        ].merging(mpiVariables) { own, _ in own }
+        for file in hostFiles { for name in file.variables { all[name] = "\(folder)/\(file.name)" } }
+        for name in ["MASTER_PORT", "PET_MASTER_PORT"] { all[name] = port.map { "\(Int($0) + 1)" } }
+        if Double(job.ranksPerMember) > job.resources.cpus.rawValue { all["OMPI_MCA_mpi_yield_when_idle"] = "1" }
+        return all
+    }
+
+    /// The lines of `/etc/hosts` for members with these addresses.
+    package static func hosts(_ addresses: [IPv4Address]) -> String {
+        addresses.enumerated().map { "\($1)\t\(hostname(of: $0))\n" }.joined()
+    }
+
+    /// A member's files; `secret` has 16 bytes or more.
+    package static func files(
+        of member: Int,
+        in job: JobSpecification,
+        listeners: [(address: IPv4Address, port: UInt16)],
+        secret: [UInt8]
+    ) -> [(path: String, text: String, mode: UInt32)] {
+        let key = [secret[0..<8], secret[8..<16]].map { hexDigits(Array($0)) }.joined(separator: " ")
+        let lines = listeners.enumerated().map { "\(hostname(of: $0)) \($1.address) \($1.port)\n" }
+        var files: [(path: String, text: String, mode: UInt32)] = [
+            (folder + "/members", "\(key) \(member) \(listeners.count)\n" + lines.joined(), 0o400),
+            (shell, "#!/.godwit-init --ssh\n", 0o755),
+        ]
+        for file in hostFiles {
+            let hosts = listeners.indices.map { "\(hostname(of: $0))\(file.separator)\(job.ranksPerMember)\n" }
+            files.append(("\(folder)/\(file.name)", hosts.joined(), 0o644))
+        }
+        return files
+    }
+}
+
+extension JobSpecification {
+    /// `nodes.ranks`; by default one for each GPU, or else for each whole vCPU.
+    package var ranksPerMember: Int {
+        gang?.ranks ?? (resources.gpus > 0 ? resources.gpus : max(1, Int(resources.cpus.rawValue)))
+    }
+}

@@ -1,0 +1,50 @@
+/// The devices and the network of a node that its administrators open to jobs.
+package struct HostAccess: Sendable, Equatable {
+    /// Of the label by which a node says so.
+    package static let labelKey = "godwit-host-access"
+    private static let networkEntry = "network"
+
+    /// CDI names, and CDI kinds for all their devices.
+    package var devices: [String]
+    /// Whether isolated jobs may use the node's network, as all others may.
+    package var allowsNetwork: Bool
+
+    package init(devices: [String] = [], allowsNetwork: Bool = false) {
+        (self.devices, self.allowsNetwork) = (devices, allowsNetwork)
+    }
+
+    /// That of a node with these labels.
+    package init(_ labels: [Label]) {
+        let entries = labels.first { $0.key == Self.labelKey }?.value.split(separator: ",").map(String.init) ?? []
+        self.init(devices: entries.filter { $0 != Self.networkEntry }, allowsNetwork: entries.contains(Self.networkEntry))
+    }
+
+    /// None when the node opens nothing.
+    package var labels: [Label] {
+        let entries = devices + (allowsNetwork ? [Self.networkEntry] : [])
+        return entries.isEmpty ? [] : [Label(key: Self.labelKey, value: entries.joined(separator: ","))]
+    }
+
+    /// The first thing that a job asks for and does not get, with the setting that would allow it.
+    package func denial(of job: JobSpecification) -> String? {
+        for name in job.container.devices ?? [] where !devices.contains(where: { $0 == name || name.hasPrefix($0 + "=") }) {
+            return "the device \(name) (`limits.devices`)"
+        }
+        guard job.usesHostNetwork, job.needs(.isolation), !allowsNetwork else { return nil }
+        return "isolated jobs on its own network (`limits.hostNetwork`)"
+    }
+}
+
+extension JobSpecification {
+    /// Whether it asks for its node's network even as a gang, or when it is isolated.
+    package var usesHostNetwork: Bool { givenContainer?.usesHostNetwork == true }
+
+    /// Whether ``HostAccess`` concerns it.
+    package var needsHostAccess: Bool { usesHostNetwork || givenContainer?.devices != nil }
+
+    /// Why its keys rule out checkpoints and migration; nil if they do not.
+    package var checkpointObstacle: String? {
+        if givenContainer?.devices != nil { return "the state of its `devices` cannot be saved" }
+        return usesHostNetwork ? "its connections belong to the nodes (`hostNetwork`)" : nil
+    }
+}

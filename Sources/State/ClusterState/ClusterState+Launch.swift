@@ -1,0 +1,23 @@
+package import JobModel
+
+// What the members of a gang need to reach each other.
+extension ClusterState {
+    /// All members of a member's gang by number; an owned node may lack the gang's own record.
+    package func siblings(of member: JobRecord) -> [JobRecord] {
+        guard member.isMember, let gang = member.parent else { return [] }
+        return (0..<member.specification.memberCount).compactMap { job(gang.child($0)) }
+    }
+
+    /// Says so when no node offers the network or the devices that a job needs.
+    package func refusal(ofNetworkOf job: JobSpecification) -> String? {
+        if job.memberCount > 1, job.network != nil, network.settings == nil, nodes.allSatisfy({ $0.network == nil }) {
+            return "A job on several nodes needs the cluster network, which an administrator switches on with "
+                + "`godwit network enable`. To use the nodes' own network instead, without checkpoints, add "
+                + "`hostNetwork: true`, or `#SBATCH --network=host`."
+        }
+        guard job.needsHostAccess else { return nil }
+        let denials = nodes.map { HostAccess($0.labels).denial(of: job) }
+        guard !denials.contains(nil), case let denied?? = denials.first else { return nil }
+        return "No node allows \(denied). An administrator can allow it in the configuration of the agents."
+    }
+}

@@ -1,0 +1,97 @@
+import ClusterState
+import Containers
+import JobModel
+import LinuxSystem
+import Transport
+
+/// Reports that a member is ready, waits for the others, and gives it their addresses and the gang's secret.
+struct GangHook: JobHook {
+    func prestart(_ plan: inout ContainerPlan, of record: JobRecord, in runner: JobRunner) async throws {
+        guard let member = record.member else { return }
+        let secret = try await runner.controller.gangSecret(record)
+        if !member.isReady { try await reportReady(record, in: runner) }
+        let state = try await released(record, in: runner)
+        let listeners = state.siblings(of: record).compactMap(\.listener)
+        guard listeners.count == record.specification.memberCount else {
+            throw RPCFailure(.conflict, "node \(runner.node) does not know the addresses of all members")
+        }
+        let job = plan.specification
+        plan.member = state.containerMember(record)
+        plan.specification.container.hostname = GangLaunch.hostname(of: member.number)
+        plan.specification.environment.add(defaults: GangLaunch.variables(of: member.number, in: job, port: listeners[0].port))
+        plan.files += GangLaunch.files(of: member.number, in: job, listeners: listeners, secret: secret).map {
+            ContainerFile(.bytes(Array($0.text.utf8), mode: $0.mode), at: $0.path)
+        }
+    }
+
+    private func reportReady(_ record: JobRecord, in runner: JobRunner) async throws {
+        var listener: MemberListener?
+        if record.address == nil {
+            let address = record.specification.usesHostNetwork ? await runner.newestState.hostAddress(of: runner.node) : nil
+            listener = MemberListener(address: address ?? .loopbackHost, port: try Self.freePorts())
+        }
+        let ready = GangCommand.memberReady(job: record.id, incarnation: record.incarnation, listener: listener, time: runner.now())
+        if let refusal = await runner.report([.gang(ready)]).last?.refusal { throw refusal }
+    }
+
+    /// The leader bounds this wait: at the start timeout it stops the member.
+    private func released(_ record: JobRecord, in runner: JobRunner) async throws -> ClusterState {
+        let (changes, signal) = AsyncStream<Void>.makeStream(bufferingPolicy: .bufferingNewest(1))
+        runner.operation?.recordChanged = { _ in signal.yield() }
+        signal.yield()
+        for await _ in changes {
+            let state = await runner.newestState
+            guard let newest = state.job(record.id), newest.incarnation == record.incarnation, newest.state == .starting
+            else { break }
+            if newest.member?.isReleased == true { return state }
+        }
+        throw CancellationError()
+    }
+
+    /// The first of two free ports, below those that the kernel gives to outgoing connections.
+    private static func freePorts() throws -> UInt16 {
+        for _ in 0..<100 {
+            let port = 2 * UInt16.random(in: 10000..<14500)
+            if Machine.isFree(port: port), Machine.isFree(port: port + 1) { return port }
+        }
+        throw RPCFailure(.conflict, "the node has no free TCP port from 20000 to 28999")
+    }
+}
+
+extension IPv4Address {
+    fileprivate static let loopbackHost = IPv4Address(rawValue: 0x7F00_0001)
+}
+
+extension JobRecord {
+    /// Where the other members reach this one.
+    fileprivate var listener: (address: IPv4Address, port: UInt16)? {
+        address.map { ($0.address, GangLaunch.standardPort) } ?? member?.listener.map { ($0.address, $0.port) }
+    }
+}
+
+extension ClusterState {
+    func containerMember(_ record: JobRecord) -> ContainerMember {
+        ContainerMember(
+            hosts: GangLaunch.hosts(siblings(of: record).map { $0.listener?.address ?? .loopbackHost }),
+            isIdle: record.specification.gang?.launch == .mpi && record.member?.number != 0
+        )
+    }
+
+    /// This machine's address; the node's record may name a host, the loopback interface or a router instead.
+    fileprivate func hostAddress(of own: NodeID) -> IPv4Address? {
+        let local = Machine.addresses().compactMap { IPv4Address($0) }
+        let advertised = node(own).flatMap { IPv4Address(String($0.address.prefix { $0 != ":" })) }
+        let preferred = network.attachment(of: own)?.report.underlay.ipv4 ?? advertised
+        return local.first { $0 == preferred } ?? local.first
+    }
+}
+
+extension [JobSpecification.EnvironmentVariable] {
+    /// Adds the variables that the job does not set itself.
+    mutating func add(defaults: [String: String]) {
+        let given = Set(map(\.name))
+        for (name, value) in defaults.sorted(by: <) where !given.contains(name) {
+            append(Element(name: name, value: value))
+        }
+    }
+}
