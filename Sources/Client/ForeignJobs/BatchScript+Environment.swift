@@ -6,7 +6,8 @@ extension BatchScript {
         LINES COLUMNS DISPLAY WAYLAND_DISPLAY XAUTHORITY TMUX TMUX_PANE STY KRB5CCNAME GPG_TTY NOTIFY_SOCKET \
         LD_PRELOAD ENV BASH_ENV CUDA_VISIBLE_DEVICES ROCR_VISIBLE_DEVICES HIP_VISIBLE_DEVICES NVIDIA_VISIBLE_DEVICES \
         SSH_* DBUS_* XDG_SESSION_* XDG_RUNTIME_DIR MODULE* LOADEDMODULES _LMFILES_ LMOD_* _Module* __LMOD_* \
-        SLURM* PBS_* GODWIT_*
+        SLURM* PBS_* GODWIT_* PET_* PMI_* PMIX_* OMPI_COMM_WORLD_* HYDRA_HOST_FILE HYDRA_LAUNCHER_EXEC \
+        OMPI_MCA_orte_* OMPI_MCA_plm_* PRTE_MCA_prte_* PRTE_MCA_plm_*
         """.fields
     /// They say where the machine's software is: true among the node's own programs, misleading in an image.
     private static let ofTheSoftware = """

@@ -7,6 +7,10 @@ struct PBSScript {
     private var options: [Character: ScriptOption] = [:]
     /// What `-l` asks for, by name.
     private var resources: [String: ScriptOption] = [:]
+    /// How many nodes or chunks it asks for, and where.
+    private var nodes = (count: 1, place: DocumentPlace.nowhere)
+    /// The resources that are given for each chunk; `mem` is otherwise that of the whole job.
+    private var perChunk: Set<String> = []
     private var draft: Draft { script.draft }
 
     private static let omissions = [
@@ -19,7 +23,7 @@ struct PBSScript {
         Omission("I X", .unknown, "the program has no terminal and no input"),
         Omission("file", nil, "the size of a file is not limited"),
         Omission("vmem pvmem", nil, "virtual memory is not limited"),
-        Omission("place naccesspolicy", nil, "the job gets what it asks for, beside other jobs"),
+        Omission("naccesspolicy", nil, "the job gets what it asks for, beside other jobs"),
         Omission("qos partition group_list", nil, Reason.foreignName),
         Omission("cput pcput", .limits, "CPU time is not limited"),
         Omission("depend", .dependency, "the job waits for nothing; convert the file and add after"),
@@ -27,7 +31,7 @@ struct PBSScript {
         Omission("host vnode feature arch model", .placement, Reason.placement),
     ]
     private static let disks = "scratch_local jobfs".fields
-    private static let carried = "walltime mem pmem ncpus ppn procs gpus ngpus mpiprocs ompthreads".fields + disks
+    private static let carried = "walltime mem pmem ncpus ppn procs gpus ngpus mpiprocs ompthreads place".fields + disks
 
     init(_ script: BatchScript) {
         self.script = script
@@ -57,12 +61,14 @@ struct PBSScript {
 
     /// Reads `nodes=1:ppn=4` and `select=1:ncpus=4:mem=2gb`.
     private mutating func take(chunks option: ScriptOption) {
-        let chunks = option.value.parts(between: "+")
-        var parts = chunks[0].parts(between: ":")
-        let count = wholeNumber(parts[0])
-        if count != nil { parts.removeFirst() }
-        if chunks.count > 1 || count ?? 1 > 1 { option.remark(.nodes, "a job runs on one node") }
-        for part in parts {
+        let chunks = option.value.parts(between: "+").map { chunk in
+            let parts = chunk.parts(between: ":")
+            return wholeNumber(parts[0]).map { (count: $0, parts: Array(parts.dropFirst())) } ?? (count: 1, parts: parts)
+        }
+        nodes = (min(max(1, chunks.map(\.count).reduce(0, +)), 1 << 20), option.place)
+        if chunks.contains(where: { $0.parts != chunks[0].parts }) { option.remark(.nodes, "all nodes get the resources of the first") }
+        perChunk = Set(chunks[0].parts.map { $0.cut(at: "=").head })
+        for part in chunks[0].parts {
             let (name, value) = part.cut(at: "=")
             take(resource: option.part(part, value: value ?? ""), name: value == nil ? "feature" : name)
         }
@@ -109,17 +115,24 @@ struct PBSScript {
         if let option { draft.requireCPUs(Double(cpus), at: option.place) }
         // The default of kill_delay in PBS Professional; Torque's is shorter.
         script.stopAllProcesses(grace: 10)
-        script.set("PBS_NUM_NODES", to: 1)
-        script.set("PBS_NP PBS_NUM_PPN NCPUS", to: cpus)
+        script.set("PBS_NUM_NODES", to: nodes.count)
+        script.set("PBS_NP", to: nodes.count * cpus)
+        script.set("PBS_NUM_PPN NCPUS", to: cpus)
         let processes = resources["mpiprocs"]?.count ?? (resources["ncpus"] == nil ? cpus : 1)
         if resources["ncpus"] != nil { script.set("OMP_NUM_THREADS", to: resources["ompthreads"]?.count ?? cpus) }
-        script.setLate("PBS_NODEFILE", to: "\"$(mktemp)\"")
-        script.preparations.append(
-            "(i=0; while [ $((i += 1)) -le \(processes) ]; do echo \"$HOSTNAME\"; done) >\"$PBS_NODEFILE\""
-        )
-        for (key, count) in [("pmem", cpus), ("mem", 1)] {
+        let layout = TaskLayout(nodes: nodes.count, tasks: nodes.count * processes)
+        script.spread(layout, at: nodes.place)
+        script.writeNodeFile(layout, named: "PBS_NODEFILE")
+        if let place = resources["place"] {
+            if place.value.contains("excl") {
+                draft.set("exclusive", .bare("true", at: place.place))
+            } else {
+                place.remark(nil, "chunks get different nodes where there are enough, beside other jobs")
+            }
+        }
+        for (key, share) in [("pmem", Double(cpus)), ("mem", perChunk.contains("mem") ? 1 : 1 / Double(nodes.count))] {
             guard let memory = resources[key], let bytes = memory.bytes(unit: 1) else { continue }
-            draft.set("resources.memory", .memory(bytes * Double(count), at: memory.place))
+            draft.set("resources.memory", .memory(bytes * share, at: memory.place))
         }
         if let gpus = resources["ngpus"] ?? resources["gpus"], gpus.value != "0", let count = gpus.count {
             draft.set("resources.gpus", .bare("\(count)", at: gpus.place))

@@ -17,7 +17,7 @@ struct SlurmScript {
     private static let carried = """
         job-name output error input chdir open-mode export array time signal nodes ntasks ntasks-per-node \
         tasks-per-node cpus-per-task cpus-per-gpu mem mem-per-cpu mem-per-gpu gres gpus gpus-per-node gpus-per-task \
-        requeue no-requeue tmp mail-type mail-user
+        requeue no-requeue tmp mail-type mail-user exclusive network
         """.fields
     private static let omissions = [
         Omission("partition account qos reservation clusters wckey licenses exclude", nil, Reason.foreignName),
@@ -26,7 +26,7 @@ struct SlurmScript {
         Omission("comment quiet verbose profile", nil, Reason.bookkeeping),
         Omission("parsable", nil, "it is left out; --output json gives the job's ID"),
         Omission("kill-on-invalid-dep no-kill", nil, "the job has one node and waits for no other job"),
-        Omission("exclusive oversubscribe overcommit", nil, "the job gets what it asks for, beside other jobs"),
+        Omission("oversubscribe overcommit", nil, "the job gets what it asks for, beside other jobs"),
         Omission(
             """
             hint distribution threads-per-core cores-per-socket sockets-per-node ntasks-per-core ntasks-per-socket \
@@ -118,14 +118,14 @@ struct SlurmScript {
         script.set("SLURM_JOB_USER", to: submitter.userName)
         script.set("SLURM_SUBMIT_DIR", to: submitter.folder)
         script.set("SLURM_SUBMIT_HOST", to: submitter.host)
-        script.set("SLURM_JOB_NUM_NODES SLURM_NNODES", to: 1)
         script.set("SLURM_PROCID SLURM_LOCALID SLURM_NODEID SLURM_GTIDS", to: 0)
         // Only the node knows as whom the script runs.
         script.setLate("SLURM_JOB_UID", to: "\"$(id -u 2>/dev/null)\"")
         script.setLate("SLURM_JOB_GID", to: "\"$(id -g 2>/dev/null)\"")
-        script.setLate("SLURMD_NODENAME SLURM_JOB_NODELIST SLURM_NODELIST", to: "\"$HOSTNAME\"")
+        script.setLate("SLURMD_NODENAME", to: "\"$HOSTNAME\"")
         readArray()
-        OneTaskRun(script: script, taskCount: readResources()).provide()
+        readResources(readNodes())
+        JobSteps(script: script).provide()
         readEnds()
         readMail()
         readFiles(name: name)
@@ -146,18 +146,42 @@ struct SlurmScript {
         script.setLate("SLURM_JOB_ID SLURM_JOBID", to: "$((SLURM_ARRAY_JOB_ID + GODWIT_TASK_INDEX))")
     }
 
-    /// Returns the number of tasks, which all get their CPUs on the one node.
-    private func readResources() -> Int {
-        if let nodes = options["nodes"] {
-            let least = wholeNumber(nodes.value.cut(at: "-").head)
-            if least == nil { nodes.refuse("a number of nodes") }
-            if least ?? 1 > 1 { nodes.remark(.nodes, "a job runs on one node") }
+    /// Of a range of nodes, takes the fewest that hold the tasks.
+    private func readNodes() -> TaskLayout {
+        let perNodeOption = options["ntasks-per-node"] ?? options["tasks-per-node"]
+        let (all, perNode) = (options["ntasks"]?.count, perNodeOption?.count)
+        var nodes = options["nodes"].flatMap { $0.part($0.written, value: $0.value.cut(at: "-").head).count } ?? 1
+        if let all, let perNode, options["nodes"]?.value.contains("-") != false { nodes = max(nodes, (all + perNode - 1) / perNode) }
+        let layout = TaskLayout(nodes: min(nodes, all ?? nodes), tasks: all ?? nodes * (perNode ?? 1))
+        script.spread(layout, at: (options["nodes"] ?? perNodeOption)?.place ?? .nowhere)
+        script.set("SLURM_JOB_NUM_NODES SLURM_NNODES", to: layout.nodes)
+        script.setLate("SLURM_JOB_NODELIST SLURM_NODELIST", to: layout.nodes > 1 ? "\"$GODWIT_MEMBERS\"" : "\"$HOSTNAME\"")
+        script.set("SLURM_TASKS_PER_NODE", to: layout.text)
+        if all ?? perNode != nil { script.set("SLURM_NTASKS SLURM_NPROCS", to: layout.tasks) }
+        if let perNode { script.set("SLURM_NTASKS_PER_NODE", to: perNode) }
+        if let network = options["network"] {
+            if network.value == "host" {
+                draft.set("hostNetwork", .bare("true", at: network.place))
+            } else {
+                network.remark(.unknown, "only --network=host is known, for the nodes' own network")
+            }
         }
-        let (all, perNode) = (
-            options["ntasks"]?.count, (options["ntasks-per-node"] ?? options["tasks-per-node"])?.count
-        )
-        let (tasks, perTask) = (all ?? perNode ?? 1, options["cpus-per-task"]?.count)
-        let gpus = readGPUs(tasks: tasks)
+        return layout
+    }
+
+    private func readExclusive(cpus: Int) {
+        guard let option = options["exclusive"] else { return }
+        guard option.value.isEmpty else { return option.remark(nil, "the job gets what it asks for, beside other jobs") }
+        draft.set("exclusive", .bare("true", at: option.place))
+        // Its steps may use the whole node.
+        script.preparations.append("godwit_cpus=$(unset OMP_NUM_THREADS; nproc 2>/dev/null || echo 1)")
+        script.setLate("SLURM_CPUS_ON_NODE", to: "$((godwit_cpus > \(cpus) ? godwit_cpus : \(cpus)))")
+    }
+
+    /// Every node gets what the first one needs.
+    private func readResources(_ layout: TaskLayout) {
+        let (tasks, perTask) = (layout.most, options["cpus-per-task"]?.count)
+        let gpus = readGPUs(layout)
         let cpus = max(options["cpus-per-gpu"]?.count.map { $0 * gpus } ?? 0, tasks * (perTask ?? 1))
         let requests = "cpus-per-task ntasks ntasks-per-node tasks-per-node cpus-per-gpu".fields
         if let request = requests.compactMap({ options[$0] }).first {
@@ -165,10 +189,9 @@ struct SlurmScript {
         } else {
             draft.set("resources.cpus", .cpus(1, at: .nowhere))
         }
-        script.set("SLURM_CPUS_ON_NODE SLURM_JOB_CPUS_PER_NODE", to: cpus)
-        script.set("SLURM_TASKS_PER_NODE", to: tasks)
-        if all ?? perNode != nil { script.set("SLURM_NTASKS SLURM_NPROCS", to: tasks) }
-        if let perNode { script.set("SLURM_NTASKS_PER_NODE", to: perNode) }
+        script.set("SLURM_CPUS_ON_NODE", to: cpus)
+        script.set("SLURM_JOB_CPUS_PER_NODE", to: TaskLayout.text(cpus, times: layout.nodes))
+        readExclusive(cpus: cpus)
         if let perTask { script.set("SLURM_CPUS_PER_TASK", to: perTask) }
         for (key, unit, count) in [("mem-per-gpu", "GPU", gpus), ("mem-per-cpu", "CPU", cpus), ("mem", "NODE", 1)] {
             // 0 asks for all that the node has.
@@ -180,10 +203,9 @@ struct SlurmScript {
             draft.setDisk(bytes, at: disk.place)
             disk.remark(nil, "in Slurm the node only needs to have this much; here it is reserved for each task")
         }
-        return tasks
     }
 
-    private func readGPUs(tasks: Int) -> Int {
+    private func readGPUs(_ layout: TaskLayout) -> Int {
         var total = 0
         for key in ["gres", "gpus-per-task", "gpus-per-node", "gpus"] {
             guard let option = options[key] else { continue }
@@ -201,9 +223,14 @@ struct SlurmScript {
                 }
             }
             guard count > 0 else { continue }
-            total = min(min(count, 1 << 20) * (key == "gpus-per-task" ? tasks : 1), 1 << 20)
+            if key == "gpus-per-task", layout.most > 1 {
+                option.remark(nil, "each task sees all GPUs of its node; choose by $SLURM_LOCALID")
+            }
+            if key == "gpus" { script.set("SLURM_GPUS", to: count) }
+            count = min(key == "gpus" ? layout.perNode(count) : count, 1 << 20)
+            total = min(count * (key == "gpus-per-task" ? layout.most : 1), 1 << 20)
             draft.set("resources.gpus", .bare("\(total)", at: option.place))
-            script.set("SLURM_GPUS_ON_NODE" + (key == "gpus" ? " SLURM_GPUS" : ""), to: total)
+            script.set("SLURM_GPUS_ON_NODE", to: total)
         }
         return total
     }
@@ -229,13 +256,17 @@ struct SlurmScript {
             return signal.refuse("a signal and seconds, as in B:USR1@60")
         }
         guard limit > 0 else { return signal.remark(nil, "without --time it is never sent") }
-        guard head.uppercased().hasPrefix("B:"), grace < limit, grace > 0,
+        guard grace < limit, grace > 0,
             "TERM USR1 USR2 INT HUP QUIT ALRM URG XCPU".fields.contains(name)
         else {
             return signal.remark(
                 .signal,
-                "it is not sent; only the script can be signalled (B:), within its time limit"
+                "it is not sent; choose a signal such as USR1, within the time limit"
             )
+        }
+        if !head.uppercased().contains("B:"), let number = SignalName.number(name) {
+            // godwit-init then hands it to the tasks of srun, and not to the script.
+            script.set("GODWIT_STEP_SIGNAL", to: number)
         }
         draft.set("timeLimit.signal", .bare(name))
         draft.set("timeLimit.grace", .seconds(grace, at: signal.place))

@@ -1,0 +1,62 @@
+import JobModel
+
+/// The tasks of a script, spread evenly over its nodes; the first nodes get what is left over.
+struct TaskLayout {
+    var nodes: Int
+    var tasks: Int
+
+    /// The tasks of the first node.
+    var most: Int { perNode(tasks) }
+
+    /// A node's share of something that is asked for the whole job, rounded up.
+    func perNode(_ total: Int) -> Int { (total + nodes - 1) / nodes }
+
+    /// As Slurm writes the tasks of each node: `3(x2),2`.
+    var text: String {
+        [(most, tasks % nodes), (tasks / nodes, nodes - tasks % nodes)].filter { $0.1 > 0 }
+            .map { Self.text($0.0, times: $0.1) }.joined(separator: ",")
+    }
+
+    static func text(_ number: Int, times: Int) -> String { times == 1 ? "\(number)" : "\(number)(x\(times))" }
+}
+
+// Scripts with several nodes or tasks.
+extension BatchScript {
+    /// Makes the job a gang if it has several nodes, and tells `mpirun` of its tasks.
+    func spread(_ layout: TaskLayout, at place: DocumentPlace) {
+        guard layout.nodes > 1 else {
+            guard layout.tasks > 1 else { return }
+            for (name, value) in GangLaunch.mpiVariables.sorted(by: <) where draft.variable(name) == nil { set(name, to: value) }
+            return writeHostFiles(layout, host: "localhost")
+        }
+        draft.set("nodes.count", .bare("\(layout.nodes)", at: place))
+        draft.set("nodes.ranks", .bare("\(layout.most)", at: place))
+        draft.set("launch", .bare("mpi"), because: "the script runs on the first node")
+        // A member's own host files give all members the same number.
+        if !layout.tasks.isMultiple(of: layout.nodes) { writeHostFiles(layout, host: Self.hostOfMember) }
+    }
+
+    /// Writes the file that has a line with the host name for each task.
+    func writeNodeFile(_ layout: TaskLayout, named variable: String) {
+        let line = layout.nodes > 1 ? Self.hostOfMember : "$HOSTNAME"
+        write(variable, layout, "i=0; while [ $((i += 1)) -le \(layout.most) ]; do echo \"\(line)\"; done")
+    }
+
+    private static let hostOfMember = "\(GangLaunch.hostname(of: 0).dropLast())$n"
+
+    private func writeHostFiles(_ layout: TaskLayout, host: String) {
+        let tasks = "$((\(layout.tasks / layout.nodes) + (n < \(layout.tasks % layout.nodes))))"
+        for file in GangLaunch.hostFiles {
+            write(file.variables.joined(separator: " "), layout, "echo \"\(host)\(file.separator)\(tasks)\"")
+        }
+    }
+
+    /// Points variables to a new file with what a command prints for each node `$n`.
+    private func write(_ variables: String, _ layout: TaskLayout, _ command: String) {
+        preparations += [
+            "godwit_hosts=$(mktemp)",
+            "(n=-1; while [ $((n += 1)) -lt \(layout.nodes) ]; do \(command); done) >\"$godwit_hosts\"",
+        ]
+        setLate(variables, to: "\"$godwit_hosts\"")
+    }
+}
