@@ -25,6 +25,7 @@ let scenarios: [any Scenario.Type] = [
     LeaseLoss.self,
     AuditAndUsage.self, RecordBenchmark.self, TriggerFolders.self, TriggerServers.self,
     BackupAndRestore.self, LogsAcrossRestart.self, GatewayInterfaces.self,
+    GangLaunches.self, GangFeatures.self, GangExamples.self, GangLaunchBenchmark.self,
     FunctionFolders.self, FunctionsOfOSCAR.self, FunctionBurst.self,
     FunctionRestarts.self, FunctionSites.self, FunctionAutoscaling.self,
     ServiceUpdates.self, ServiceFailures.self, ServiceFeatures.self, ServiceScaling.self,
