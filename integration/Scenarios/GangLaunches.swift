@@ -6,7 +6,7 @@ extension GangScenario {
     static var layout: [String] { ["north:public"] }
     static var nodes: [String] { ["north1", "north2", "north3"] }
     static var settings: [String] {
-        [AgentCluster.votesSoon, "cluster.partitionTimeout=10s", "limits.schedulesJobs=true", "limits.vcpus=4"]
+        [AgentCluster.votesSoon, "cluster.partitionTimeout=10s", "limits.schedulesJobs=true", "qos.capacity=4"]
     }
 }
 
