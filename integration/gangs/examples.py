@@ -1,7 +1,6 @@
 """Runs the examples of the manual, with software of this machine in place of their images."""
 
 import json
-import os
 import re
 import shutil
 import subprocess
@@ -10,10 +9,10 @@ from pathlib import Path
 from cluster import Cluster
 from expectations import eventually, expect, note
 from gang import FINAL, WORKLOADS, YIELDING, enable_network, mpi_program, root, shared
-from scripts import expect_lines, run_script
+from scripts import allow_scripts, expect_lines, run_script
 
-MANUAL = Path(__file__).parent / "../../agents/docs/using/multi-node.md"
-SOFTWARE = Path(os.environ.get("XDG_CACHE_HOME", Path.home() / ".cache"), "godwit/multi-node")
+MANUAL = Path(__file__).parent / "../../agents/docs/using/mpi.md"
+SOFTWARE = Path("/opt/godwit/multi-node")
 SIX_RANKS = "6 ranks on member-0 member-0 member-1 member-1 member-2 member-2"
 
 
@@ -61,17 +60,18 @@ def other_mpi(cluster: Cluster, name: str) -> None:
     prefix = SOFTWARE / name
     options = [f"-I{prefix}/include", f"-L{prefix}/lib", f"-Wl,-rpath,{prefix}/lib", "-lmpi"]
     subprocess.run(["cc", "-o", root(cluster) / "solve", WORKLOADS / "ranks.c", *options], check=True)
+    shutil.copy(root(cluster) / "solve", shared(cluster))
     expect_lines(run_example(cluster, "solve", name), SIX_RANKS)
     text = f"""#!/bin/bash
 #SBATCH -N 2
-{"srun /solve || echo wrong mpirun" if name == "mpich" else ""}
+{"srun ./solve || echo wrong mpirun" if name == "mpich" else ""}
 PATH={prefix}/bin:$PATH
-srun -l /solve
-srun -n1 -l /solve
-mpirun /solve
-srun sh -c 'exec /solve' || echo refused
+srun -l ./solve
+srun -n1 -l ./solve
+mpirun ./solve
+srun sh -c 'exec ./solve' || echo refused
 """
-    said = run_script(cluster, name, text, [prefix])
+    said = run_script(cluster, name, text)
     expect_lines(said, "0: 2 ranks on member-0 member-1", "0: 1 ranks on member-0", "2 ranks on member-0 member-1", "refused")
     expect(said.count("1 ranks") == 1 and "its-own-mpirun" in said, said)
 
@@ -100,4 +100,4 @@ def spark(cluster: Cluster) -> None:
         expect(len(parts) == 2 and sum(map(int, parts.values())) == 500500, said)
 
 
-CHECKS = [enable_network, open_mpi_4, open_mpi_5, mpich, torchrun, spark]
+CHECKS = [enable_network, allow_scripts, open_mpi_4, open_mpi_5, mpich, torchrun, spark]

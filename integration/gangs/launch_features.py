@@ -7,7 +7,7 @@ from typing import Any
 from cluster import Cluster
 from expectations import eventually, expect
 from gang import Gang, document, enable_network, mpi_program, root, shared
-from scripts import expect_lines, run_script
+from scripts import allow_scripts, expect_lines, run_script
 
 THREE_RANKS = "3 ranks on member-0 member-1 member-2"
 DEVICE = "example.com/fabric=first"
@@ -87,19 +87,18 @@ def graceful_stop(cluster: Cluster) -> None:
 
 def steps(cluster: Cluster) -> None:
     """Steps share the job's nodes, wait for each other, and get signals."""
-    ranks = mpi_program(cluster, "ranks")
-    text = f"""#!/bin/bash
+    text = """#!/bin/bash
 #SBATCH -N 3 -t 2 --signal=USR2@115
 trap 'echo script warned' USR2
 srun -l sh -c 'trap "echo warned; exit" USR2; sleep 20 & wait'
 for i in 1 2 3 4 5; do srun -N1 -n1 --exclusive sh -c 'mkdir /tmp/busy && sleep 1 && rmdir /tmp/busy && echo step $(hostname)' & done; wait
-srun -n1 -w member-2 {ranks}
-srun -N2 -r1 -o part-%2t {ranks}; cat part-00
-srun --mpi=pmix sh -c 'exec {ranks}' | sed 's/^/told: /'
-mpirun {ranks}
+srun -n1 -w member-2 ./ranks
+srun -N2 -r1 -o part-%2t ./ranks; cat part-00
+srun --mpi=pmix sh -c 'exec ./ranks' | sed 's/^/told: /'
+mpirun ./ranks
 srun -K sh -c '[ $SLURM_PROCID != 1 ] && sleep 600'; echo killed $?
 srun -N4 true || srun -n4 true || echo too large
-own=$(command -v srun); PATH=/none $own {ranks}
+own=$(command -v srun); PATH=/tmp $own ./ranks
 echo done
 """
     said = run_script(cluster, "steps", text)
@@ -110,10 +109,9 @@ echo done
 
 def other_scripts(cluster: Cluster) -> None:
     """PBS gets its node file, and the tasks of one node are connected too."""
-    ranks = mpi_program(cluster, "ranks")
-    text = f"#!/bin/bash\n#PBS -l nodes=2:ppn=2\nmpirun -np $PBS_NP -machinefile $PBS_NODEFILE {ranks}\n"
+    text = "#!/bin/bash\n#PBS -l nodes=2:ppn=2\nmpirun -np $PBS_NP -machinefile $PBS_NODEFILE ./ranks\n"
     expect_lines(run_script(cluster, "pbs", text), "4 ranks on member-0 member-0 member-1 member-1")
-    said = run_script(cluster, "single", f"#!/bin/bash\n#SBATCH -n 3\nsrun {ranks} && mpirun {ranks}\n")
+    said = run_script(cluster, "single", "#!/bin/bash\n#SBATCH -n 3\nsrun ./ranks && mpirun ./ranks\n")
     expect(said.splitlines() == ["3 ranks on single single single"] * 2, said)
 
 
@@ -143,10 +141,8 @@ def privacy(cluster: Cluster) -> None:
     for keys, setting in [({"hostNetwork": True}, "limits.hostNetwork"), ({"devices": [DEVICE]}, "limits.devices")]:
         expect(setting in (said := submission(cluster, "ada", **keys, **own_image(cluster))), said)
     serve_and_ask(cluster, "own")
-    cluster.godwit("access", "unix-users", "set", "ada", "4321:4321")
     cluster.godwit("access", "paths", "add", "/usr")
     cluster.godwit("access", "paths", "add", root(cluster))
-    cluster.godwit("access", "paths", "add", shared(cluster), "--writable")
     gang = Gang(cluster, "private", "mpirun", mpi_program(cluster, "ranks"), owner="ada", launch="mpi")
     expect_lines(gang.result(), THREE_RANKS)
 
@@ -179,5 +175,5 @@ def allowed_access(cluster: Cluster) -> None:
     expect(f"{kind}=second" in unknown["message"], unknown["message"])
 
 
-CHECKS = [host_network, enable_network, host_network, array_output, restart, graceful_stop, steps, other_scripts]
+CHECKS = [host_network, enable_network, allow_scripts, host_network, array_output, restart, graceful_stop, steps, other_scripts]
 CHECKS += [checkpointed_step, late_member, privacy, allowed_access]

@@ -5,7 +5,7 @@ import json
 from cluster import Cluster
 from expectations import expect
 from gang import Gang, document, enable_network, mpi_program, shared
-from scripts import expect_lines, run_script
+from scripts import allow_scripts, expect_lines, run_script
 
 
 def without_network(cluster: Cluster) -> None:
@@ -43,13 +43,12 @@ def earlier_attempt(cluster: Cluster) -> None:
 
 def slurm_script(cluster: Cluster) -> None:
     """srun spreads tasks, connects an MPI program, and lets none run alone."""
-    ranks = mpi_program(cluster, "ranks")
-    text = f"""#!/bin/bash
+    text = """#!/bin/bash
 #SBATCH -N 2 -n 3
 echo $SLURM_TASKS_PER_NODE $(scontrol show hostnames "$SLURM_JOB_NODELIST")
 srun -l sh -c 'echo $(hostname) $SLURM_NODEID $SLURM_LOCALID $SLURM_NTASKS; exit $SLURM_PROCID'; echo code $?
-srun -l {ranks}
-srun sh -c 'exec {ranks}' || echo refused
+srun -l ./ranks
+srun sh -c 'exec ./ranks' || echo refused
 """
     said = run_script(cluster, "steps", text)
     expect_lines(said, "2,1 member-0 member-1", "0: member-0 0 0 3", "1: member-0 0 1 3", "2: member-1 1 0 3", "code 2")
@@ -57,4 +56,4 @@ srun sh -c 'exec {ranks}' || echo refused
     expect("1 ranks" not in said and "its-own-mpirun" in said, said)
 
 
-CHECKS = [without_network, enable_network, mpirun, earlier_attempt, slurm_script]
+CHECKS = [without_network, enable_network, mpirun, earlier_attempt, allow_scripts, slurm_script]

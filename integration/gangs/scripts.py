@@ -1,23 +1,29 @@
-"""Submits batch scripts, which run in the image of `gang`."""
+"""Submits batch scripts as an ordinary user. They run with the node's own programs."""
 
 import json
+import shutil
 import subprocess
-from collections.abc import Sequence
-from pathlib import Path
 
 from cluster import Cluster
 from expectations import expect
-from gang import YIELDING, root, shared
+from gang import YIELDING, mpi_program, root, shared
 
 
-def run_script(cluster: Cluster, name: str, text: str, folders: Sequence[Path] = ()) -> str:
-    """Returns the output of a script that must succeed. `folders` of this machine are mounted too."""
+def allow_scripts(cluster: Cluster) -> None:
+    """ada gets a Unix user, and a folder with the MPI program `ranks`."""
+    cluster.godwit("access", "unix-users", "set", "ada", "4321:4321")
+    cluster.godwit("access", "paths", "add", shared(cluster), "--writable")
+    cluster.godwit("access", "scripts", "--on-nodes")
+    shutil.copy(f"{root(cluster)}{mpi_program(cluster, 'ranks')}", shared(cluster))
+
+
+def run_script(cluster: Cluster, name: str, text: str) -> str:
+    """Returns the output of a script that must succeed."""
     script, output = shared(cluster) / f"{name}.sh", shared(cluster) / f"{name}.out"
     script.write_text(text)
     options = f"--qsub=-V -j oe -o {output}" if "#PBS" in text else f"--sbatch=-o {output}"
-    command = [cluster.programs / "godwit", "job", "submit", script, options, "--image", root(cluster), "-o", "json"]
-    command += ["--accept", "paths"] + [f"--mount={folder}" for folder in ("/usr", *folders)]
-    variables = {key: value for key, value in cluster.environment().items() if key.startswith("GODWIT_")}
+    command = [cluster.programs / "godwit", "job", "submit", script, options, "-o", "json"]
+    variables = {key: value for key, value in cluster.environment("ada").items() if key.startswith("GODWIT_")}
     variables |= YIELDING | {"HOME": str(script.parent)}
     done = subprocess.run(command, cwd=script.parent, env=variables, capture_output=True, text=True, timeout=90, check=False)
     expect(done.returncode == 0, f"{name} was refused: {done.stdout}{done.stderr}")

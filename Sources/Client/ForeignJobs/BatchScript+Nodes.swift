@@ -26,7 +26,9 @@ extension BatchScript {
     func spread(_ layout: TaskLayout, at place: DocumentPlace) {
         guard layout.nodes > 1 else {
             guard layout.tasks > 1 else { return }
-            for (name, value) in GangLaunch.mpiVariables.sorted(by: <) where draft.variable(name) == nil { set(name, to: value) }
+            for (name, value) in GangLaunch.mpiVariables.sorted(by: <) where draft.variable(name) == nil {
+                set(name, to: value)
+            }
             return writeHostFiles(layout, host: "localhost")
         }
         draft.set("nodes.count", .bare("\(layout.nodes)", at: place))

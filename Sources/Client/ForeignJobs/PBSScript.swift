@@ -63,10 +63,14 @@ struct PBSScript {
     private mutating func take(chunks option: ScriptOption) {
         let chunks = option.value.parts(between: "+").map { chunk in
             let parts = chunk.parts(between: ":")
-            return wholeNumber(parts[0]).map { (count: $0, parts: Array(parts.dropFirst())) } ?? (count: 1, parts: parts)
+            return wholeNumber(parts[0]).map { (count: $0, parts: Array(parts.dropFirst())) } ?? (
+                count: 1, parts: parts
+            )
         }
         nodes = (min(max(1, chunks.map(\.count).reduce(0, +)), 1 << 20), option.place)
-        if chunks.contains(where: { $0.parts != chunks[0].parts }) { option.remark(.nodes, "all nodes get the resources of the first") }
+        if chunks.contains(where: { $0.parts != chunks[0].parts }) {
+            option.remark(.nodes, "all nodes get the resources of the first")
+        }
         perChunk = Set(chunks[0].parts.map { $0.cut(at: "=").head })
         for part in chunks[0].parts {
             let (name, value) = part.cut(at: "=")

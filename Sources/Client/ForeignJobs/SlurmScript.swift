@@ -151,11 +151,16 @@ struct SlurmScript {
         let perNodeOption = options["ntasks-per-node"] ?? options["tasks-per-node"]
         let (all, perNode) = (options["ntasks"]?.count, perNodeOption?.count)
         var nodes = options["nodes"].flatMap { $0.part($0.written, value: $0.value.cut(at: "-").head).count } ?? 1
-        if let all, let perNode, options["nodes"]?.value.contains("-") != false { nodes = max(nodes, (all + perNode - 1) / perNode) }
+        if let all, let perNode, options["nodes"]?.value.contains("-") != false {
+            nodes = max(nodes, (all + perNode - 1) / perNode)
+        }
         let layout = TaskLayout(nodes: min(nodes, all ?? nodes), tasks: all ?? nodes * (perNode ?? 1))
         script.spread(layout, at: (options["nodes"] ?? perNodeOption)?.place ?? .nowhere)
         script.set("SLURM_JOB_NUM_NODES SLURM_NNODES", to: layout.nodes)
-        script.setLate("SLURM_JOB_NODELIST SLURM_NODELIST", to: layout.nodes > 1 ? "\"$GODWIT_MEMBERS\"" : "\"$HOSTNAME\"")
+        script.setLate(
+            "SLURM_JOB_NODELIST SLURM_NODELIST",
+            to: layout.nodes > 1 ? "\"$GODWIT_MEMBERS\"" : "\"$HOSTNAME\""
+        )
         script.set("SLURM_TASKS_PER_NODE", to: layout.text)
         if all ?? perNode != nil { script.set("SLURM_NTASKS SLURM_NPROCS", to: layout.tasks) }
         if let perNode { script.set("SLURM_NTASKS_PER_NODE", to: perNode) }
@@ -171,7 +176,9 @@ struct SlurmScript {
 
     private func readExclusive(cpus: Int) {
         guard let option = options["exclusive"] else { return }
-        guard option.value.isEmpty else { return option.remark(nil, "the job gets what it asks for, beside other jobs") }
+        guard option.value.isEmpty else {
+            return option.remark(nil, "the job gets what it asks for, beside other jobs")
+        }
         draft.set("exclusive", .bare("true", at: option.place))
         // Its steps may use the whole node.
         script.preparations.append("godwit_cpus=$(unset OMP_NUM_THREADS; nproc 2>/dev/null || echo 1)")

@@ -72,6 +72,12 @@ extension JobSpecificationParser {
         guard !job.isMirrored else {
             return refuse(root, keys: ["nodes", "exclusive", "hostNetwork", "devices"], "is a matter of #SBATCH lines")
         }
+        if job.needsHostAccess, let obstacle = job.checkpointObstacle {
+            if job.checkpoint.interval != nil || job.isPortable {
+                refuse(root, keys: ["checkpoint"], "is impossible: \(obstacle)")
+            }
+            if job.checkpoint.recovery == .restore { job.checkpoint.recovery = .restart }
+        }
         guard job.service == nil, job.function == nil else {
             return refuse(root, keys: ["nodes", "exclusive", "hostNetwork"], "is for jobs, not services or functions")
         }

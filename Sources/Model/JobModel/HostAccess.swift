@@ -16,7 +16,10 @@ package struct HostAccess: Sendable, Equatable {
     /// That of a node with these labels.
     package init(_ labels: [Label]) {
         let entries = labels.first { $0.key == Self.labelKey }?.value.split(separator: ",").map(String.init) ?? []
-        self.init(devices: entries.filter { $0 != Self.networkEntry }, allowsNetwork: entries.contains(Self.networkEntry))
+        self.init(
+            devices: entries.filter { $0 != Self.networkEntry },
+            allowsNetwork: entries.contains(Self.networkEntry)
+        )
     }
 
     /// None when the node opens nothing.
@@ -27,7 +30,8 @@ package struct HostAccess: Sendable, Equatable {
 
     /// The first thing that a job asks for and does not get, with the setting that would allow it.
     package func denial(of job: JobSpecification) -> String? {
-        for name in job.container.devices ?? [] where !devices.contains(where: { $0 == name || name.hasPrefix($0 + "=") }) {
+        for name in job.container.devices ?? []
+        where !devices.contains(where: { $0 == name || name.hasPrefix($0 + "=") }) {
             return "the device \(name) (`limits.devices`)"
         }
         guard job.usesHostNetwork, job.needs(.isolation), !allowsNetwork else { return nil }

@@ -60,7 +60,7 @@ package enum UnschedulableReason: Sendable, Equatable {
         case .devices(_, let total, let wanted): wanted <= total
         case .cordoned, .draining, .owned, .site, .role, .name, .label, .takesNoJobs, .checkpoint, .platform, .vcpus,
             .pinned, .allocationEnds,
-            .bridge, .subnet, .queue, .gpuKind, .capability, .batchSystem, .lacks, .tooSmall:
+            .bridge, .subnet, .queue, .gpuKind, .capability, .hostAccess, .batchSystem, .lacks, .tooSmall:
             false
         }
     }
@@ -82,6 +82,7 @@ package enum UnschedulableReason: Sendable, Equatable {
         case .queue: "queue"
         case .gpuKind: "gpuKind"
         case .capability: "capability"
+        case .hostAccess: "hostAccess"
         case .lacks: "feature"
         case .takesNoJobs: "takesNoJobs"
         case .batchSystem: "batchSystem"

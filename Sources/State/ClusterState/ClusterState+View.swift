@@ -104,7 +104,9 @@ package struct ViewFeed: Sendable {
         for group in state.machines[node] == nil ? [JobGroup.all] : [.on(node), .leased(to: node), .checkpointOn(node)]
         {
             state.visit(group) { job in
-                if state.shows(job, toOwned: node, isKnown: false) { found.formUnion([job.id] + state.siblings(of: job).map(\.id)) }
+                if state.shows(job, toOwned: node, isKnown: false) {
+                    found.formUnion([job.id] + state.siblings(of: job).map(\.id))
+                }
                 return true
             }
         }

@@ -88,7 +88,10 @@ package struct SecretKeeper: Sendable {
         guard let gang = record.parent, let member = record.member, let sealed = record.sealedEnvironment,
             let seed = try await values(of: record, under: sealed.key, within: Self.defaultTimeout).last
         else { throw RPCFailure(.notFound, "the job has no secret for its members; submit it again") }
-        return try KeyDerivation.expand([UInt8](base64: seed), info: Array("godwit gang \(gang) \(member.attempt)".utf8))
+        return try KeyDerivation.expand(
+            [UInt8](base64: seed),
+            info: Array("godwit gang \(gang) \(member.attempt)".utf8)
+        )
     }
 
     private func values(of record: JobRecord, under key: UInt64, within timeout: Duration) async throws -> [String] {

@@ -135,7 +135,10 @@ struct BundleBuilder {
             )
         )
         if hasUserNamespace {
-            try specification.addUserNamespace(deviceGroups: devices.groups, sharesNetwork: request.setup.usesHostNetwork == true)
+            try specification.addUserNamespace(
+                deviceGroups: devices.groups,
+                sharesNetwork: request.setup.usesHostNetwork == true
+            )
         } else if request.isNetworkIsolated, networkPath == nil {
             specification.addNetworkNamespace()
         }

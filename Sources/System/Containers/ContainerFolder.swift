@@ -108,7 +108,13 @@ struct ContainerFolder: Sendable, Equatable {
                 let content =
                     isIsolated && network == nil
                     ? NameFiles.content(of: file, withLoopbackOnly: hostname)
-                    : NameFiles.content(of: file, hostname: hostname, network: network, server: server, members: memberHosts)
+                    : NameFiles.content(
+                        of: file,
+                        hostname: hostname,
+                        network: network,
+                        server: server,
+                        members: memberHosts
+                    )
                 try FileSystem.writeReadable(Array(content.utf8), to: self.network(file))
                 try FileSystem.writeReadable([], to: "\(skeleton)/etc/\(file)")
             }

@@ -125,7 +125,8 @@ package final class ContainerRuntime: Sendable {
                 cgroupPath: group.path,
                 stopSignal: InitProcess.stopSignal(of: specification.process.args) ?? request.setup.stopSignal
                     ?? request.image.stopSignal,
-                devices: request.devices.isEmpty && request.setup.devices == nil ? nil : request.devices.map { String($0.number) },
+                devices: request.devices.isEmpty && request.setup.devices == nil
+                    ? nil : request.devices.map { String($0.number) },
                 network: request.network,
                 isolation: request.isolation
             )

@@ -80,7 +80,9 @@ enum InitProcess {
 
     /// The signal that stops a first process with these arguments; nil when it is the job's own stop signal.
     static func stopSignal(of arguments: [String]) -> Int32? {
-        let first = arguments.dropFirst().first { !["--portable", "--adopt", "--tasks", "--member", "--idle-member"].contains($0) }
+        let first = arguments.dropFirst().first {
+            !["--portable", "--adopt", "--tasks", "--member", "--idle-member"].contains($0)
+        }
         return arguments.first == path && first?.hasPrefix(stopAll.option) == true ? stopAll.signal : nil
     }
 

@@ -72,8 +72,13 @@ enum NameFiles {
     }
 
     /// What the node has, as a container is to see it.
-    static func content(of file: String, hostname: String, network: ContainerNetwork?, server: String? = nil, members: String = "") -> String
-    {
+    static func content(
+        of file: String,
+        hostname: String,
+        network: ContainerNetwork?,
+        server: String? = nil,
+        members: String = ""
+    ) -> String {
         let node = (try? FileSystem.readText("/etc/\(file)")) ?? ""
         if file == "resolv.conf", let server, network == nil || network?.routed != nil {
             let file = resolver(node: node, server: server, keepsServers: network == nil)

@@ -6,7 +6,7 @@ package enum GangCommand: SubsystemCommand {
     /// Begins an attempt: gives every member its node, by number, or none.
     case assignGang(job: JobID, nodes: [NodeID], reason: String, time: Timestamp)
     /// A member's node has all that the program needs; a restored member is ready without this.
-    case memberReady(job: JobID, incarnation: Incarnation, port: UInt16?, time: Timestamp)
+    case memberReady(job: JobID, incarnation: Incarnation, listener: MemberListener?, time: Timestamp)
     /// Fails an attempt whose members were not all ready within the start timeout.
     case expireStart(job: JobID, attempt: Incarnation, time: Timestamp)
 
@@ -38,9 +38,9 @@ extension JobTable {
             var change = try gangChange(job, at: time, in: cluster)
             try change.expireStart(of: attempt)
             take(change, into: &acceptance)
-        case .memberReady(let job, let incarnation, let port, let time):
+        case .memberReady(let job, let incarnation, let listener, let time):
             return try change(job, at: time, in: cluster) { (change) throws(Refusal) in
-                try change.memberReady(incarnation, port: port)
+                try change.memberReady(incarnation, listener: listener)
             }
         }
         return acceptance

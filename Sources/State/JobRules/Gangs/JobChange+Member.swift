@@ -3,13 +3,13 @@ import StateCore
 
 // One member of a gang. It keeps its record, address and checkpoints until the gang ends.
 extension JobChange {
-    mutating func memberReady(_ incarnation: Incarnation, port: UInt16?) throws(Refusal) {
+    mutating func memberReady(_ incarnation: Incarnation, listener: MemberListener?) throws(Refusal) {
         try require(incarnation)
         guard record.isMember, record.state.mayHaveContainer else {
             throw Refusal(.stale, "Job \(record.id) is not a member that is starting.")
         }
         record.flow?.member?.isReady = true
-        record.flow?.member?.port = port
+        record.flow?.member?.listener = listener
     }
 
     /// Notes the end of the container, and leaves the member suspended until its gang decides.

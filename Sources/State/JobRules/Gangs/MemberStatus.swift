@@ -9,12 +9,20 @@ package struct MemberStatus: Sendable, Codable, Equatable {
     package let attempt: Incarnation
     /// Whether its node has all that the program needs.
     package internal(set) var isReady = false
-    /// Where it takes requests to start processes, if its node has chosen that.
-    package internal(set) var port: UInt16?
+    /// Where it takes requests to start processes, if it has no address of its own.
+    package internal(set) var listener: MemberListener?
     /// Whether all members are ready, so that its program may start.
     package internal(set) var isReleased = false
     /// How its container of this attempt ended.
     package internal(set) var end: MemberEnd?
+}
+
+/// An address and a free TCP port of a member's node.
+package struct MemberListener: Sendable, Codable, Equatable {
+    package let address: IPv4Address
+    package let port: UInt16
+
+    package init(address: IPv4Address, port: UInt16) { (self.address, self.port) = (address, port) }
 }
 
 /// The end of a member's container; what follows is decided for the whole gang.
@@ -78,6 +86,8 @@ extension JobRecord {
         (member.specification.objective, member.specification.notify, member.admission) = (nil, nil, nil)
         member.specification.gang?.runTime = nil
         member.metDeadline = nil
+        // Each URL takes one file.
+        if number > 0 { member.specification.files.stageOut = nil }
         return member
     }
 }

@@ -18,7 +18,9 @@ struct GangHook: JobHook {
         let job = plan.specification
         plan.member = state.containerMember(record)
         plan.specification.container.hostname = GangLaunch.hostname(of: member.number)
-        plan.specification.environment.add(defaults: GangLaunch.variables(of: member.number, in: job, port: listeners[0].port))
+        plan.specification.environment.add(
+            defaults: GangLaunch.variables(of: member.number, in: job, port: listeners[0].port)
+        )
         plan.files += GangLaunch.files(of: member.number, in: job, listeners: listeners, secret: secret).map {
             ContainerFile(.bytes(Array($0.text.utf8), mode: $0.mode), at: $0.path)
         }
@@ -27,10 +29,16 @@ struct GangHook: JobHook {
     private func reportReady(_ record: JobRecord, in runner: JobRunner) async throws {
         var listener: MemberListener?
         if record.address == nil {
-            let address = record.specification.usesHostNetwork ? await runner.newestState.hostAddress(of: runner.node) : nil
+            let address =
+                record.specification.usesHostNetwork ? await runner.newestState.hostAddress(of: runner.node) : nil
             listener = MemberListener(address: address ?? .loopbackHost, port: try Self.freePorts())
         }
-        let ready = GangCommand.memberReady(job: record.id, incarnation: record.incarnation, listener: listener, time: runner.now())
+        let ready = GangCommand.memberReady(
+            job: record.id,
+            incarnation: record.incarnation,
+            listener: listener,
+            time: runner.now()
+        )
         if let refusal = await runner.report([.gang(ready)]).last?.refusal { throw refusal }
     }
 
