@@ -42,14 +42,21 @@ struct TraceFileTests {
         #expect(trace.notes == ["Jobs that never ran are left out: 1."])
     }
 
-    @Test func aWideJobOfTheArchiveRunsInParts() throws {
+    @Test func aWideJobOfTheArchiveRunsOnSeveralMachines() throws {
         let text =
             "; Version: 2.2\n 1 0 5 100 10 -1 -1 10 300 1024 1 3 1 -1 1 -1 -1 -1\n2 9 -1 -1 -1 -1 -1 1 9 -1 5 3 1 -1 1 -1 -1 -1"
         let trace = try JobTrace(text: text, seed: 1)
         #expect(trace.jobs.map { [$0.cpus, $0.length, $0.megabytes, $0.declared] } == [[10, 100, 10, 300]])
         let classes = try ClassTable(text: "class,cpus,maximum,boot\nm,4,9,10").classes()
         let report = try ElasticReplay(trace, classes: classes).run()
-        #expect(report.done == 3 && report.end == 110 && report.notes.count == 2)
+        #expect(report.done == 1 && report.classes[0].peak == 3 && report.end == 110 && report.notes.count == 2)
+    }
+
+    @Test func theMembersOfAJobWaitForEachOther() throws {
+        let trace = try JobTrace(text: "submit_s,run_s,nodes,cpus\n0,100,1,4\n1,50,2,8\n2,200,1,4\n3,1,3,3", seed: 1)
+        let classes = try ClassTable(text: "class,cpus,minimum,maximum,boot\nm,4,2,2,10").classes()
+        let report = try ElasticReplay(trace, classes: classes).run()
+        #expect(report.done == 3 && report.end == 350 && report.notes.count == 1)
     }
 
     @Test(arguments: [

@@ -41,7 +41,7 @@ package struct ElasticReplay {
     /// The jobs that are known to come, the next one last.
     private var scheduled: [Int]
     /// By job.
-    private var runs: [(number: Int, machine: Int, start: Double)?]
+    private var runs: [(number: Int, machines: [Int], start: Double)?]
     /// By machine.
     private var residents: [[Int]]
     /// All that have begun, and those that have not ended.
@@ -178,26 +178,31 @@ package struct ElasticReplay {
         }
         var pass = line.beginPass(now: now)
         while let offer = line.next(in: &pass) {
-            let (job, machine) = (offer.ticket.rank.index, offer.nodes[0])
-            line.run(offer.ticket, on: [machine], since: now)
-            books.arrive(on: machine, now: now)
-            fleet.hold(offer.ticket.size, on: machine, now: now)
+            let (job, machines) = (offer.ticket.rank.index, line.preferredNodes(of: offer))
+            line.run(offer.ticket, on: machines, since: now)
             (runCount, runningCount) = (runCount + 1, runningCount + 1)
-            runs[job] = (runCount, machine, now)
-            residents[machine].append(job)
-            push(.end(job: job, run: runCount), at: now + jobs[job].length + (isSetUp[machine] ? 0 : setup))
-            isSetUp[machine] = true
+            runs[job] = (runCount, machines, now)
+            let isReady = machines.allSatisfy { isSetUp[$0] }
+            push(.end(job: job, run: runCount), at: now + jobs[job].length + (isReady ? 0 : setup))
+            for machine in machines {
+                books.arrive(on: machine, now: now)
+                fleet.hold(offer.ticket.size, on: machine, now: now)
+                residents[machine].append(job)
+                isSetUp[machine] = true
+            }
         }
         line.end(pass)
     }
 
     private mutating func release(_ job: Int) {
-        guard let machine = runs[job].take()?.machine else { return }
-        residents[machine].removeAll { $0 == job }
+        guard let machines = runs[job].take()?.machines else { return }
         runningCount -= 1
         line.remove(jobs[job].ticket.id)
-        fleet.hold(jobs[job].ticket.size, count: -1, on: machine, now: now)
-        books.leave(machine, kind: fleet.machines[machine].kind, now: now)
+        for machine in machines {
+            residents[machine].removeAll { $0 == job }
+            fleet.hold(jobs[job].ticket.size, count: -1, on: machine, now: now)
+            books.leave(machine, kind: fleet.machines[machine].kind, now: now)
+        }
     }
 
     // MARK: Machines

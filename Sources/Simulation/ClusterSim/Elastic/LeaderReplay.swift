@@ -52,6 +52,9 @@ package struct LeaderReplay {
         guard prepared.jobs.count <= Self.jobLimit, prepared.jobs.allSatisfy({ $0.submitted != nil }) else {
             throw Refusal(.exhausted, "That is replayed for up to \(Self.jobLimit) jobs with times of submission.")
         }
+        guard prepared.jobs.allSatisfy({ $0.ticket.gang == nil }) else {
+            throw Refusal(.invalid, "That is replayed only for traces without jobs on several nodes.")
+        }
         jobs = prepared.jobs
         let span = jobs.reduce(jobs.last?.submitted ?? 0) { $0 + $1.length } + (jobs.compactMap(\.deadline).max() ?? 0)
         guard span < Self.timeLimit / 2 else { throw Refusal(.exhausted, "The jobs may take more than a century.") }

@@ -23,7 +23,7 @@ struct ReplayJobs {
 
     /// Without `knowsLengths` no job says how long it runs.
     init(_ trace: JobTrace, classes: [MachineClass], knowsLengths: Bool) throws(TableProblem) {
-        var (accounts, unfit, changed) = ([String: Int](), [String](), 0)
+        var (accounts, unfit, tooWide, changed) = ([String: Int](), [String](), [String](), 0)
         var pause: Double?
         let (usable, names) = (classes.indices.filter { classes[$0].maximum > 0 }, classes.map(\.name))
         jobs.reserveCapacity(trace.jobs.count)
@@ -39,23 +39,24 @@ struct ReplayJobs {
             var kinds = isBound ? usable.filter { names[$0] == traced.nodeClass } : usable
             let wanted = traced.cpus.map { Int64(($0 * 1000).rounded(.up)) }
             var size = Room(bytes: Int64(min(traced.megabytes * 0x1p20, 0x1p60)), gpus: Int64(traced.gpus), jobs: 1)
-            var parts: Int64 = 1
+            var parts = Int64(traced.nodes)
             if trace.isOfBatchSystem, let wanted, let widest = kinds.lazy.map({ classes[$0].room.millis }).max() {
-                parts = (wanted + widest - 1) / widest
-                size.bytes /= parts
+                parts = max(parts, (wanted + widest - 1) / widest)
             }
+            (size.bytes, size.gpus) = (size.bytes / parts, (size.gpus + parts - 1) / parts)
             kinds.removeAll { !classes[$0].holds(size) }
             guard let widest = kinds.lazy.map({ classes[$0].room.millis }).max() else {
                 unfit.append(traced.name)
                 continue
             }
-            size.millis = min(widest, wanted.map { $0 / parts } ?? widest)
+            size.millis = min(widest, wanted.map { max(1, $0 / parts) } ?? widest)
             if wanted != nil { kinds.removeAll { classes[$0].room.millis < size.millis } }
             let stretch = wanted.map { max(1, Double($0 / parts) / Double(size.millis)) } ?? 1
-            if parts > 1 || stretch > 1 { changed += 1 }
-            guard Int64(jobs.count) + parts <= JobTrace.jobLimit else {
-                throw TableProblem("with job \(traced.name) there are too many parts; give the classes more cpus.")
+            guard parts <= kinds.reduce(0, { $0 + classes[$1].maximum }) else {
+                tooWide.append(traced.name)
+                continue
             }
+            if parts > traced.nodes || stretch > 1 { changed += 1 }
 
             var ticket = Ticket(id: JobID(rawValue: traced.name), size: size)
             ticket.pool = pools.firstIndex(of: kinds) ?? pools.count
@@ -66,25 +67,28 @@ struct ReplayJobs {
                 ticket.expected = max(1, (traced.declared ?? traced.length) * stretch)
                 ticket.length = ticket.expected + trace.setup
             }
-            for part in 0..<parts {
-                if parts > 1 { ticket.id = JobID(rawValue: "\(traced.name) part \(part + 1)") }
-                ticket.rank.index = jobs.count
-                jobs.append(
-                    Job(
-                        ticket: ticket,
-                        length: traced.length * stretch,
-                        submitted: traced.submitted,
-                        pause: pause.take(),
-                        deadline: traced.deadline,
-                        isScheduled: traced.isScheduled
-                    )
+            if parts > 1 { ticket.gang = Ticket.Gang(count: Int(parts)) }
+            ticket.rank.index = jobs.count
+            jobs.append(
+                Job(
+                    ticket: ticket,
+                    length: traced.length * stretch,
+                    submitted: traced.submitted,
+                    pause: pause.take(),
+                    deadline: traced.deadline,
+                    isScheduled: traced.isScheduled
                 )
-            }
+            )
         }
         accountCount = accounts.count
         if changed > 0 {
-            let how = trace.isOfBatchSystem ? "run in parts that do not wait for each other" : "take that much longer"
+            let how = trace.isOfBatchSystem ? "run on more machines at once" : "take that much longer"
             notes.append("Jobs with more vCPUs than a machine \(how): \(changed).")
+        }
+        if let first = tooWide.first {
+            notes.append(
+                "Jobs that need more machines at once than the classes allow are left out: \(tooWide.count), such as \(first)."
+            )
         }
         if let first = unfit.first {
             notes.append("Jobs that fit no machine are left out: \(unfit.count), such as \(first).")

@@ -40,6 +40,7 @@ enum Listed {
         var submittedUnixSeconds: Double
         var startedUnixSeconds, endedUnixSeconds, deadlineUnixSeconds: Double?
         var consumedCpuSeconds, longestRunSeconds, runSeconds: Double?
+        var memberCount: UInt16?
         /// Only of an array, a schedule or a workflow, which do not run themselves.
         var counts: Counts?
     }

@@ -31,6 +31,7 @@ extension JobTrace {
                 job.declared = try row.number("timelimit", in: 0...3.2e8, unit: Self.slurmSeconds)
             }
             let nodes = try row.number("nnodes", in: 0...1e7) ?? 1
+            job.nodes = max(1, Int(nodes))
             job.megabytes =
                 try row.number("reqmem", in: 0...1e12) { try Self.slurmMebibytes($0, cpus: cpus, nodes: nodes) } ?? 0
             (job.nodeClass, job.account) = (row["partition"] ?? "any", row["account", "user"] ?? "")

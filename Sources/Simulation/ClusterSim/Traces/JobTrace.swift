@@ -15,6 +15,8 @@ package struct JobTrace: Sendable {
         package var nodeClass = "any"
         /// Nil for a whole node.
         package var cpus: Double?
+        /// Over how many nodes its vCPUs, memory and GPUs are divided.
+        package var nodes = 1
         /// MiB of memory; 0 when the trace does not say.
         package var megabytes = 0.0
         /// Whole devices.
@@ -95,7 +97,10 @@ package struct JobTrace: Sendable {
     private mutating func readJobs(_ table: TextTable) throws(TableProblem) {
         let length = table.columns.contains("run_s_at_full_cpus") ? "run_s_at_full_cpus" : "run_s"
         guard table.columns.contains(length) else { throw TableProblem("the column run_s is missing; add it.") }
-        note(table, beside: "job submit_s class cpus memory_mb gpus limit_s deadline_s account scheduled \(length)")
+        note(
+            table,
+            beside: "job submit_s class nodes cpus memory_mb gpus limit_s deadline_s account scheduled \(length)"
+        )
         try table.forEachRow { row throws(TableProblem) in
             let moment = row["submit_s"].flatMap { WrittenMoment(text: $0) }.map { ($0.moment ?? $0.clock).seconds }
             guard !["total", "sum"].contains(row["job"]?.lowercased()) else {
@@ -105,7 +110,8 @@ package struct JobTrace: Sendable {
             guard let submitted else { throw row.missing("submit_s") }
             guard let seconds = try row.seconds(length) else { throw row.missing(length) }
             var job = Job(name: row["job"] ?? "job-\(jobs.count + 1)", submitted: submitted, length: seconds)
-            job.cpus = try row.number("cpus", in: 0.001...1e6) ?? 1
+            job.nodes = max(1, try row.count("nodes", limit: 1_000_000) ?? 1)
+            job.cpus = try row.number("cpus", in: 0.001...1e6) ?? Double(job.nodes)
             job.megabytes = try row.number("memory_mb", in: 0...1e9) ?? 0
             job.gpus = try row.count("gpus", limit: 1024) ?? 0
             (job.declared, job.deadline) = (try row.seconds("limit_s"), try row.seconds("deadline_s"))

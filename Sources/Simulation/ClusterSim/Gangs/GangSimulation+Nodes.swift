@@ -1,0 +1,152 @@
+import JobModel
+import ClusterState
+import QoS
+
+/// A node of a ``GangSimulation``.
+struct GangNode {
+    /// The programs that run, with the attempts of those that are members; the checks trust only this.
+    var containers: [JobID: Incarnation?] = [:]
+    /// Has the members, which spin, and the jobs with deadlines.
+    var cpus = ReplayedNode(vcpus: GangSimulation.vcpus)
+    /// Its agent does nothing before this moment.
+    var hangsUntil = Timestamp.epoch
+}
+
+// What the agents do, and what must hold whenever a program starts.
+extension GangSimulation {
+    /// Three nodes are in one site, and two in another.
+    mutating func join(_ number: Int) {
+        let name = NodeID(rawValue: "n\(number)")
+        guard let subnet = IPv4Prefix("10.0.0.0/16"), let range = IPv4Range("10.0.\(number).1-10.0.\(number).99") else {
+            return
+        }
+        let registration = NodeRegistration(
+            node: name,
+            member: UInt64(number),
+            site: SiteID(rawValue: number <= 3 ? "north" : "south"),
+            address: "\(name):7420",
+            vcpus: VCPUCount(Self.vcpus),
+            memory: .gibibytes(8),
+            network: NodeNetwork(subnet: subnet, range: range),
+            time: now
+        )
+        apply(.node(.registerNode(registration)))
+        nodes[name] = GangNode()
+    }
+
+    /// Lets the agents act until nothing is left to do; with faults each takes one step, or none.
+    mutating func reconcileNodes() {
+        var hasActed = true
+        while hasActed, report.violations.isEmpty {
+            hasActed = false
+            for (name, node) in nodes.sorted(by: { $0.key < $1.key }) where node.hangsUntil <= now {
+                for job in state.jobsLeft(on: name) where job.state != .running {
+                    guard profile != .faults || draw(0...3) > 0, let current = state.job(job.id) else { continue }
+                    if step(current, on: name), profile != .faults { hasActed = true }
+                }
+            }
+        }
+    }
+
+    private mutating func step(_ job: JobRecord, on name: NodeID) -> Bool {
+        switch job.state {
+        case .queued where job.assignedNode == name:
+            apply(.job(.begin(job: job.id, node: name, time: now, network: state.node(name)?.network)))
+        case .starting where job.member?.isReady == false:
+            apply(.gang(.memberReady(job: job.id, incarnation: job.incarnation, listener: nil, time: now)))
+        case .starting, .restoring:
+            guard job.member?.isReleased != false || mistake == .ignoresBarrier else { return false }
+            start(job, on: name)
+        case .checkpointing where job.checkpoint(job.lastGeneration) == nil: checkpoint(job, on: name)
+        case .stopping:
+            end(
+                job,
+                on: name,
+                nodes[name]?.containers[job.id] == nil ? .lost : .signalled(number: 15, isOutOfMemory: false)
+            )
+        default: return false
+        }
+        return true
+    }
+
+    private mutating func start(_ job: JobRecord, on name: NodeID) {
+        let all = [job] + (nodes[name]?.containers.keys.compactMap(state.job) ?? [])
+        let held = all.filter { $0.deadline == nil }.reduce(0) { $0 + $1.demand.vcpus }
+        check(held <= Self.vcpus, "overcommitted: \(name) with \(job.id)")
+        check(all.count == 1 || !all.contains(where: \.specification.isExclusive), "shared: \(name) with \(job.id)")
+        if let gang = state.gang(of: job) { checkStart(of: gang) }
+        apply(.job(.started(job: job.id, incarnation: job.incarnation, time: now)))
+        nodes[name]?.containers[job.id] = .some(job.member?.attempt)
+        guard job.isMember || job.deadline != nil, let view = state.job(job.id)?.view else { return }
+        let work = SimulatedJob.Segment.compute(cpuSeconds: lengths[job.id] ?? 1e9, width: job.demand.vcpus)
+        nodes[name]?.cpus.add(SimulatedJob(declared: view, segments: [work]))
+    }
+
+    private mutating func checkStart(of gang: JobRecord) {
+        let begun = state.members(of: gang.id).filter { $0.state.mayHaveContainer || $0.member?.end?.isSuccess == true }
+        check(begun.count == gang.specification.memberCount, "in part: \(gang.id) starts with \(begun.count) members")
+        let attempts = nodes.values.flatMap { node in gang.memberIDs.compactMap { node.containers[$0] } }
+        check(attempts.allSatisfy { $0 == gang.incarnation }, "mixed: \(gang.id) has members of two attempts")
+        let places = Set(begun.compactMap(\.node))
+        let sites = Set(places.compactMap { state.node($0)?.site })
+        check(sites.count == 1 || gang.specification.gang?.spansSites == true, "split: \(gang.id) is in two sites")
+        check(places.count == begun.count || profile == .faults, "doubled: members of \(gang.id) share a node")
+    }
+
+    private mutating func checkpoint(_ job: JobRecord, on name: NodeID) {
+        let entry = CatalogEntry(
+            generation: job.lastGeneration,
+            taken: now,
+            node: name,
+            incarnation: job.incarnation,
+            frozen: .zero,
+            total: .zero,
+            raw: .mebibytes(1),
+            stored: .mebibytes(1),
+            consumed: job.ledger.total,
+            completedIterations: 0,
+            seal: ImageSeal(key: 1, digest: String(repeating: "0", count: 64))
+        )
+        apply(.checkpoint(.checkpointRecorded(job: job.id, entry: entry, time: now)))
+    }
+
+    mutating func end(_ job: JobRecord, on name: NodeID, _ exit: ContainerExit) {
+        nodes[name]?.containers.removeValue(forKey: job.id)
+        _ = nodes[name]?.cpus.remove(job.id)
+        apply(.job(.exited(job: job.id, incarnation: job.incarnation, exit: exit, consumed: nil, time: now)))
+    }
+
+    /// Lets the second before ``now`` pass, and ends the programs that are done.
+    mutating func runNodes() {
+        let now = now
+        for name in nodes.keys.sorted() {
+            nodes[name]?.cpus.decide(now: now - .seconds(1))
+            nodes[name]?.cpus.advance(1)
+            for job in state.jobsLeft(on: name) where job.state == .running {
+                var isDone = job.runTime(at: now).inSeconds >= lengths[job.parent ?? job.id] ?? 0
+                if job.deadline != nil,
+                    let resident = nodes[name]?.cpus.residents.first(where: { $0.job.declared.id == job.id })
+                {
+                    let reading = LedgerReading(
+                        job: job.id,
+                        incarnation: job.incarnation,
+                        consumed: .seconds(resident.consumed)
+                    )
+                    apply(.job(.ledger(readings: [reading], time: now)))
+                    isDone = resident.ended != nil
+                }
+                let hasCommand = job.specification.gang?.launch != .mpi || job.index == 0
+                if isDone, hasCommand { end(job, on: name, .exited(code: 0)) }
+            }
+        }
+    }
+}
+
+extension JobRecord {
+    /// What its node's policy knows of it.
+    var view: JobView {
+        var view = JobView(id: id, specification: specification, submitted: submitted)
+        (view.started, view.consumed, view.pinnedAllocation) = (firstStarted, ledger.total, heldAllocation)
+        return view
+    }
+}

@@ -1,0 +1,212 @@
+import JobModel
+import ClusterState
+import Placement
+import QoS
+
+/// Gangs among a flood of small jobs, through the real state, admission, scheduler and preemption, second by second.
+///
+/// The flood lasts until every gang has ended, so a gang that small jobs can overtake never ends.
+package struct GangSimulation {
+    /// What happens beside the flood.
+    package enum Profile: String, Sendable, CaseIterable {
+        /// Gangs and single jobs come with deadlines, and every admitted one must be met.
+        case deadlines
+        /// Nodes are slow, lost and drained, members fail, and leaders change.
+        case faults
+    }
+
+    /// Planted to show that the checks find it.
+    package enum Mistake: Sendable {
+        case ignoresBarrier, favoursSmallJobs, neverPreempts, admitsEverything
+    }
+
+    /// What one run has shown.
+    package struct Report: Sendable {
+        /// Gangs that have ended.
+        package var gangs = 0
+        /// Placements of gangs.
+        package var attempts = 0
+        /// Of gangs, for deadlines.
+        package var preemptions = 0
+        /// Admitted deadlines of gangs and of other jobs.
+        package var deadlines = 0
+        /// Empty when every check has passed.
+        package var violations: [String] = []
+    }
+
+    static let vcpus = 4.0
+    /// Seconds in which gangs, deadlines and faults come.
+    private static let arrivalTime = 150
+    /// Far more than all gangs take one after the other.
+    private static let timeLimit = 1500
+
+    let profile: Profile
+    let mistake: Mistake?
+    var state = ClusterState()
+    var report = Report()
+    var nodes: [NodeID: GangNode] = [:]
+    /// By job: its running time, or the CPU time for a single job with a deadline.
+    private(set) var lengths: [JobID: Double] = [:]
+    private var random: SeededGenerator
+    private var (scheduler, rescue) = (Scheduler(), RescuePlan())
+    private var second = 0
+
+    var now: Timestamp { Timestamp(seconds: Double(1_700_000_000 + second)) }
+
+    package init(seed: UInt64, profile: Profile, mistake: Mistake? = nil) {
+        (random, self.profile, self.mistake) = (SeededGenerator(seed: seed), profile, mistake)
+    }
+
+    /// Runs until all gangs and deadlines have ended, or a check fails.
+    package consuming func run() -> Report {
+        for number in 1...5 { join(number) }
+        while report.violations.isEmpty {
+            if second < Self.arrivalTime {
+                arrive()
+                if profile == .faults { injectFault() }
+            } else {
+                guard let open = state.jobs(in: .live).first(where: { $0.isGang || $0.deadline != nil }) else { break }
+                check(second < Self.timeLimit, "starved: \(open.id) is \(open.state.rawValue). \(open.message)")
+            }
+            if second.isMultiple(of: 20) { repairNodes() }
+            while state.waitingJobs.count(where: { !$0.isGang }) < 2 { submitSmallJob() }
+            lead()
+            second += 1
+            runNodes()
+        }
+        for job in state.jobs(in: .ended) where !job.isMember { judge(job) }
+        return report
+    }
+
+    mutating func draw(_ range: ClosedRange<Int>) -> Int { range.lowerBound + Int(random.next() % UInt64(range.count)) }
+
+    mutating func check(_ holds: Bool, _ violation: @autoclosure () -> String) {
+        if !holds { report.violations.append("\(violation()) (after \(second) s)") }
+    }
+
+    mutating func apply(_ command: Command) {
+        if let refusal = state.apply(command).refusal { check(false, "refused: \(refusal)") }
+    }
+
+    private mutating func judge(_ job: JobRecord) {
+        check(job.state == .completed, "failed: \(job.id). \(job.message)")
+        if job.isGang {
+            (report.gangs, report.attempts) = (report.gangs + 1, report.attempts + Int(job.incarnation.rawValue))
+        }
+        guard job.hasPromise, let ended = job.ended, let deadline = job.deadline else { return }
+        report.deadlines += 1
+        // An end is seen at the next full second.
+        check(
+            ended <= deadline + .seconds(1),
+            "late: \(job.id) by \((ended - deadline).text). \(job.admission?.reason ?? "")"
+        )
+    }
+
+    // MARK: The leader
+
+    private mutating func lead() {
+        if profile == .deadlines, mistake != .neverPreempts {
+            for step in rescue.steps(state, now: now) {
+                guard case .preempt = step.way else { continue }
+                for command in RescuePlan.commands([step], now: now) { apply(command) }
+                report.preemptions += 1
+            }
+        }
+        for command in state.expiredStarts(at: now) { apply(command) }
+        scheduler.look(at: state, now: now)
+        for command in scheduler.plan() { apply(command) }
+        reconcileNodes()
+    }
+
+    // MARK: Jobs
+
+    private mutating func newJob(_ kind: String, cpus: ClosedRange<Int>) -> JobSpecification {
+        var job = JobSpecification(name: "\(kind)\(lengths.count)", kind: .batch, image: .rootFolder(path: "/"))
+        (job.resources.cpus, job.resources.memory) = (VCPUCount(Double(draw(cpus))), .mebibytes(100))
+        (job.retries.limit, job.retries.maximumBackoff) = (100, .seconds(2))
+        return job
+    }
+
+    private mutating func submitSmallJob() {
+        var job = newJob("small", cpus: 1...3)
+        let length = draw(20...60)
+        (job.terms.longestRun, job.terms.priority) = (
+            .seconds(length + draw(5...20)), mistake == .favoursSmallJobs ? 1 : 0
+        )
+        job.checkpoint.recovery = .restart
+        submit(job, length: Double(length))
+    }
+
+    private mutating func arrive() {
+        if second % 25 == 1 {
+            var (job, gang, length) = (newJob("gang", cpus: 2...4), GangSettings(count: draw(2...5)), draw(20...90))
+            (gang.spansSites, gang.launch) = (gang.count > 3, draw(0...1) == 0 ? .mpi : .all)
+            gang.startTimeout = .seconds(10)
+            if profile == .deadlines, draw(0...2) == 0 {
+                gang.runTime = .seconds(length)
+                let work = Duration.seconds(length) * job.resources.cpus.rawValue
+                job.objective = .cpuTime(amount: work, frame: .seconds(length + draw(20...200)))
+            } else if draw(0...3) > 0 {
+                job.terms.longestRun = .seconds(length + 20)
+            }
+            (job.gang, job.network) = (gang, JobSpecification.Network())
+            job.container.isExclusive = draw(0...4) == 0 ? true : nil
+            submit(job, length: Double(length))
+        } else if profile == .deadlines, draw(0...9) == 0 {
+            var (job, length) = (newJob("urgent", cpus: 2...4), draw(10...40))
+            let work = Double(length) * job.resources.cpus.rawValue
+            job.objective = .cpuTime(amount: .seconds(work), frame: .seconds(length + draw(5...40)))
+            submit(job, length: work)
+        }
+    }
+
+    private mutating func submit(_ job: JobSpecification, length: Double) {
+        let (id, user) = (JobID(rawValue: job.name), UserID(rawValue: "u\(draw(0...1))"))
+        var submission = Submission(id: id, specification: job, submitter: user, time: now)
+        lengths[id] = length
+        guard job.objective != nil else { return apply(.job(.submit(submission))) }
+        scheduler.look(at: state, now: now)
+        let prospect = scheduler.prospect(of: job, by: user, limit: Scheduler.submissionLimit)
+        let present = (prospect.start?.node ?? prospect.later).map(state.jobsLeft) ?? []
+        let answer = QoSController().admit(
+            JobView(id: id, specification: job, submitted: now),
+            among: (present + prospect.rivals).map(\.view),
+            capacity: VCPUCount(Self.vcpus),
+            now: now
+        )
+        var forecast = SubmissionForecast(AdmissionSummary(answer), prospect)
+        forecast.complete(for: job, by: user, in: state, suspects: [], now: now)
+        if mistake == .admitsEverything { forecast.admission.verdict = .feasible }
+        guard forecast.admission.verdict.isPromise else { return }
+        submission.admission = forecast.admission
+        apply(.job(.submit(submission)))
+    }
+
+    // MARK: Faults
+
+    private mutating func injectFault() {
+        let (name, user) = (NodeID(rawValue: "n\(draw(1...5))"), UserID(rawValue: "root"))
+        guard let node = nodes[name] else { return }
+        let member = node.containers.keys.sorted().compactMap(state.job).first(where: \.isMember)
+        switch draw(0...40) {
+        case 0:
+            nodes[name] = nil
+            apply(.node(.nodeLost(node: name, reason: "silent", time: now)))
+        case 1: apply(.node(.drain(node: name, restartsJobs: true, by: user, time: now)))
+        case 2...3: if let member { end(member, on: name, .exited(code: 1)) }
+        case 4...5: if let member { end(member, on: name, .signalled(number: 9, isOutOfMemory: false)) }
+        case 6...7: (scheduler, rescue) = (Scheduler(), RescuePlan())
+        case 8:
+            let end = now + .seconds(15)
+            nodes[name]?.hangsUntil = end
+        default: break
+        }
+    }
+
+    private mutating func repairNodes() {
+        for node in state.nodes {
+            if node.state == .lost { join(Int(node.member)) }
+            if node.isDraining { apply(.node(.undrain(node: node.node, by: UserID(rawValue: "root"), time: now))) }
+        }
+    }
+}
