@@ -56,6 +56,11 @@ struct JobKeyTests {
         ["name": "a", "batchScript": "#!/bin/sh hunter2"],
         ["name": "a", "image": "/i", "stdin": "/in"], ["name": "a", "image": "/i", "stdin": ["text": "hunter2"]],
         ["name": "a", "image": "/i", "stdin": ["from": "https://example.org/a?hunter2"]],
+        [
+            "name": "a", "image": "/i", "nodes": ["count": 2, "ranks": 4, "severalSites": true, "startTimeout": "1m"],
+            "launch": "mpi", "exclusive": true, "objective": ["runTime": "1h", "deadline": "2h"],
+        ],
+        ["name": "a", "image": "/i", "nodes": 2, "hostNetwork": true, "devices": ["example.com/rdma=all"]],
     ]
 
     @Test func everyDocumentSurvivesWritingAndReading() throws {
@@ -157,6 +162,17 @@ struct JobKeyTests {
             plain.with("batchScript", "echo a\necho b"), plain.with("files", [["text": "1", "to": "../a"]]),
         ]
         for document in refused { #expect(parse(document) == nil) }
+    }
+
+    @Test func nodesExcludeWhatMembersCannotHave() {
+        let plain: Sketch = ["name": "a", "image": "/i", "nodes": 2]
+        #expect(parse(plain)?.network != nil)
+        let refused: [(String, Sketch)] = [
+            ("nodes", 0), ("nodes", ["ranks": 2]), ("hostname", "a"), ("attended", true), ("onPartition", "continue"),
+            ("network", ["address": "10.0.0.7"]), ("devices", ["/dev/null"]),
+            ("objective", ["cpuTime": "1s", "deadline": "1h"]), ("objective", ["runTime": "2h", "deadline": "1h"]),
+        ]
+        for (key, value) in refused { #expect(parse(plain.with(key, value)) == nil, "\(key)") }
     }
 
     @Test func anOrderDropsNoKey() {

@@ -15,7 +15,7 @@ extension NodeController {
     /// Says so when every node that may run a job, and every machine class, has fewer vCPUs than it asks for.
     private nonisolated func cpuWarning(_ job: JobSpecification, _ state: ClusterState) -> String? {
         var anySize = job
-        anySize.container.requiresCPUs = nil
+        (anySize.container.requiresCPUs, anySize.gang) = (nil, nil)
         let usable = state.nodes.filter {
             $0.state.isLive && UnschedulableReason.constraint(of: anySize, on: $0) == nil
                 && !UnschedulableReason.isRefused(job, by: $0)

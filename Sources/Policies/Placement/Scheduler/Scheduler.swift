@@ -99,11 +99,12 @@ package struct Scheduler: Sendable {
         if accounts.count > 1 { for (account, number) in accounts { readUsage(of: account, number) } }
     }
 
-    /// Whether the line counts the vCPUs that running deadlines need, since an array or a gang plans with the rest.
+    /// Whether the line counts the vCPUs that deadlines and services need, since an array or a gang plans with the rest.
     var promisesHoldCPUs: Bool { !promisedArrays.isEmpty || !waitingGangs.isEmpty }
 
     mutating func readRunningPromises() {
-        for record in state.jobs(in: .active) where record.hasPromise || record.pinnedAllocation != nil {
+        for record in state.jobs(in: .active)
+        where record.hasPromise || record.pinnedAllocation != nil || record.instance != nil {
             if line.isRunning(record.id) { read(record.id, record) }
         }
     }
@@ -215,11 +216,13 @@ package struct Scheduler: Sendable {
 
     /// Lets a job hold the vCPUs that it must have while an array or a gang counts on the rest.
     func holdingPromisedCPUs(_ ticket: Ticket, of record: JobRecord) -> Ticket {
-        guard promisesHoldCPUs, !ticket.holdsCPU, ticket.isPromised || record.pinnedAllocation != nil else {
+        guard promisesHoldCPUs, !ticket.holdsCPU,
+            ticket.isPromised || record.pinnedAllocation != nil || record.instance != nil
+        else {
             return ticket
         }
         var held = ticket
-        let millis = Room(Amounts(vcpus: PlacementCandidate(record, now: now).rate)).millis
+        let millis = Room(Amounts(vcpus: PlacementCandidate(record, in: state, now: now).rate)).millis
         // A quota counts all that it asks for.
         held.size.millis = isCounted(record) ? max(ticket.size.millis, millis) : millis
         (held.holdsCPU, held.expected) = (true, ticket.length)
