@@ -26,6 +26,7 @@ let scenarios: [any Scenario.Type] = [
     AuditAndUsage.self, RecordBenchmark.self, TriggerFolders.self, TriggerServers.self,
     BackupAndRestore.self, LogsAcrossRestart.self, GatewayInterfaces.self,
     GangLaunches.self, GangFeatures.self, GangExamples.self, GangLaunchBenchmark.self,
+    GangIsOneJob.self, GangCombinations.self,
     FunctionFolders.self, FunctionsOfOSCAR.self, FunctionBurst.self,
     FunctionRestarts.self, FunctionSites.self, FunctionAutoscaling.self,
     ServiceUpdates.self, ServiceFailures.self, ServiceFeatures.self, ServiceScaling.self,

@@ -11,7 +11,8 @@ import {filters, save} from "./table.js";
 
 const [keptLines, drawnLines, lineLength, streamCount] = [5000, 1000, 4000, 3];
 
-/** @typedef {{key: number, text: string, time?: number, isError?: boolean, isPartial?: boolean, raw?: string}} Line */
+/** @typedef {{time?: number, isError?: boolean, isPartial?: boolean, member?: number}} Origin */
+/** @typedef {Origin & {key: number, text: string, raw?: string}} Line */
 /** @typedef {{lines: Line[], total: number, isLoaded: boolean, failure: string, stoppedAt?: Line[]}} Log */
 
 /**
@@ -31,13 +32,15 @@ export function printable(text) {
 function append(log, line) {
   if (typeof line === "string") return void log.lines.push({key: log.total++, text: printable(line)});
   const last = log.lines.at(-1);
-  const begun = last?.isPartial && last.isError === line.isStderr ? log.lines.pop() : undefined;
+  const continues = last?.isPartial && last.isError === line.isStderr && last.member === line.member;
+  const begun = continues ? log.lines.pop() : undefined;
   const whole = (begun?.raw ?? "") + atob(line.text ?? "");
   const raw = whole.slice(-lineLength);
   const text = printable(decoded(raw));
   log.lines.push({
     key: begun?.key ?? log.total++,
-    text: whole.length > lineLength ? `…${text}` : text,
+    text: (line.member === undefined ? "" : `[${line.member}] `) + (whole.length > lineLength ? `…${text}` : text),
+    member: line.member,
     time: line.timeUnixSeconds,
     isError: line.isStderr,
     isPartial: line.isPartial,

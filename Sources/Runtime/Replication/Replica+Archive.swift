@@ -136,7 +136,7 @@ extension ArchivedJob {
         self.init(number: archived.number, id: job.id)
         (name, state, submitted, ended) = (job.specification.name, job.state, job.submitted, job.ended ?? job.submitted)
         jobNumber = job.indexedNumber
-        array = job.isTask ? job.parent : nil
+        array = job.isTask || job.isMember ? job.parent : nil
         submission = job.idempotencyKey.map { Self.submission(by: job.submitter, key: $0) }
         (self.summary, record) = (Data(summary(job)), Data(bytes))
     }

@@ -11,6 +11,11 @@ extension ClusterState {
     /// The checkpoints of a job as users see them; the holders of a gang's are all nodes that have a part.
     package func listedCheckpoints(of job: JobRecord) -> [CatalogEntry] { jobTable.listedCheckpoints(of: job) }
 
+    /// The record whose container stands for a job: member 0 of a gang that is placed, or else the job's own.
+    package func container(of job: JobRecord) -> JobRecord {
+        job.isGang && job.state.mayHaveContainer ? self.job(job.id.child(0)) ?? job : job
+    }
+
     /// What a leader proposes for the gangs whose start timeout has passed.
     package func expiredStarts(at now: Timestamp) -> [Command] {
         jobs(in: .startingGangs).filter { $0.stateSince + ($0.specification.gang?.startTimeout ?? .zero) <= now }.map {

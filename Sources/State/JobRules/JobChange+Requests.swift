@@ -148,9 +148,7 @@ extension JobChange {
         try requireUnended(else: "nothing is left to resize.")
         if record.isParent { try record.requireNoService("resized") }
         try record.requireUnmirrored("resized")
-        guard record.specification.gang == nil else {
-            throw refuse("a job with `nodes` has fixed resources", "Submit it again with others.")
-        }
+        try record.requireResizable()
         var parts: [String] = []
         var numbers: [Decision.Number] = []
         func note(_ name: String, _ value: Double?) { numbers.append(.init(name: name, value: value ?? 0)) }

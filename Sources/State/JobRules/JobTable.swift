@@ -234,6 +234,7 @@ extension JobTable {
             )
         }
         var change = JobChange(JobRecord(submission), at: submission.time, in: cluster)
+        try change.record.requireSmallMembers()
         change.submitted(submission)
         change.report(wait: submission.waitReason)
         try change.applyStartKeys()

@@ -146,7 +146,7 @@ package struct JobSequence: Sequence, IteratorProtocol, Sendable {
 
 extension JobRecord {
     /// Bytes of what makes some records a thousand times as large as others.
-    fileprivate var textByteCount: Int {
+    var textByteCount: Int {
         var count = sealedEnvironment?.box.utf8.count ?? 0
         for word in specification.command + specification.arguments { count += word.utf8.count + 3 }
         for variable in specification.environment { count += variable.name.utf8.count + variable.value.utf8.count }
@@ -155,7 +155,7 @@ extension JobRecord {
     }
 
     /// Bytes of its inline files and other long lists, which count towards the state's size from version 10.
-    fileprivate var listByteCount: Int {
+    var listByteCount: Int {
         // A dependency is stored twice, with an ID, an owner and two names.
         var count = 200 * (specification.after?.count ?? 0)
         for key in specification.extraKeys.values { count += key.text.utf8.count }

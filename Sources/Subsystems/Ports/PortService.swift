@@ -36,7 +36,7 @@ final class PortService: Sendable {
 
     func open(_ request: WirePortOpenRequest, _ call: RPCCall) async throws -> WirePortOpenReply {
         let (act, state) = (try presentAct(), await replica.state)
-        let job = request.job.isEmpty ? nil : try state.resolve(request.job, for: .present)
+        let job = request.job.isEmpty ? nil : state.container(of: try state.resolve(request.job, for: .present))
         var wanted = WirePortPassRequest()
         (wanted.jobID, wanted.address, wanted.port) = (job?.id.rawValue ?? "", request.address, request.port)
         _ = try PortTarget(wanted)
@@ -51,7 +51,7 @@ final class PortService: Sendable {
     }
 
     func exec(_ request: WireJobExecRequest, _ call: RPCCall) async throws -> WirePortOpenReply {
-        let job = try await replica.resolve(request.job.nameOrID)
+        let job = try await replica.state.container(of: replica.resolve(request.job.nameOrID))
         let holder = try holder(of: job, call)
         guard let program = request.isOwn ? "its own program" : request.command.first else {
             throw RPCFailure(.invalid, "name a program")

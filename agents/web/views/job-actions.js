@@ -190,7 +190,7 @@ export function jobActions(shown) {
     if (reply.id) location.hash = address("jobs", reply.id);
     return reply.message;
   });
-  if (!isLive) return [restart, copy];
+  if (!isLive) return job.isMember ? [] : [restart, copy];
 
   const migrate = askButton(
     "Migrate",
@@ -201,6 +201,9 @@ export function jobActions(shown) {
     },
     async ({to}) => (await post("migrate", {to: to.trim(), noWait: true})).message,
   );
+  const containerButtons = hasContainer && [commandButton(job), filesButton(job), uploadButton(job)];
+  if (job.isMember) return [hasContainer && [migrate, menu([containerButtons])]];
+
   const checkpoint = askButton(
     "Checkpoint",
     {
@@ -260,15 +263,16 @@ export function jobActions(shown) {
     halt === "paused" && steer("Resume", "being resumed"),
     !halt && (state === "queued" || counts) && steer("Hold", "held"),
     counts?.nextTurnUnixSeconds && actButton("Run now", async () => (await post("trigger")).message),
-    hasContainer && [checkpoint, migrate],
+    hasContainer && [checkpoint, !job.memberCount && migrate],
     state === "suspended" && restore,
     menu([
       !halt && state === "running" && !isMirrored(shown) && steer("Pause", "being paused"),
-      hasContainer && [resize, commandButton(job), filesButton(job), uploadButton(job)],
+      hasContainer && !job.memberCount && resize,
+      containerButtons,
       hasContainer && checkpoints && restore,
       counts?.failed && !counts.nextTurnUnixSeconds && restart,
       changeButton(job),
-      !counts && !isMirrored(shown) && importButton(job.id),
+      !counts && !job.memberCount && !isMirrored(shown) && importButton(job.id),
       copy,
     ]),
     cancel,

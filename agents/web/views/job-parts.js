@@ -97,6 +97,10 @@ export function expectedStart(estimate) {
 export const runTime = ({startedUnixSeconds: start, endedUnixSeconds: end}) =>
   start && (end ?? Math.max(start, now())) - start;
 
+/** @param {Wire.JobSummary} job */
+export const place = ({node, memberNodes = []}) =>
+  memberNodes.length > 1 ? `${memberNodes.length} nodes` : link("nodes", node ?? memberNodes[0]);
+
 /** @type {Record<string, Column<Wire.JobSummary>>} */
 export const column = {
   name: {title: "Name", cell: jobLink, sort: "name"},
@@ -104,7 +108,7 @@ export const column = {
   progress: {title: "Progress", cell: progress, minor: true},
   deadline: {title: "Deadline", cell: deadline, minor: true},
   user: {title: "User", cell: (job) => job.user, minor: true},
-  node: {title: "Node", cell: (job) => link("nodes", job.node) || none, minor: true},
+  node: {title: "Node", cell: (job) => place(job) || none, minor: true},
   vcpus: {
     title: "vCPUs",
     kind: "number",

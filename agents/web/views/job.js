@@ -27,18 +27,30 @@ import {address} from "../route.js";
 import {tableCard} from "../table.js";
 import {jobActions} from "./job-actions.js";
 import {
+  column,
   conditionOf,
   countsText,
   decisionColumns,
   expectedStart,
   hasEnded,
   isMirrored,
+  place,
   progress,
   runTime,
   sectionOf,
   stateBadge,
 } from "./job-parts.js";
 import {jobList} from "./jobs.js";
+
+/** @type {Column<Wire.JobSummary>[]} */
+const memberColumns = [
+  {...column.name, sort: undefined},
+  column.state,
+  {...column.node, minor: false},
+  {title: "Address", minor: true, cell: (member) => member.address ?? none},
+  {title: "CPU time", kind: "number", minor: true, cell: (member) => duration(member.consumedCpuSeconds ?? 0)},
+  {title: "Output", cell: (member) => h("a", {href: address("jobs", member.id, {tab: "log"})}, "Log")},
+];
 
 /**
  * What the batch system says about a mirrored job.
@@ -206,6 +218,8 @@ function details({job = {}, exit, admission, checkpoints}, history) {
     Reservation: job.reservation,
     Priority: job.priority,
     Node: link("nodes", job.node),
+    Members: job.memberCount,
+    Attempt: job.memberCount && job.incarnation,
     Address: job.address,
     Submitted: fullMoment(job.submittedUnixSeconds),
     Started: fullMoment(job.startedUnixSeconds),
@@ -340,11 +354,12 @@ function part(reply, tab, freshness) {
         h("pre.padded", null, JSON.stringify(JSON.parse(reply.specificationJson || "{}"), null, 2)),
       );
     default: {
-      const measured = job.counts ? undefined : history().data;
+      const measured = job.counts || job.memberCount ? undefined : history().data;
       const steps = read(path`jobs/${job.id}/graph`, {}, {topics: ["jobs"]}).data;
       return [
         (job.counts || !isMirrored(reply)) && figures(reply),
         measured && charts(measured),
+        tableCard("Members", memberColumns, reply.members),
         steps && dependencies(steps),
         tableCard("Failed tasks", failureColumns, reply.failedTasks),
         job.state === "failed" &&
@@ -386,7 +401,7 @@ export function job({name, query: {tab = ""}}) {
     note: summary && [
       `Submitted by ${summary.user} `,
       moment(summary.submittedUnixSeconds),
-      summary.node && [" · on ", link("nodes", summary.node)],
+      place(summary) && [" · on ", place(summary)],
     ],
     actions: summary && mayChange(summary) && jobActions(shown.data),
     body: loaded(shown, (reply) => [

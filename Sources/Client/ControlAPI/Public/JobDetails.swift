@@ -12,9 +12,12 @@ public struct JobDetails: Sendable, Hashable {
     public let exit: String?
     /// The most memory that it was seen to use.
     public let peakMemoryBytes: Int
+    /// Of a job on several nodes, by number; empty until it is placed.
+    public let members: [JobStatus]
 
     init(_ wire: WireJobShowReply) {
         (status, decisions) = (JobStatus(wire.job), wire.recentDecisions.map(JobDecision.init))
+        members = wire.members.map(JobStatus.init)
         (exit, peakMemoryBytes) = (wire.exit.unlessEmpty, Int(clamping: wire.memoryPeakBytes))
     }
 }

@@ -11,12 +11,15 @@ public struct JobOutputLine: Sendable, Hashable {
     public let isStandardError: Bool
     /// Whether the next line of the same output continues this one, which was too long for one piece.
     public let isPartial: Bool
+    /// Who wrote it, in the merged output of a job on several nodes.
+    public let member: Int?
 
     /// The bytes as UTF-8, with U+FFFD for those that are not.
     public var text: String { String(decoding: bytes, as: UTF8.self) }
 
     init(_ wire: WireLogLine) {
         time = Date(timeIntervalSince1970: wire.timeUnixSeconds)
+        member = wire.hasMember ? Int(wire.member) : nil
         (bytes, isStandardError, isPartial) = (Array(wire.text), wire.isStderr, wire.isPartial)
     }
 }

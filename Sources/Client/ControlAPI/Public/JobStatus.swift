@@ -45,6 +45,10 @@ public struct JobStatus: Sendable, Hashable, Identifiable {
     public let waitReason: GodwitReason?
     /// Where it runs or ran; nil when it has no node.
     public let node: String?
+    /// How many members a job with `nodes` has; nil for other jobs.
+    public let memberCount: Int?
+    /// Where those run or ran.
+    public let memberNodes: [String]
     /// Nil without a deadline, and while nothing can be said.
     public let condition: Condition?
     /// When the cluster took it.
@@ -72,6 +76,7 @@ public struct JobStatus: Sendable, Hashable, Identifiable {
         (id, name, user, message) = (wire.id, wire.name, wire.user, wire.message)
         waitReason = Reason(wire.waitReason).map(GodwitReason.init)
         (waitsFor, node) = (wire.waitsFor.unlessEmpty, wire.node.unlessEmpty)
+        (memberCount, memberNodes) = (wire.memberCount > 0 ? Int(wire.memberCount) : nil, wire.memberNodes)
         outputWarning = wire.outputWarning.unlessEmpty
         state = State(rawValue: wire.state) ?? .unknown
         condition = Condition(rawValue: wire.condition)

@@ -30,7 +30,12 @@ extension Endpoint {
             download("/jobs/{job}/log", Method.jobLogs, "Download a job's log", type: "text/plain; charset=utf-8") {
                 $0.job.nameOrID + ".log"
             } bytes: { reply in
-                Data(reply.lines.flatMap { $0.text + ($0.isPartial ? [] : [UInt8(ascii: "\n")]) })
+                Data(
+                    reply.lines.flatMap { line -> Data in
+                        let label = Data((line.hasMember ? "[\(line.member)] " : "").utf8)
+                        return label + line.text + (line.isPartial && !line.hasMember ? [] : [UInt8(ascii: "\n")])
+                    }
+                )
             },
             download(
                 "/jobs/{job}/checkpoints/{generation}/archive",

@@ -20,7 +20,8 @@ struct JobLogs: GodwitCommand {
             gets every byte.
 
             With several jobs each line begins with the name, and JSON has the field job. They are printed one after \
-            the other, or with --follow as they write.
+            the other, or with --follow as they write. A job on several nodes has the lines of all its members, \
+            merged by time and marked with their numbers; NAME[2] gives those of one.
 
               godwit job logs train --since 10min
               godwit job logs --follow server client
@@ -74,6 +75,7 @@ struct JobLogs: GodwitCommand {
         if follow { context.onInterrupt("") }
         var reader = LogReader(request: request, options: options, showsTimes: timestamps)
         reader.since = since?.seconds(in: context) ?? -.infinity
+        reader.labelsMembers = true
         guard jobs.count > 1 else {
             try await reader.print(jobs[0], in: context)
             return .success
@@ -105,6 +107,8 @@ struct LogReader {
     var since = -Double.infinity
     /// The room for the job's name before each line; nil when it is the only one.
     var nameWidth: Int?
+    /// Whether the lines of a job on several nodes begin with their member's number.
+    var labelsMembers = false
     /// Whether an agent has just answered for the job, so that one that does not is looked for from the start.
     var isJobKnown = false
 
@@ -115,23 +119,22 @@ struct LogReader {
         let style = options.outputOptions.presentation(on: context.output, in: context)
         // Whether the last bytes of each stream ended a line.
         var isOpen = (output: false, error: false)
-        var place = LogPlace()
+        var places = LogPlaces()
         var attempts = 0
         var (wasConnected, hadEnded) = (isJobKnown, false)
-        var begun: [Bool: WireLogLine] = [:]
-        defer { try? show([false, true].compactMap { begun[$0] }, of: job, &isOpen, style, context) }
+        var begun: [Int: WireLogLine] = [:]
+        defer { try? show(begun.keys.sorted().compactMap { begun[$0] }, of: job, &isOpen, style, context) }
         while true {
             do {
                 let question = request
                 try await options.withConnection(in: context) { connection in
                     wasConnected = true
                     try await connection.stream(.jobLogs, question) { reply in
-                        let lines = place.new(reply.lines)
+                        let lines = places.new(reply.lines)
                         // An agent that has nothing new to say is not better than none.
                         if !lines.isEmpty { attempts = 0 }
-                        if place.hasGap {
+                        if places.takeGap() {
                             context.diagnostics.write("godwit: lines are missing here: the log was rotated meanwhile\n")
-                            place.hasGap = false
                         }
                         let wanted = lines.filter { $0.timeUnixSeconds >= since }
                         try show(whole(wanted, &begun), of: job, &isOpen, style, context)
@@ -148,9 +151,9 @@ struct LogReader {
                 guard attempts < JobFollower.reconnectLimit, !hadEnded else { throw failure }
                 hadEnded = await hasEnded(job, in: context)
                 attempts += 1
-                if place.isKnown {
+                if places.isKnown {
                     // Any number of lines may have been written meanwhile, so no tail is long enough.
-                    place.begin(isTail: self.request.tailLines > 0)
+                    places.begin(isTail: self.request.tailLines > 0)
                     request.tailLines = 0
                 }
                 try await context.sleep(.seconds(1))
@@ -159,15 +162,18 @@ struct LogReader {
     }
 
     /// Joins the parts of lines where those of another job could come between; `begun` has each stream's rest.
-    private func whole(_ lines: [WireLogLine], _ begun: inout [Bool: WireLogLine]) -> [WireLogLine] {
-        guard nameWidth != nil, options.outputOptions.output == .table else { return lines }
+    private func whole(_ lines: [WireLogLine], _ begun: inout [Int: WireLogLine]) -> [WireLogLine] {
+        guard options.outputOptions.output == .table else { return lines }
         return lines.compactMap { part in
+            guard nameWidth != nil || labelsMembers && part.hasMember else { return part }
+            let stream = 2 * Int(part.member) + (part.isStderr ? 1 : 0)
             var line =
-                begun.removeValue(forKey: part.isStderr)
+                begun.removeValue(forKey: stream)
                 ?? .with { ($0.timeUnixSeconds, $0.isStderr) = (part.timeUnixSeconds, part.isStderr) }
             line.text += part.text
+            if part.hasMember { line.member = part.member }
             guard part.isPartial, line.text.count < Self.lineLimitBytes else { return line }
-            begun[part.isStderr] = line
+            begun[stream] = line
             return nil
         }
     }
@@ -218,55 +224,12 @@ struct LogReader {
             }
             let continues = isError ? isOpen.error : isOpen.output
             pending += prefix.utf8
+            if labelsMembers, line.hasMember { pending += "[\(line.member)] ".utf8 }
             if showsTimes, !continues { pending += Array("\(style.clock(line.timeUnixSeconds)) ".utf8) }
             pending += line.text
             if !line.isPartial { pending.append(0x0A) }
             if isError { isOpen.error = line.isPartial } else { isOpen.output = line.isPartial }
         }
         if !pending.isEmpty { try flush() }
-    }
-}
-
-/// How far output has been read, so that a new connection repeats nothing.
-///
-/// Lines have a time but no number.
-struct LogPlace {
-    /// The time of the last line that was read, and the latest time of any; they differ if the clock stepped back.
-    private var (time, latest) = (-Double.infinity, -Double.infinity)
-    private var firstTime: Double?
-    /// How many lines in a row had `time`.
-    private var count = 0
-    /// How many of those are still to be repeated.
-    private var known = 0
-    /// `time` and `latest` when the connection broke.
-    private var (repeatedTime, repeatsUntil) = (-Double.infinity, -Double.infinity)
-    private var isBeginning = false
-    /// Whether the log now begins after the last line that was read.
-    var hasGap = false
-
-    /// Whether anything was read.
-    var isKnown: Bool { firstTime != nil }
-
-    /// Notes that the log is read again from its start; `isTail`: the first read left out earlier lines.
-    mutating func begin(isTail: Bool = false) {
-        known = isTail && time == firstTime ? .max : count
-        (repeatedTime, repeatsUntil, isBeginning) = (time, latest, true)
-    }
-
-    /// Those of these lines that were not read before.
-    mutating func new(_ lines: [WireLogLine]) -> [WireLogLine] {
-        if isBeginning, let first = lines.first {
-            (hasGap, isBeginning) = (first.timeUnixSeconds > latest && isKnown, false)
-        }
-        firstTime = firstTime ?? lines.first?.timeUnixSeconds
-        return lines.filter { line in
-            if known > 0, line.timeUnixSeconds <= repeatsUntil {
-                if line.timeUnixSeconds == repeatedTime { known -= 1 }
-                return false
-            }
-            count = line.timeUnixSeconds == time ? count + 1 : 1
-            (time, latest) = (line.timeUnixSeconds, max(latest, line.timeUnixSeconds))
-            return true
-        }
     }
 }

@@ -45,7 +45,10 @@ extension Presentation {
                 .init(job.hasDeadline ? distance(to: job.deadlineUnixSeconds) : ""),
                 .init(job.slack.map(length) ?? "", (job.slack ?? 0) < 0 ? .bad : .plain),
                 .init(job.conditionText, job.conditionTone),
-                .init(job.node),
+                .init(
+                    job.memberNodes.count > 2
+                        ? "\(job.memberNodes.count) nodes" : job.node + job.memberNodes.joined(separator: ",")
+                ),
                 .init(length(max(0, now - job.submittedUnixSeconds).rounded())),
                 .init(job.endedUnixSeconds > 0 ? distance(to: job.endedUnixSeconds) : ""),
                 .init(job.state == "running" && !job.hasCounts ? "" : message(job.note), .faint),
@@ -71,6 +74,12 @@ extension Presentation {
         fields.add("output", oneLine(job.outputWarning), .warning)
         fields.add("queue position", estimateText(job.estimate))
         fields.add("node", job.node.isEmpty ? "" : job.node + dot + "incarnation \(job.incarnation)")
+        if job.memberCount > 0 {
+            fields.add(
+                "members",
+                "\(job.memberCount)" + (job.incarnation > 0 ? "\(dot)attempt \(job.incarnation)" : "")
+            )
+        }
         if reply.hasMigration {
             let migration = reply.migration
             let by = migration.by.isEmpty ? "" : " for \(migration.by)"
@@ -121,6 +130,7 @@ extension Presentation {
         lines += [""] + progress.lines(self)
         let resources = job.hasCounts ? [] : resourceFields(reply).lines(self)
         if !resources.isEmpty { lines += [""] + resources }
+        if !reply.members.isEmpty { lines += ["", paint("members", .strong)] + memberTable(reply.members) }
         if !reply.checkpoints.isEmpty {
             lines += ["", paint("checkpoints", .strong)] + checkpointTable(reply.checkpoints)
         }
@@ -129,6 +139,26 @@ extension Presentation {
             lines += ["", paint("latest decisions", .strong)] + decisionLines(decisions, showsJob: false)
         }
         return lines
+    }
+
+    private func memberTable(_ members: [WireJobSummary]) -> [String] {
+        var table = Table(columns: [
+            .init(title: "NAME", minimumWidth: 10),
+            .init(title: "STATE"),
+            .init(title: "NODE"),
+            .init(title: "ADDRESS", dropOrder: 1, isOptional: true),
+            .init(title: "CPU TIME", isRight: true, dropOrder: 0),
+            .init(title: "NOTE", minimumWidth: 12, dropOrder: 2, isOptional: true),
+        ])
+        table.rows = members.map { member in
+            [
+                .init(member.name), .init(member.stateText, member.stateTone), .init(member.node),
+                .init(member.address),
+                .init(length(member.consumedCpuSeconds)),
+                .init(member.state == "running" ? "" : message(member.note), .faint),
+            ]
+        }
+        return table.lines(self)
     }
 
     /// For example `name · running · on time`.

@@ -20,6 +20,8 @@ extension JobChange {
         record.ledger.settle()
         record.lastExit = exit
         (record.request, record.openCheckpoint, record.incarnationStarted) = (nil, nil, nil)
+        // The merged output says so where a lost node has a part of it.
+        if let cause { decide(.reported(.restarted, cause)) }
         let plain = end.wasStopped ? "Stopped with the other members." : "Its command has completed."
         enter(.suspended, end.isFailure ? end.cause ?? ExitDiagnosis(end.exit, of: record).sentence : plain)
     }

@@ -78,6 +78,25 @@ extension JobRecord {
         )
     }
 
+    /// Refuses to change the resources of a gang or a member.
+    package func requireResizable() throws(Refusal) {
+        guard specification.gang != nil else { return }
+        throw Refusal(
+            .conflict,
+            "'\(specification.name)' has `nodes`, so its resources are fixed. Submit it again with others."
+        )
+    }
+
+    /// Refuses a gang whose members would fill the state, since each has a copy of its specification.
+    func requireSmallMembers() throws(Refusal) {
+        guard let count = specification.gang?.count, count * (textByteCount + listByteCount) > 32 << 20 else { return }
+        throw Refusal(
+            .exhausted,
+            "The commands, environments and inline files of \(count) members take more than 32 MiB. Give large files "
+                + "with `from` instead of `text`."
+        )
+    }
+
     /// The first record of a gang's member.
     package func newMember(_ number: Int) -> JobRecord {
         var member = child(number, id: id.child(number), variables: [])

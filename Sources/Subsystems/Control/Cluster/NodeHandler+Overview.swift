@@ -26,7 +26,7 @@ extension NodeHandler {
         for group in [JobGroup.active, .waitingDeadline] {
             state.visit(group) { job in
                 if let deadline = job.deadline, visible.includes(job) { first.add(JobMark(time: deadline, id: job.id)) }
-                guard job.state.mayHaveContainer else { return true }
+                guard job.state.mayHaveContainer, !job.isGang else { return true }
                 reply.vcpus.allocated += job.allocation.rawValue
                 reply.memoryBytes.allocated += Double(job.memoryLimit?.rawValue ?? 0)
                 reply.gpus.allocated += Double(job.specification.resources.gpus)

@@ -30,7 +30,9 @@ struct StatusHandler: Sendable {
     func status(_ request: WireStatusRequest, _ call: RPCCall) async throws -> WireStatusReply {
         let age = await replica.age(on: node)
         let state = await replica.state
-        let jobs = state.activeJobs + state.jobs(in: .waitingDeadline).prefix(JobSummaries.unpagedLimit)
+        let jobs =
+            state.activeJobs.filter { !$0.isMember }
+            + state.jobs(in: .waitingDeadline).prefix(JobSummaries.unpagedLimit)
         var group = await replica.status
         // Concurrently, so that a silent node costs only one timeout.
         async let answers = self.survey(state, group, for: call)
@@ -50,7 +52,7 @@ struct StatusHandler: Sendable {
         reply.jobsUnknown = UInt32(jobs.count(where: \.state.mayHaveContainer) - held.count)
         reply.jobsQueued = UInt32(clamping: state.queuedJobCount)
         reply.jobsSuspended = UInt32(jobs.count { $0.state == .suspended })
-        reply.jobsEnded = UInt32(state.count(of: .ended))
+        reply.jobsEnded = UInt32(JobState.allCases.filter(\.isFinal).map(state.jobCount).reduce(0, +))
         reply.jobsAtRisk = UInt32(jobs.count { !$0.state.isFinal && statuses[$0.id]?.condition == "atrisk" })
         let live = state.members.filter(\.state.isLive)
         reply.capacityVcpus =

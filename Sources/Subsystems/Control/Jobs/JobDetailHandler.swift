@@ -78,7 +78,21 @@ struct JobDetailHandler: Sendable {
         if let migration = record.migration { reply.migration = migration.wire }
         reply.memoryLimitBytes = UInt64(max(0, record.memoryLimit?.rawValue ?? 0))
         reply.memoryPeakBytes = UInt64(max(0, status?.memoryPeak.rawValue ?? 0))
+        if record.isGang { try await addMembers(of: record, to: &reply, call) }
         return reply
+    }
+
+    private func addMembers(of gang: JobRecord, to reply: inout WireJobShowReply, _ call: RPCCall) async throws {
+        let all = [gang] + (try await replica.members(of: gang))
+        let rows = await summaries.summaries(all, summaries.statuses(of: [gang], for: call))
+        if gang.state.mayHaveContainer { reply.job = rows[0] }
+        reply.members = rows.dropFirst().map { row in
+            // The members of the largest gang must fit into one frame.
+            var member = row
+            (member.message, member.waitsFor, member.outputWarning) = (String(row.message.prefix(200)), "", "")
+            return member
+        }
+        reply.memoryLimitBytes = min(reply.memoryLimitBytes, 1 << 52) * UInt64(gang.specification.memberCount)
     }
 
     func explain(_ request: WireJobExplainRequest, _ call: RPCCall) async throws -> WireJobExplainReply {
@@ -90,6 +104,9 @@ struct JobDetailHandler: Sendable {
         reply.job = await summaries.summary(record)
         reply.decisions = try await replica.decisions(of: record.id, after: 0, limit: limit).map {
             $0.wire(jobName: record.specification.name)
+        }
+        if record.isGang, record.state.mayHaveContainer {
+            reply.job = await summaries.summaries([record], summaries.statuses(of: [record], for: call))[0]
         }
         reply.checkpointRule = await checkpointRule(record)
         reply.cutOff = await liveness.cutOff(record)

@@ -28,7 +28,7 @@ struct JobListHandler: Sendable {
     /// The live jobs, as far as one answer holds them.
     static func overview(of state: ClusterState, for viewer: Visibility) -> [JobRecord] {
         let waiting = state.waitingJobs.lazy.filter(viewer.includes).prefix(JobSummaries.unpagedLimit)
-        return (state.activeJobs.filter(viewer.includes) + waiting).sorted { $0.mark < $1.mark }
+        return (state.activeJobs.filter { viewer.includes($0) && !$0.isMember } + waiting).sorted { $0.mark < $1.mark }
     }
 
     func list(_ request: WireJobListRequest, _ call: RPCCall) async throws -> WireJobListReply {
@@ -54,8 +54,9 @@ struct JobListHandler: Sendable {
             reply.nextPageToken = end.map { JobOrder.Key(mark: $0).token } ?? ""
         }
         func isWanted(_ job: JobRecord) -> Bool {
-            // An array speaks for its tasks that have no container.
-            states.contains(job.shownState) && !job.isServiceVersion && viewer.includes(job)
+            // An array speaks for its tasks that have no container, and a gang for its members.
+            states.contains(job.shownState) && !job.isServiceVersion && (array != nil || !job.isMember)
+                && viewer.includes(job)
                 && (array.map { job.parent == $0 } ?? (!job.isTask || job.state.mayHaveContainer || job.isOnHold))
         }
         func add(_ group: JobGroup, limit: Int) {

@@ -33,7 +33,7 @@ struct JobQuery {
         after = try JobOrder.Key(token: request.pageToken)
         states = request.states.isEmpty ? Set(JobState.allCases) : try JobState.named(request.states)
         (self.request, self.visible, name) = (request, visible, request.name.lowercased())
-        (self.parent, isOfArray) = (parent?.id, parent?.tasks != nil)
+        (self.parent, isOfArray) = (parent?.id, parent?.tasks != nil || parent?.isGang == true)
     }
 
     /// The keys of the first matching jobs in the state.
@@ -76,7 +76,8 @@ struct JobQuery {
     private func matches(_ job: JobRecord) -> Bool {
         matches(user: job.submitter, account: job.specification.terms.account)
             && (job.parent == parent || isQueue && parent == nil)
-            && (request.node.isEmpty || job.node?.rawValue == request.node)
+            && (request.node.isEmpty || job.node?.rawValue == request.node
+                || job.flow?.memberNodes?.contains(NodeID(rawValue: request.node)) == true)
             && (name.isEmpty || containsName(job.specification.name))
             && (request.states.isEmpty || states.contains(job.shownState)) && !job.isServiceVersion
     }
@@ -84,7 +85,8 @@ struct JobQuery {
     /// Whether a job that the archive has found by its state and name matches in the rest.
     func matches(_ job: WireJobSummary) -> Bool {
         matches(user: UserID(rawValue: job.user), account: job.account.isEmpty ? nil : AccountID(rawValue: job.account))
-            && job.parentID == parent?.rawValue ?? "" && (request.node.isEmpty || job.node == request.node)
+            && job.parentID == parent?.rawValue ?? ""
+            && (request.node.isEmpty || job.node == request.node || job.memberNodes.contains(request.node))
             // Only the versions of a service have both a parent and counts.
             && !(job.kind == "service" && job.hasCounts && parent != nil)
     }
@@ -113,7 +115,10 @@ struct JobQuery {
         (search.array, search.omitsChildren) = (isOfArray ? parent : nil, parent == nil)
         if let parent { search.fragments.append([try ArchiveSearch.fragment(\.parentID, parent.rawValue)]) }
         if !request.user.isEmpty { search.fragments.append([try ArchiveSearch.fragment(\.user, request.user)]) }
-        if !request.node.isEmpty { search.fragments.append([try ArchiveSearch.fragment(\.node, request.node)]) }
+        if !request.node.isEmpty {
+            let ofGang: Data = try WireJobSummary.with { $0.memberNodes = [request.node] }.serializedBytes()
+            search.fragments.append([try ArchiveSearch.fragment(\.node, request.node), ofGang])
+        }
         if !request.account.isEmpty { search.fragments.append(try ArchiveSearch.fragments(account: request.account)) }
         try search.narrow(to: visible)
         return search

@@ -50,6 +50,7 @@ struct OutputHandler: Sendable {
                     + "ask the cluster's administrator for a certificate made with `godwit ca issue --role read --user NAME`"
             )
         }
+        if record.isGang { return try await sendOutput(ofGang: record, request, call) }
         let places = try await replica.places(of: record, forOutput: true)
         guard let others = others?.asked(by: call), let last = places.stays.last, places.nodes != [node.node] else {
             return try await sendOwnOutput(of: record, request, call)
@@ -72,11 +73,10 @@ struct OutputHandler: Sendable {
                     if !missing.contains(where: { $0.node == place }) { missing.append((place, failure)) }
                 } else if places.lost.contains(place), !question.noStderr {
                     // As where a log was rotated away: who reads the rest has not failed.
-                    let gap = "godwit: what the job wrote on node \(place) is missing here until that node is back"
-                    let line = WireLogLine.with { line in
-                        (line.text, line.isStderr) = (Data(gap.utf8), true)
-                        line.timeUnixSeconds = places.stays.last { $0.node == place }?.since.seconds ?? 0
-                    }
+                    let line = WireLogLine.gap(
+                        on: place,
+                        at: places.stays.last { $0.node == place }?.since.seconds ?? 0
+                    )
                     let reply = WireJobLogsReply.with { $0.lines = [line] }
                     try await sink.send(ByteBuffer(bytes: try reply.serializedBytes() as [UInt8]))
                 }
@@ -118,7 +118,7 @@ struct OutputHandler: Sendable {
         if !missing.isEmpty { throw Self.missingOutput(of: record, missing, await replica.state) }
     }
 
-    private func sendOwnOutput(of record: JobRecord, _ request: WireJobLogsRequest, _ call: RPCCall) async throws {
+    func sendOwnOutput(of record: JobRecord, _ request: WireJobLogsRequest, _ call: RPCCall) async throws {
         var query = LogQuery(job: record.id)
         query.tailLineCount = request.tailLines == 0 ? nil : Int(request.tailLines)
         query.follows = request.follow
@@ -154,6 +154,14 @@ struct OutputHandler: Sendable {
             "what '\(name)' wrote on \(silent.node) cannot be read now, because \(silent.node) does not answer (\(silent.why.message)); "
                 + "try again when it is back"
         )
+    }
+}
+
+extension WireLogLine {
+    /// Stands for the output on a node that is lost.
+    static func gap(on node: NodeID, at seconds: Double) -> WireLogLine {
+        let text = "godwit: what the job wrote on node \(node) is missing here until that node is back"
+        return .with { ($0.text, $0.isStderr, $0.timeUnixSeconds) = (Data(text.utf8), true, seconds) }
     }
 }
 

@@ -24,6 +24,7 @@ struct ResizeHandler: Sendable {
     func resize(_ request: WireJobResizeRequest, _ call: RPCCall) async throws -> WireJobResizeReply {
         let record = try await lookup.ownJob(request.job, call)
         try record.requireNoParent()
+        try record.requireResizable()
         try record.requireUnmirrored("resized")
         var resize = Resize(job: record.id, by: call.user, time: now())
         if request.hasVcpus { resize.allocation = request.vcpus > 0 ? .pin(VCPUCount(request.vcpus)) : .release }

@@ -52,6 +52,7 @@ extension JobRecord {
             // It has had its declared CPU time, but an end after the deadline will still count as a miss.
             if summary.condition == "met", summary.slackSeconds < 0 { summary.condition = "atrisk" }
         }
+        if specification.gang != nil { addGang(to: &summary, now: now) }
         return summary
     }
 

@@ -55,7 +55,7 @@ package struct JobSummaries: Sendable {
 
     /// What this node knows of a job beyond its record, or what an owned node tells that runs it.
     func status(of record: JobRecord) async -> JobRuntimeStatus? {
-        if let own = await controller.standing(of: record.id) { return own }
+        if !record.isGang, let own = await controller.standing(of: record.id) { return own }
         guard node.owner == nil, record.state.mayHaveContainer, let holder = record.node,
             await replica.state.node(holder)?.owner != nil
         else { return nil }
@@ -66,8 +66,16 @@ package struct JobSummaries: Sendable {
     /// What lists and watches show of jobs, in their order.
     func summaries(_ records: [JobRecord], _ statuses: [JobID: JobRuntimeStatus]) async -> [WireJobSummary] {
         let moment = now()
-        let placed = records.thoseWithContainers
-        let (unsure, held) = (await liveness.unsure(of: placed), await liveness.heldUp(placed))
+        var placed = records.thoseWithContainers
+        let state = await replica.state
+        let members = placed.filter(\.isGang).flatMap { state.members(of: $0.id).thoseWithContainers }
+        placed += members
+        var (unsure, held) = (await liveness.unsure(of: placed), await liveness.heldUp(placed))
+        for member in members {
+            guard let gang = member.parent else { continue }
+            unsure[gang] = unsure[gang] ?? unsure[member.id].map { "\(member.specification.name): \($0)" }
+            held[gang] = held[gang] ?? held[member.id].map { "\(member.specification.name): \($0)" }
+        }
         let suspects = await liveness.suspects(holding: placed)
         var rows = records.map { JobRow($0, status: statuses[$0.id], now: moment) }
         await addEstimates(to: &rows)
@@ -88,6 +96,14 @@ package struct JobSummaries: Sendable {
 
     /// What is known of jobs beyond their records, here and on the nodes that have them.
     func statuses(of records: [JobRecord], for call: RPCCall) async -> [JobID: JobRuntimeStatus] {
+        let state = await replica.state
+        let gangs = records.thoseWithContainers.filter(\.isGang).map { (id: $0.id, members: state.members(of: $0.id)) }
+        var found = await containerStatuses(of: records + gangs.flatMap(\.members), for: call)
+        for (id, members) in gangs { found[id] = JobRuntimeStatus(of: members, found) }
+        return found
+    }
+
+    private func containerStatuses(of records: [JobRecord], for call: RPCCall) async -> [JobID: JobRuntimeStatus] {
         let own = await controller.allRuntimeStatuses
         let elsewhere = records.thoseWithContainers.filter { $0.node != nil && $0.node != node.node }
         guard let others = others?.asked(by: call), !elsewhere.isEmpty else { return own }

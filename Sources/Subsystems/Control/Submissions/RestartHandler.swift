@@ -27,6 +27,7 @@ struct RestartHandler: Sendable {
         let named = if let range { range.parent } else { try await lookup.ownJob(request.job, call) }
         let (record, index) = try await lookup.arrayOrItself(named)
         try record.requireNoService("restarted as a job")
+        try record.requireNoMember("restarted")
         guard record.specification.function == nil else {
             let remedy = record.call == nil ? "apply its file again" : "use `godwit function retry` or `call`"
             throw RPCFailure(.conflict, "'\(record.specification.name)' is a function or a call of one; \(remedy)")

@@ -1,0 +1,72 @@
+import ControlMessages
+import FoundationEssentials
+import JobModel
+
+/// Merges several logs by time. A source waits until its batch is used up, so memory does not grow with the logs.
+actor LogMerger {
+    private struct Source {
+        var lines: ArraySlice<WireLogLine> = []
+        var isOpen = true
+        var drained: AsyncStream<Void>.Continuation?
+    }
+
+    /// Well within a frame.
+    private static let batchBytes = 128 << 10
+
+    private let tail: Int
+    private let send: @Sendable ([WireLogLine]) async throws -> Void
+    private var sources: [Source]
+    private var merged: [WireLogLine] = []
+
+    /// With a `tail` above 0 only so many of the last lines are sent.
+    init(sources count: Int, tail: Int, send: @escaping @Sendable ([WireLogLine]) async throws -> Void) {
+        sources = Array(repeating: Source(), count: count)
+        (self.tail, self.send) = (tail, send)
+    }
+
+    /// Returns when these lines are merged; there must be at least one.
+    func add(_ lines: [WireLogLine], from source: Int) async throws {
+        let (signal, drained) = AsyncStream.makeStream(of: Void.self)
+        (sources[source].lines, sources[source].drained) = (lines[...], drained)
+        try await merge()
+        for await _ in signal {}
+        try Task.checkCancellation()
+    }
+
+    func close(_ source: Int) async throws {
+        sources[source].isOpen = false
+        try await merge()
+    }
+
+    /// Sends the lines that are merged; to be called when all sources are closed.
+    func finish() async throws {
+        var rest = merged[...]
+        merged = []
+        while !rest.isEmpty {
+            var bytes = 0
+            let batch = rest.prefix { line in
+                defer { bytes += line.text.count + 32 }
+                return bytes < Self.batchBytes
+            }
+            rest.removeFirst(batch.count)
+            try await send(Array(batch))
+        }
+    }
+
+    /// The next line is known only while every open source has one.
+    ///
+    /// All of them wait then, so sends do not overlap.
+    private func merge() async throws {
+        guard !sources.contains(where: { $0.isOpen && $0.lines.isEmpty }) else { return }
+        let filled = sources.indices.filter { !sources[$0].lines.isEmpty }
+        func time(_ source: Int) -> Double { sources[source].lines.first?.timeUnixSeconds ?? 0 }
+        while let next = filled.min(by: { time($0) < time($1) }) {
+            merged.append(sources[next].lines.removeFirst())
+            guard sources[next].lines.isEmpty else { continue }
+            defer { sources[next].drained.take()?.finish() }
+            guard tail > 0 else { return try await finish() }
+            merged = Array(merged.suffix(wholeLines: tail, isPartial: \.isPartial))
+            return
+        }
+    }
+}

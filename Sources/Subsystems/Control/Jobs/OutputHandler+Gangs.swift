@@ -1,0 +1,162 @@
+import ClusterState
+import ControlMessages
+import JobModel
+import Jobs
+import Methods
+import NIO
+import Peers
+import Replication
+import SubsystemCore
+import SwiftProtobuf
+import Synchronization
+import Transport
+
+// The merged output of a job on several nodes.
+extension OutputHandler {
+    /// Sends what all members have written in the order of its times, and then, to a follower, lines as they come.
+    func sendOutput(ofGang gang: JobRecord, _ request: WireJobLogsRequest, _ call: RPCCall) async throws {
+        let members = try await replica.members(of: gang)
+        let merger = LogMerger(sources: members.count, tail: Int(request.tailLines)) { lines in
+            try await call.send(.with { $0.lines = lines } as WireJobLogsReply)
+        }
+        var history = request
+        history.follow = false
+        var positions: [JobID: MemberSink.Position] = [:]
+        var missing: RPCFailure?
+        try await withThrowingTaskGroup(of: (JobID, MemberSink.Position, RPCFailure?).self) { [history] group in
+            for (source, member) in members.enumerated() {
+                group.addTask(name: "logs.member") {
+                    let sink = MemberSink(of: member) { try await merger.add($0, from: source) }
+                    var failure: RPCFailure?
+                    do {
+                        try await sendOutput(
+                            of: member,
+                            history,
+                            RPCCall(request: call.request, deadline: call.deadline, sink: sink)
+                        )
+                    } catch let error as RPCFailure { failure = error }
+                    try await merger.close(source)
+                    return (member.id, sink.position, failure)
+                }
+            }
+            for try await (id, position, failure) in group {
+                positions[id] = position
+                // A tail may begin among the lines of one moment.
+                if request.tailLines > 0 { positions[id]?.count = .max }
+                missing = missing ?? failure
+            }
+        }
+        try await merger.finish()
+        if request.follow, !gang.state.isFinal { return try await follow(gang.id, after: positions, request, call) }
+        if let missing { throw missing }
+    }
+
+    /// Follows each member on every node that it comes to, until the gang has ended.
+    private func follow(
+        _ id: JobID,
+        after positions: [JobID: MemberSink.Position],
+        _ request: WireJobLogsRequest,
+        _ call: RPCCall
+    ) async throws {
+        let sending = AsyncMutex(limit: 16 * GangSettings.counts.upperBound)
+        try await withThrowingDiscardingTaskGroup { group in
+            var followed: [JobID: Set<NodeID>] = [:]
+            while let gang = try await replica.job(id) {
+                for member in try await replica.members(of: gang) {
+                    guard let place = member.node, followed[member.id, default: []].insert(place).inserted else {
+                        continue
+                    }
+                    group.addTask(name: "logs.follow") {
+                        try await follow(member, on: place, after: positions[member.id] ?? .init(), request, call) {
+                            lines in
+                            try await sending.run {
+                                try await call.send(.with { $0.lines = lines } as WireJobLogsReply)
+                            }
+                        }
+                    }
+                }
+                if gang.state.isFinal { break }
+                try await Task.sleep(for: .milliseconds(200))
+            }
+        }
+    }
+
+    private func follow(
+        _ member: JobRecord,
+        on place: NodeID,
+        after start: MemberSink.Position,
+        _ request: WireJobLogsRequest,
+        _ call: RPCCall,
+        emit: @escaping @Sendable ([WireLogLine]) async throws -> Void
+    ) async throws {
+        var (question, position) = (request, start)
+        (question.job.nameOrID, question.tailLines) = (member.id.rawValue, 0)
+        while true {
+            let sink = MemberSink(of: member, after: position, emit)
+            guard place != node.node, let others = others?.asked(by: call) else {
+                return try await sendOwnOutput(
+                    of: member,
+                    question,
+                    RPCCall(request: call.request, deadline: call.deadline, sink: sink)
+                )
+            }
+            let isLastTry = await replica.state.job(member.id)?.state.isFinal ?? true
+            do {
+                return try await others.listen(.jobLogs, question, to: place, until: call.deadline, sink)
+            } catch let failure as RPCFailure where failure.code != .cancelled {
+                // The gang goes on without a node that is lost, and so does its output.
+                guard !isLastTry else { return try await emit([.gap(on: place, at: position.time)]) }
+                position = sink.position
+                try await Task.sleep(for: .seconds(1))
+            }
+        }
+    }
+}
+
+/// Marks a member's lines with its number, and leaves out those that were sent before.
+private final class MemberSink: RPCSink {
+    /// The time of the last line, and how many lines in a row had it.
+    struct Position {
+        var time = 0.0
+        var count = 0
+    }
+
+    private let emit: @Sendable ([WireLogLine]) async throws -> Void
+    private let number: UInt32?
+    /// `repeated` is what is still to be skipped.
+    private let progress: Mutex<(sent: Position, repeated: Position?)>
+
+    var position: Position { progress.withLock { $0.sent } }
+
+    init(
+        of member: JobRecord,
+        after position: Position = Position(),
+        _ emit: @escaping @Sendable ([WireLogLine]) async throws -> Void
+    ) {
+        number = member.specification.memberCount > 1 ? member.index.map { UInt32($0) } : nil
+        progress = Mutex((position, position))
+        self.emit = emit
+    }
+
+    /// A stream of lines has no final reply.
+    func reply(_ bytes: ByteBuffer) {}
+
+    func send(_ bytes: ByteBuffer) async throws {
+        var lines = try WireJobLogsReply(serializedBytes: bytes.readableBytesSpan).lines.filter {
+            isNew(at: $0.timeUnixSeconds)
+        }
+        if let number { for index in lines.indices { lines[index].member = number } }
+        if !lines.isEmpty { try await emit(lines) }
+    }
+
+    private func isNew(at time: Double) -> Bool {
+        progress.withLock { progress in
+            if let repeated = progress.repeated, time < repeated.time || time == repeated.time && repeated.count > 0 {
+                if time == repeated.time { progress.repeated?.count -= 1 }
+                return false
+            }
+            progress = (Position(time: time, count: time == progress.sent.time ? progress.sent.count + 1 : 1), nil)
+            return true
+        }
+    }
+}

@@ -1,0 +1,51 @@
+import ClusterState
+import ControlMessages
+import JobModel
+import Jobs
+import Replication
+
+extension JobRecord {
+    /// Completes the summary of a gang or a member.
+    func addGang(to summary: inout WireJobSummary, now: Timestamp) {
+        summary.isMember = isMember
+        // Its record stays open for another attempt, but users cannot restore a member alone.
+        if state == .suspended, let end = member?.end, !end.wasStopped {
+            summary.state = (end.isSuccess ? JobState.completed : .failed).rawValue
+        }
+        guard isGang else { return }
+        summary.memberCount = UInt32(specification.memberCount)
+        summary.memberNodes = flow?.memberNodes?.map(\.rawValue) ?? []
+        guard let whole = specification.gang?.runTime, let left = declaredRunTimeLeft(at: now), let deadline else {
+            return
+        }
+        if state != .completed { summary.progress = 1 - left / whole }
+        guard state.mayHaveContainer else { return }
+        summary.predictedEndUnixSeconds = (now + left).seconds
+        summary.slackSeconds = (deadline - (now + left)).inSeconds
+        if summary.condition.isEmpty { summary.condition = summary.slackSeconds < 0 ? "atrisk" : "ontime" }
+    }
+}
+
+extension JobRuntimeStatus {
+    /// The totals of a gang's members.
+    init(of members: [JobRecord], _ statuses: [JobID: JobRuntimeStatus]) {
+        var total = WireJobSummary()
+        for member in members {
+            let status = member.state.mayHaveContainer ? statuses[member.id] : nil
+            total.consumedCpuSeconds += (status?.consumed ?? member.ledger.total).inSeconds
+            total.allocationVcpus += member.state.mayHaveContainer ? member.heldAllocation?.rawValue ?? 0 : 0
+            total.usageVcpus += status?.usage.rawValue ?? 0
+            total.memoryBytes &+= UInt64(clamping: status?.memory.rawValue ?? 0)
+        }
+        self.init(total)
+    }
+}
+
+extension Replica {
+    /// The members of a gang, also from the archive.
+    nonisolated func members(of gang: JobRecord) async throws -> [JobRecord] {
+        var members: [JobRecord] = []
+        for id in gang.memberIDs { if let member = try await job(id) { members.append(member) } }
+        return members
+    }
+}
