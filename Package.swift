@@ -241,7 +241,8 @@ let layers: [[Target]] = [
         "Client",
         shared: ["ClusterModel"],
         [
-            module("ForeignJobs", ["JobModel", "JobFile"]),
+            module("SlurmCLI", ["JobModel"]),
+            module("ForeignJobs", ["JobModel", "JobFile", "SlurmCLI"]),
             module("Reports", ["JobModel", "ControlMessages", "Methods"]),
             module(
                 "JobClient",
@@ -279,8 +280,8 @@ let layers: [[Target]] = [
                 "godwit",
                 [
                     "ClusterModel", "JobModel", "JobFile", "LinuxSystem", "YAML", "TLS", "Transport", "ControlMessages",
-                    "Methods", "Joining", "ForeignJobs", "Reports", "JobClient", "ControlAPI", "LoginClient",
-                    argumentParser, nio, protobuf,
+                    "Methods", "Joining", "SlurmCLI", "ForeignJobs", "Reports", "JobClient", "ControlAPI",
+                    "LoginClient", argumentParser, nio, protobuf,
                 ]
             ),
             program(

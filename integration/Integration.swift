@@ -35,7 +35,7 @@ let scenarios: [any Scenario.Type] = [
     Isolation.self, IsolatedNetworks.self, IsolatedWork.self, SharedDisk.self, IsolationBenchmark.self,
     SingleSignOn.self, SingleSignOnPage.self, LoginBenchmark.self,
     WebPage.self, WebViews.self, WebButtons.self, WebRequests.self, WebSchema.self,
-    TESRequests.self, TESEngines.self, SlurmEngines.self,
+    TESRequests.self, TESEngines.self, SlurmEngines.self, SlurmCommands.self, SlurmCommandFaults.self,
 ]
 
 let usage = """

@@ -83,7 +83,7 @@ struct Manifest {
                     folder: match.7.map(String.init) ?? "\(layer.folder)/\(name)",
                     own: dependencies(match.6),
                     shared: layer.shared,
-                    isPure: layer.isPure || name == "ClusterSim" || name == "ForeignJobs"
+                    isPure: layer.isPure || ["ClusterSim", "SlurmCLI", "ForeignJobs"].contains(name)
                 )
             )
         }

@@ -61,6 +61,12 @@ final class BatchScript {
                     nil,
                     "after the first command or a space it is a comment, as in the original system"
                 )
+            } else if first != mark, draft.submitter.sbatch != nil {
+                draft.refuse(
+                    DocumentPlace(line: number, column: 1),
+                    first,
+                    "write it as a line that begins with \(mark) and a space"
+                )
             } else if first != mark {
                 draft.remark(number, line, .unknown, "only lines that begin with \(mark) and a space are read")
             } else if let words = splitWords(String(line.dropFirst(mark.count)), isDirective: true) {

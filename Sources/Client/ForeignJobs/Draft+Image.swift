@@ -66,8 +66,9 @@ extension Draft {
             set("image", .mapping([("rootfs", .text(path))]), because: reason)
         case nil:
             guard problems.isEmpty else { return }
+            let flag = submitter.sbatch == nil ? "--image" : "--container-image"
             let remedy =
-                "name one that has its programs, as in --image python:3.12 or --image ./folder; "
+                "name one that has its programs, as in \(flag) python:3.12 or \(flag) ./folder; "
                 + "administrators can set a default with 'godwit access scripts'"
             return refuse(.nowhere, "image", "the file names no image, and every job runs in one; \(remedy)")
         }

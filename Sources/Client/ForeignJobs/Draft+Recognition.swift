@@ -16,7 +16,7 @@ extension Draft {
     func translate(_ text: String, reader: ForeignJob.Reader) throws(DocumentProblems) -> ForeignJob.Kind? {
         let lines = text.parts(between: "\n")
         func begins(_ starts: String...) -> Bool { lines.contains { line in starts.contains { line.hasPrefix($0) } } }
-        if let found = Self.scriptKind(of: lines) {
+        if let found = submitter.sbatch == nil ? Self.scriptKind(of: lines) : .slurm {
             // A script without directives is of the system whose options it is given.
             let kind = submitter.qsubOptions.isEmpty || begins("#SBATCH") ? found : .pbs
             if !(kind == .pbs ? submitter.sbatchOptions : submitter.qsubOptions).isEmpty {

@@ -35,10 +35,10 @@ package struct ForeignJob: Sendable {
     package static let newerKeys: Set = ["stop.allProcesses", "stop.atTimeLimit", "resources.requireCpus", "logFile"]
 
     /// The text of a script in which bytes that are not UTF-8 are replaced; nil when the file is no script.
-    package static func text(ofScript bytes: [UInt8]) -> String? {
+    package static func text(ofScript bytes: [UInt8], isCertain: Bool = false) -> String? {
         let repaired = { Array(String(decoding: bytes, as: UTF8.self).utf8) }
         guard let text = (try? SavedText.read(bytes)) ?? (try? SavedText.read(repaired())) else { return nil }
-        return Draft.scriptKind(of: text.parts(between: "\n")) == nil ? nil : text
+        return !isCertain && Draft.scriptKind(of: text.parts(between: "\n")) == nil ? nil : text
     }
 
     /// Translates a file; nil when it is of no other system.
@@ -135,6 +135,8 @@ package struct Submitter {
     package var sbatchOptions: [String] = []
     /// The same for `qsub`.
     package var qsubOptions: [String] = []
+    /// Set when Godwit's own `sbatch` submits.
+    package var sbatch: SbatchCall?
     /// Whether the job is printed instead of submitted, so that it must not hold the whole environment.
     package var isPrinted = false
     /// For a script.
@@ -147,7 +149,7 @@ package struct Submitter {
     package var userName = ""
     /// The name of the user's machine.
     package var host = ""
-    /// Stands for the number that Slurm or PBS would give the job; no two submissions should have the same.
+    /// Stands for the number of a PBS job, and of a Slurm job that gets none; it should be unique.
     package var number = 1
     /// Whether a file `.env` lies beside the file.
     package var hasEnvironmentFile = false

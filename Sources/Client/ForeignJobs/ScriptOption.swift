@@ -10,7 +10,14 @@ struct ScriptOption {
 
     var place: DocumentPlace { DocumentPlace(line: line, column: 1) }
 
-    func remark(_ difference: Difference?, _ reason: String) { draft.remark(line, written, difference, reason) }
+    /// `sbatch` has no way to accept a difference, and refuses it.
+    func remark(_ difference: Difference?, _ reason: String) {
+        if difference != nil, draft.submitter.sbatch != nil {
+            return draft.refuse(place, written, "not supported: " + reason)
+        }
+        draft.remark(line, written, difference, reason)
+    }
+
     func refuse(_ expected: String) { draft.refuse(place, written, "expected \(expected)") }
 
     /// A part of the value that stands for itself, as `mem=4gb` in a list of resources.

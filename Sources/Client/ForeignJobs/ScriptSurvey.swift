@@ -70,6 +70,8 @@ struct ScriptSurvey {
                     say(line, words.joined(separator: " "), nil, "\(draft.software) must have this environment")
                 } else if ["source", "[[", "declare", "function"].contains(words[0]), script.shell == "sh" {
                     say(line, "#!/bin/sh", .shell, Self.needsBash)
+                } else if draft.submitter.sbatch != nil, SbatchCall.commands.contains(words[0]) {
+                    continue
                 } else if Self.ofSchedulers.contains(words[0]), !JobSteps.showsHostnames(words) {
                     say(line, words[0], .scheduler, "this command of the other system does not exist here")
                 } else if Self.ofContainers.contains(words[0]) {

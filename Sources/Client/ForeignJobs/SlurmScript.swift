@@ -1,11 +1,12 @@
 import JobModel
+import SlurmCLI
 
 /// Reads the `#SBATCH` lines of a script as sbatch(1) of Slurm 22.05 does.
 struct SlurmScript {
-    private let script: BatchScript
+    let script: BatchScript
     /// By long name; a later one wins.
-    private var options: [String: ScriptOption] = [:]
-    private var draft: Draft { script.draft }
+    private(set) var options: [String: ScriptOption] = [:]
+    var draft: Draft { script.draft }
 
     /// Slurm leaves these unset too unless an option asks for them.
     static let setOnRequest = """
@@ -14,7 +15,7 @@ struct SlurmScript {
         SLURM_ARRAY_TASK_STEP SLURM_EXPORT_ENV PBS_ARRAYID PBS_ARRAY_INDEX
         """.fields
 
-    private static let carried = """
+    static let carried = """
         job-name output error input chdir open-mode export array time signal nodes ntasks ntasks-per-node \
         tasks-per-node cpus-per-task cpus-per-gpu mem mem-per-cpu mem-per-gpu gres gpus gpus-per-node gpus-per-task \
         requeue no-requeue tmp mail-type mail-user exclusive network
@@ -40,6 +41,7 @@ struct SlurmScript {
         Omission("constraint nodelist", .placement, Reason.placement),
         Omission("dependency", .dependency, "the job waits for nothing; convert the file and add after"),
         Omission("begin hold deadline test-only", .start, Reason.start),
+        Omission("container-image", .containers, "give the image with --image"),
         Omission("propagate", .limits, Reason.limits),
     ]
     private static let withoutValue = """
@@ -50,7 +52,7 @@ struct SlurmScript {
     private static let variables = """
         JOB_NAME OUTPUT ERROR INPUT OPEN_MODE EXPORT ARRAY_INX=array TIMELIMIT=time SIGNAL CPUS_PER_GPU \
         MEM_PER_NODE=mem MEM_PER_CPU MEM_PER_GPU GRES GPUS GPUS_PER_NODE GPUS_PER_TASK NO_REQUEUE REQUEUE CONSTRAINT \
-        PARTITION ACCOUNT QOS RESERVATION
+        PARTITION ACCOUNT QOS RESERVATION CONTAINER_IMAGE
         """
     /// Options of which only the last one given counts.
     private static let alternatives = ["requeue no-requeue", "mem mem-per-cpu mem-per-gpu"].map(\.fields)
@@ -73,29 +75,58 @@ struct SlurmScript {
         let given = script.directives(given: script.draft.submitter.sbatchOptions, to: "--sbatch")
         // Later ones win, as in sbatch.
         for directive in script.directives(marked: "#SBATCH") + inherited + given { take(directive) }
+        if let call = script.draft.submitter.sbatch { take((0, call.options)) }
+    }
+
+    /// Takes one option from the start of a command line; its name is nil if it is unknown.
+    static func nextOption(in rest: inout ArraySlice<String>) -> (name: String?, value: String, words: [String])? {
+        guard var word = rest.popFirst() else { return nil }
+        var (name, value): (String?, String?)
+        if word.hasPrefix("--") {
+            let known = Set(carried + ofThisCluster + omissions.flatMap(\.keys.fields))
+            let (start, tail) = String(word.dropFirst(2)).cut(at: "=")
+            let candidates = known.contains(start) ? [start] : known.filter { $0.hasPrefix(start) }
+            (name, value) = (candidates.count == 1 ? candidates.first : nil, tail)
+        } else if word.hasPrefix("-"), let letter = word.dropFirst().first {
+            (name, value) = (longNames[letter], word.count > 2 ? String(word.dropFirst(2)) : nil)
+            // As in -HQ.
+            if let more = value, withoutValue.contains(name ?? "") {
+                (word, value, rest) = ("-\(letter)", nil, ["-" + more] + rest)
+            }
+        }
+        let needsValue = name.map { !withoutValue.contains($0) } ?? (rest.first?.hasPrefix("-") == false)
+        let next = value == nil && needsValue ? rest.popFirst() : nil
+        return (name, value ?? next ?? "", [word] + (next.map { [$0] } ?? []))
     }
 
     private mutating func take(_ directive: BatchScript.Directive) {
-        let known = Self.carried + Self.omissions.flatMap(\.keys.fields)
+        let isSbatch = draft.submitter.sbatch != nil
         var rest = directive.words[...]
-        while let word = rest.popFirst() {
-            var (name, value): (String?, String?)
-            if word.hasPrefix("--") {
-                let (start, tail) = String(word.dropFirst(2)).cut(at: "=")
-                let candidates = known.contains(start) ? [start] : known.filter { $0.hasPrefix(start) }
-                (name, value) = (candidates.count == 1 ? candidates[0] : nil, tail)
-            } else if word.hasPrefix("-"), let letter = word.dropFirst().first {
-                (name, value) = (Self.longNames[letter], word.count > 2 ? String(word.dropFirst(2)) : nil)
-            }
-            let needsValue = name.map { !Self.withoutValue.contains($0) } ?? (rest.first?.hasPrefix("-") == false)
-            let next = value == nil && needsValue ? rest.popFirst() : nil
-            let written = next.map { "\(word) \($0)" } ?? word
-            let option = ScriptOption(line: directive.line, written: written, value: value ?? next ?? "", draft: draft)
-            if let name, Self.carried.contains(name) {
+        while let (found, value, words) = Self.nextOption(in: &rest) {
+            let name = found ?? ""
+            let option = ScriptOption(
+                line: directive.line,
+                written: words.joined(separator: " "),
+                value: value,
+                draft: draft
+            )
+            let lacksValue = value.isEmpty && !Self.withoutValue.contains(name)
+            if Self.carried.contains(name) {
                 for other in Self.alternatives.first(where: { $0.contains(name) }) ?? [] { options[other] = nil }
-                if needsValue, option.value.isEmpty { option.refuse("a value") } else { options[name] = option }
-            } else if let omission = Self.omissions.first(where: { $0.keys.fields.contains(name ?? "") }) {
+                if lacksValue { option.refuse("a value") } else { options[name] = option }
+            } else if isSbatch, Self.ofThisCluster.contains(name) {
+                // Scripts pass variables that may be empty, as in --dependency=$PREVIOUS.
+                options[name] = lacksValue && name != "wrap" ? nil : option
+            } else if let omission = Self.omissions.first(where: { $0.keys.fields.contains(name) }),
+                !isSbatch || !Self.unsupported.contains(name)
+            {
                 option.remark(omission.difference, omission.reason)
+            } else if isSbatch {
+                draft.refuse(
+                    option.place,
+                    words[0],
+                    "this option is not supported; 'sbatch --help' lists those that are"
+                )
             } else {
                 option.remark(.unknown, Reason.unknown)
             }
@@ -107,7 +138,9 @@ struct SlurmScript {
         if !script.lines[0].hasPrefix("#!") {
             draft.refuse(DocumentPlace(line: 1, column: 1), "", "the first line names no interpreter; add #!/bin/bash")
         }
-        let name = options["job-name"]?.value ?? (submitter.isStandardInput ? "sbatch" : submitter.fileName)
+        let name =
+            options["job-name"]?.value ?? submitter.sbatch?.defaultName
+            ?? (submitter.isStandardInput ? "sbatch" : submitter.fileName)
         draft.name = options["job-name"]?.value ?? submitter.fileName.cut(at: ".").head
         if let folder = options["chdir"] { script.folder = absolute(folder.value, from: submitter.folder) }
         script.see(script.folder)
@@ -128,22 +161,27 @@ struct SlurmScript {
         JobSteps(script: script).provide()
         readEnds()
         readMail()
-        readFiles(name: name)
+        if submitter.sbatch?.streams ?? .files == .files { readFiles(name: name) }
+        if let call = submitter.sbatch { read(call, name: name) }
         script.launch(exportsAll: exports.contains { $0.uppercased() == "ALL" })
     }
 
     private func readArray() {
-        let number = draft.submitter.number
+        // Agents of 0.4.0 give jobs no numbers. They refuse `sbatch`, whose retries must all send the same job.
+        let number = draft.submitter.sbatch == nil ? draft.submitter.number : 0
         guard let array = options["array"], let indices = array.makeArray() else {
-            return script.set("SLURM_JOB_ID SLURM_JOBID", to: number)
+            return script.setLate("SLURM_JOB_ID SLURM_JOBID", to: "${GODWIT_JOB_NUMBER:-\(number)}")
         }
-        script.set("SLURM_ARRAY_JOB_ID", to: number)
+        script.setLate("SLURM_ARRAY_JOB_ID", to: "${GODWIT_ARRAY_NUMBER:-\(number)}")
         script.set("SLURM_ARRAY_TASK_COUNT", to: indices.count)
         script.set("SLURM_ARRAY_TASK_MIN", to: indices[0])
         script.set("SLURM_ARRAY_TASK_MAX", to: indices[indices.count - 1])
         script.set("SLURM_ARRAY_TASK_STEP", to: array.value.cut(at: ":").tail?.prefix(while: \.isNumber) ?? "1")
         script.setLate("SLURM_ARRAY_TASK_ID", to: "\"$GODWIT_TASK_INDEX\"")
-        script.setLate("SLURM_JOB_ID SLURM_JOBID", to: "$((SLURM_ARRAY_JOB_ID + GODWIT_TASK_INDEX))")
+        script.setLate(
+            "SLURM_JOB_ID SLURM_JOBID",
+            to: "${GODWIT_JOB_NUMBER:-$((SLURM_ARRAY_JOB_ID + GODWIT_TASK_INDEX))}"
+        )
     }
 
     /// Of a range of nodes, takes the fewest that hold the tasks.
@@ -225,7 +263,7 @@ struct SlurmScript {
                 }
                 let number = parts.last.flatMap(wholeNumber)
                 count += number ?? 1
-                if parts.count > (number == nil ? 0 : 1) {
+                if parts.count > (number == nil ? 0 : 1), draft.submitter.sbatch == nil {
                     option.remark(nil, "the job takes any model; convert the file and add resources.gpus.model")
                 }
             }
@@ -247,9 +285,9 @@ struct SlurmScript {
         // The default of KillWait in slurm.conf.
         script.stopAllProcesses(grace: 30)
         var limit = 0
-        if let time = options["time"], !["-1", "unlimited", "infinite"].contains(time.value.lowercased()) {
-            if let minutes = Self.minutes(time.value) {
-                limit = minutes * 60
+        if let time = options["time"] {
+            if let seconds = SlurmClock.timeLimit(time.value) {
+                limit = seconds
             } else {
                 time.refuse("minutes, HOURS:MINUTES:SECONDS or DAYS-HOURS")
             }
@@ -292,38 +330,36 @@ struct SlurmScript {
         if !events.isSubset(of: ["END", "FAIL"]) { option.remark(nil, Reason.mail) }
     }
 
-    /// Of `M`, `M:S`, `H:M:S`, `D-H`, `D-H:M` and `D-H:M:S`, rounded up.
-    private static func minutes(_ text: String) -> Int? {
-        let (head, tail) = text.cut(at: "-")
-        let parts = (tail ?? head).parts(between: ":")
-        let numbers = parts.compactMap(wholeNumber)
-        guard numbers.count == parts.count, parts.count <= 3, let days = tail == nil ? 0 : wholeNumber(head) else {
-            return nil
-        }
-        let units = tail != nil || parts.count == 3 ? [3600, 60, 1] : [60, 1]
-        return (zip(numbers, units).reduce(days * 86400) { $0 + $1.0 * $1.1 } + 59) / 60
-    }
-
     private func readFiles(name: String) {
         let pattern = options["output"]?.value ?? (options["array"] == nil ? "slurm-%j.out" : "slurm-%A_%a.out")
         let output = file(pattern, name: name)
+        let errors = options["error"].map { file($0.value, name: name) } ?? output
+        label(.output, output.shown)
+        label(.error, errors.shown)
         script.redirect(
             output: output,
-            errors: options["error"].map { file($0.value, name: name) } ?? output,
+            errors: errors,
             input: options["input"].map { file($0.value, name: name) },
             appends: options["open-mode"]?.value.lowercased().hasPrefix("a") == true
         )
     }
 
+    /// What `logFile` calls the numbers.
+    private static let placeholders = [
+        "SLURM_JOB_ID": "$GODWIT_JOB_NUMBER", "SLURM_ARRAY_JOB_ID": "$GODWIT_ARRAY_NUMBER",
+        "SLURM_ARRAY_TASK_ID": "$GODWIT_TASK_INDEX",
+    ]
+
     /// A file's name with its patterns filled in.
     private func file(_ pattern: String, name: String) -> BatchScript.StreamFile {
-        let (number, isArray) = ("\(draft.submitter.number)", options["array"] != nil)
+        let isArray = options["array"] != nil
         var known: [Character: String] = [
-            "A": number, "x": name, "u": draft.submitter.userName, "n": "0", "t": "0", "s": "batch", "%": "%",
+            "x": name, "u": draft.submitter.userName, "n": "0", "t": "0", "s": "batch", "%": "%",
         ]
-        if !isArray { known.merge(["j": number, "J": number, "a": "4294967294"]) { $1 } }
+        if !isArray { known["a"] = "4294967294" }
         let late: [Character: String] = [
             "j": "SLURM_JOB_ID", "J": "SLURM_JOB_ID", "a": "SLURM_ARRAY_TASK_ID", "N": "HOSTNAME",
+            "A": isArray ? "SLURM_ARRAY_JOB_ID" : "SLURM_JOB_ID",
         ]
         // A backslash turns patterns off.
         var (text, rest) = pattern.contains("\\") ? (pattern.filter { $0 != "\\" }, "") : ("", pattern[...])
@@ -344,9 +380,9 @@ struct SlurmScript {
                 if word.isEmpty { script.see(folderOf: text) }
                 word +=
                     shellWord(text) + (width > 0 ? "\"$(printf %0\(width)d \"$\(variable)\")\"" : "\"$\(variable)\"")
-                let placeholder = letter != "a" ? "*" : (width > 0 ? "*" : "") + "$GODWIT_TASK_INDEX"
+                let placeholder = Self.placeholders[variable].map { (width > 0 ? "*" : "") + $0 } ?? "*"
                 (shown, text) = (shown + text + placeholder, "")
-                isFixed = isFixed && letter == "N"
+                isFixed = isFixed && "AN".contains(letter)
             }
         }
         if word.isEmpty { script.see(folderOf: text) }

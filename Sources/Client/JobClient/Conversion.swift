@@ -17,6 +17,8 @@ package struct Conversion: Sendable {
     package var sbatchOptions: [String] = []
     /// The same for `qsub`.
     package var qsubOptions: [String] = []
+    /// Set when Godwit's own `sbatch` submits.
+    package var sbatch: SbatchCall?
     /// For a script.
     package var arguments: [String] = []
     /// The ways in which the job may differ from the original.
@@ -90,7 +92,7 @@ package struct Conversion: Sendable {
     ) throws -> [ForeignJob] {
         let bytes = Array(source.content)
         do throws(DocumentProblems) {
-            if let text = ForeignJob.text(ofScript: bytes) ?? (try? SavedText.read(bytes)) {
+            if let text = ForeignJob.text(ofScript: bytes, isCertain: sbatch != nil) ?? (try? SavedText.read(bytes)) {
                 var submitter = submitter(of: source, context)
                 (submitter.defaultImage, submitter.openFolders) = (supply.image, supply.openFolders)
                 (submitter.secretNames, submitter.allowedFolders) = (supply.secretNames, supply.allowedFolders)
@@ -118,6 +120,7 @@ package struct Conversion: Sendable {
         (submitter.sbatchOptions, submitter.qsubOptions) = (sbatchOptions, qsubOptions)
         (submitter.environment, submitter.environmentNames) = (context.environment, context.environmentNames)
         (submitter.user, submitter.userName, submitter.host) = (context.user, context.userName, context.host)
+        submitter.sbatch = sbatch
         // Scripts compute with it, some in 32 bits.
         submitter.number = .random(in: 100_000_000..<1_000_000_000)
         submitter.hasEnvironmentFile = files.exists(source.workingDirectory + "/.env")

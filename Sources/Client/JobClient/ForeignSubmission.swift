@@ -46,7 +46,7 @@ extension Submission {
         guard differences.isEmpty else {
             throw SubmissionFailure.differs(job.kind, accept: conversion.accepted + differences)
         }
-        var taken = job.isScheduled ? [] : try await takenNames()
+        var taken = job.isScheduled || conversion.sbatch != nil ? [] : try await takenNames()
         var (leftOut, attemptCount) = (Set<String>(), 0)
         while true {
             let name = job.name(beside: taken)
@@ -62,7 +62,9 @@ extension Submission {
                     leftOut.insert("notify").inserted
                 {
                     report(.remarks([Remark(note: "no mail is sent: administrators do not allow its address here")]))
-                } else if Self.needsUpgrade(failure), leftOut.isDisjoint(with: ForeignJob.newerKeys) {
+                } else if Self.needsUpgrade(failure), conversion.sbatch == nil,
+                    leftOut.isDisjoint(with: ForeignJob.newerKeys)
+                {
                     leftOut.formUnion(ForeignJob.newerKeys)
                     let note =
                         "until all nodes are upgraded, the time limit kills a job without a grace period, a "

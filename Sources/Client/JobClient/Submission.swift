@@ -49,14 +49,17 @@ package struct Submission {
     /// Uploads the files and submits the job; `willSubmit` is called between the two.
     ///
     /// Without an `idempotencyKey` a random one is used, so that a request that is sent again makes no second job.
+    /// With a `tokenHash` the holder of that key acts as the submitter while the job runs.
     package func submit(
         allowInfeasible: Bool = false,
         idempotencyKey: String? = nil,
+        tokenHash: String = "",
         willSubmit: () -> Void = {}
     ) async throws -> WireJobSubmitReply {
         var request = WireJobSubmitRequest()
         request.allowInfeasible = allowInfeasible
         request.refuseMissing = true
+        request.tokenHash = tokenHash
         request.idempotencyKey =
             idempotencyKey
             ?? (0..<2).map { _ in String(UInt64.random(in: .min ... .max), radix: 16) }.joined(separator: "-")

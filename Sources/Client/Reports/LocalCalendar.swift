@@ -25,7 +25,8 @@ package struct LocalCalendar: Sendable {
     /// UTC.
     package static let utc = fixed(minutes: 0)
 
-    private let offsetSeconds: @Sendable (Int) -> Int
+    /// Seconds east of Greenwich at a moment.
+    package let offsetSeconds: @Sendable (Int) -> Int
 
     /// Takes the time zone as its seconds east of Greenwich at each moment.
     package init(offsetSeconds: @escaping @Sendable (Int) -> Int) { self.offsetSeconds = offsetSeconds }

@@ -5,6 +5,7 @@ import JobModel
 //
 //     Program        turns arguments into one command, its result into an exit status and at most one line of error
 //     Commands/      one file per noun; a command asks the agent for one thing and hands the answer to a renderer
+//     Slurm/         sbatch, squeue and Slurm's other commands, which are further names of this program
 //     Rendering/     pure functions from messages of proto/control.proto and values of Reports to tables and JSON
 //     CommandContext everything a command takes from outside (terminal, clock, files, connection); tests replace it
 //
@@ -77,6 +78,7 @@ struct Godwit: ParsableCommand {
             "access": AccessGroup.self,
             "network": NetworkGroup.self,
             "forward": ForwardCommand.self,
+            "slurm": SlurmGroup.self,
             "completions": CompletionsCommand.self,
         ]
     }

@@ -12,7 +12,8 @@ enum Program {
 
     static func main() async {
         SystemThread.useTwoHeaps()
-        let arguments = Array(CommandLine.arguments.dropFirst())
+        let arguments = SlurmProgram.arguments(of: CommandLine.arguments)
+        SlurmProgram.becomeStepIfInJob(arguments)
         let identity = EarlyIdentity(likelyPath: likelyIdentity(in: arguments))
         // To parse the arguments takes as long, and nearly every command connects.
         if arguments != ["--version"] {
@@ -35,6 +36,7 @@ enum Program {
     /// Runs one command line; what goes wrong is printed on standard error in one line.
     static func execute(_ arguments: [String], in context: CommandContext) async -> ExitStatus {
         defer { for channel in [context.output, context.diagnostics] { channel.finish() } }
+        if let slurm = SlurmProgram(arguments) { return await slurm.run(in: context) }
         // Before the first `await`, which waits for another thread to start.
         let command = direct(normalized(arguments))
         return await RawText.$isEnabled.withValue(arguments.prefix { $0 != "--" }.contains("--raw")) {

@@ -162,7 +162,7 @@ extension CommandContext {
         if !warning.isEmpty { diagnostics.write("godwit: warning: \(oneLine(warning))\n") }
     }
 
-    fileprivate var submitter: SubmitterContext {
+    var submitter: SubmitterContext {
         var submitter = SubmitterContext.ofThisProcess(environment: environment, names: environmentNames)
         submitter.calendar = calendar
         return submitter

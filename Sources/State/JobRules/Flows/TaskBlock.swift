@@ -56,6 +56,7 @@ extension JobRecord {
     package var fitsBlock: Bool {
         isTask && flow?.block == nil && specification.hasContainer && !isGang && specification.objective == nil
             && specification.network == nil && specification.checkpoint.recovery != .fail && !isOnHold
+            && specification.notAfter == nil
     }
 
     var blockGroups: [JobGroup] {

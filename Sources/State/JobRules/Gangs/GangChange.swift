@@ -45,6 +45,7 @@ struct GangChange {
             try members[number].place(on: node, because: "It is member \(number) of attempt \(attempt).")
         }
         gang.record.notBefore = nil
+        gang.fitTimeLimit()
         gang.enter(
             members.contains { $0.record.resumption != nil } ? .restoring : .starting,
             .reported(.placed, reason)

@@ -1,0 +1,81 @@
+package import SlurmCLI
+
+/// A submission by Godwit's own `sbatch` or `srun`.
+///
+/// Unlike `godwit job submit`, these take partitions, accounts and job numbers for those of this cluster, and refuse an
+/// option that they cannot carry out.
+package struct SbatchCall: Sendable {
+    /// Where the script's standard streams go.
+    package enum Streams: Sendable {
+        case files
+        /// The output goes to the job's log.
+        case log
+        /// All go to a client that attaches.
+        case attached
+    }
+
+    /// The commands that `godwit slurm install` links.
+    package static let commands = ["sbatch", "squeue", "sacct", "scancel", "sinfo", "srun", "scontrol", "sacctmgr"]
+
+    /// The options that have an effect.
+    package static var supportedOptions: [String] { (SlurmScript.carried + SlurmScript.ofThisCluster).sorted() }
+
+    /// The words of the command line before the script.
+    let options: [String]
+    let clock: SlurmClock
+    /// For a job without `--job-name`.
+    package var defaultName = "sbatch"
+    /// The script's absolute path; empty when it has no file.
+    package var path = ""
+    /// Makes the job's name in Godwit unique.
+    package var suffix = ""
+    package var streams = Streams.files
+    /// The user's live jobs of the same name, for `--dependency=singleton`.
+    package var namesakes: [String] = []
+    /// Whether the job names the partition that is no queue.
+    package var isImplicitPartition = false
+    /// For the commands inside the job: the identity of its token in PEM, agents, and the path of `godwit`.
+    package var (identity, agents, program) = ("", "", "")
+
+    package init(options: [String], clock: SlurmClock) { (self.options, self.clock) = (options, clock) }
+
+    /// What the names in Godwit of all jobs with this name begin with.
+    package static func namePrefix(of name: String) -> String { label(from: String(label(from: name).prefix(54))) }
+
+    /// Divides a command line into the options, each with its words, and what follows them.
+    ///
+    /// The name of an unknown option is nil. With `isStep` the options of `srun` are known too.
+    package static func split(
+        _ words: [String],
+        isStep: Bool
+    ) -> (options: [(name: String?, words: [String])], rest: [String]) {
+        var (options, rest) = ([(name: String?, words: [String])](), words[...])
+        while let word = rest.first, word.hasPrefix("-"), word != "-", word != "--" {
+            if isStep, let (name, takesValue) = stepOption(word) {
+                let count = takesValue && !word.contains("=") ? 2 : 1
+                options.append((name, Array(rest.prefix(count))))
+                rest = rest.dropFirst(count)
+            } else if let option = SlurmScript.nextOption(in: &rest) {
+                options.append((option.name, option.words))
+            }
+        }
+        return (options, Array(rest.first == "--" ? rest.dropFirst() : rest))
+    }
+
+    /// The options that `srun` has and `sbatch` lacks; `=` marks those with a value.
+    package static let stepOptions = "pty label unbuffered kill-on-bad-exit overlap exact mpi= cpu-bind= cpu_bind="
+        .fields
+
+    private static func stepOption(_ word: String) -> (name: String, takesValue: Bool)? {
+        let long = ["-l": "--label", "-u": "--unbuffered", "-K": "--kill-on-bad-exit"][word] ?? word.cut(at: "=").head
+        return stepOptions.map { $0.cut(at: "=") }.first { "--" + $0.head == long }.map { ($0.head, $0.tail != nil) }
+    }
+
+    /// The values of the options by their long names, from a script, the environment and the command line together.
+    package func values(for script: [UInt8], environment: @escaping (String) -> String?) -> [String: String] {
+        var submitter = Submitter()
+        (submitter.sbatch, submitter.environment) = (self, environment)
+        let lines = (ForeignJob.text(ofScript: script, isCertain: true) ?? "").parts(between: "\n")
+        return SlurmScript(BatchScript(lines, draft: Draft(submitter))).options.mapValues(\.value)
+    }
+}

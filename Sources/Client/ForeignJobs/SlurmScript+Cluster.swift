@@ -1,0 +1,149 @@
+import JobModel
+import SlurmCLI
+
+// What only Godwit's own `sbatch` carries over, because it is about this cluster.
+extension SlurmScript {
+    /// `sbatch` acts on those from `wrap` on before and after the conversion.
+    static let ofThisCluster = """
+        partition account reservation nice priority comment constraint nodelist dependency kill-on-invalid-dep begin \
+        hold deadline wrap container-image clusters parsable quiet verbose wait test-only
+        """.fields
+    /// Leaving these out is harmless only in a script that was written for another cluster.
+    static let unsupported = ["exclude", "licenses"]
+
+    private static let conditions = [
+        "after": "start", "afterany": "end", "afterok": "success", "afternotok": "failure",
+    ]
+
+    func read(_ call: SbatchCall, name: String) {
+        draft.name = SbatchCall.namePrefix(of: name) + "-" + call.suffix
+        // In Slurm a job that asks for nothing waits for one CPU too.
+        draft.set("resources.requireCpus", .bare("true"))
+        label(.name, name)
+        label(.comment, options["comment"]?.value ?? "")
+        label(.command, call.path)
+        readShares(call)
+        readStart(call)
+        readDependencies(call)
+        readConstraints()
+        provideCommands(call)
+        if call.streams == .attached { draft.set("attended", .bare("true")) }
+    }
+
+    /// Paths that are too long for a label are not shown.
+    func label(_ key: SlurmJob.Label, _ value: String) {
+        guard draft.submitter.sbatch != nil, !value.isEmpty, value.utf8.count <= 1024 || key == .name || key == .comment
+        else { return }
+        draft.set("labels." + key.rawValue, .text(value))
+    }
+
+    private func readShares(_ call: SbatchCall) {
+        for (name, key) in [("partition", "queue"), ("account", "account"), ("reservation", "reservation")] {
+            guard let option = options[name] else { continue }
+            // The job may run in any of several, so the first will do.
+            let value = option.value.cut(at: ",").head
+            script.set("SLURM_JOB_" + name.uppercased(), to: value)
+            if key == "queue", call.isImplicitPartition { continue }
+            draft.set(key, .text(value, at: option.place))
+        }
+        if let nice = options["nice"] {
+            guard let priority = SlurmJob.priority(ofNice: nice.value.isEmpty ? "100" : nice.value) else {
+                return nice.refuse("a whole number")
+            }
+            draft.set("priority", .bare("\(priority)", at: nice.place))
+        }
+        if let option = options["priority"] {
+            guard let priority = Int(option.value) else { return option.refuse("a whole number") }
+            draft.set("priority", .bare("\(priority)", at: option.place))
+        }
+    }
+
+    private func readStart(_ call: SbatchCall) {
+        if options["hold"] != nil { draft.set("hold", .bare("true")) }
+        for (name, key) in [("begin", "notBefore"), ("deadline", "notAfter")] {
+            guard let option = options[name] else { continue }
+            guard let moment = call.clock.moment(option.value) else {
+                return option.refuse("a time such as 16:00, now+2hours, tomorrow or 2027-01-31T09:00")
+            }
+            draft.set(key, .text(Timestamp(seconds: Double(moment)).secondsText, at: option.place))
+        }
+    }
+
+    private func readDependencies(_ call: SbatchCall) {
+        guard let option = options["dependency"] else { return }
+        var awaited: [(job: String, on: String)] = []
+        var condition = "end"
+        for part in option.value.split(separator: ",").map(String.init) where part != "0" {
+            if part == "singleton" {
+                awaited += call.namesakes.map { ($0, "end") }
+                continue
+            }
+            var words = part.parts(between: ":")
+            // Numbers after a comma keep the kind before them.
+            if words.count > 1, let known = Self.conditions[words[0].lowercased()] {
+                (condition, words) = (known, Array(words.dropFirst()))
+            }
+            let numbers = words.compactMap { JobNumber($0.replacing("_*", with: "")) }
+            guard numbers.count == words.count else {
+                return option.refuse(
+                    "singleton, or after, afterany, afterok or afternotok with job numbers, as in afterok:12:13; "
+                        + "aftercorr, ? and +TIME are not supported"
+                )
+            }
+            awaited += numbers.map { ("#\($0)", condition) }
+        }
+        guard !awaited.isEmpty else { return }
+        draft.set(
+            "after",
+            .list(awaited.map { .mapping([("job", .text($0.job)), ("on", .bare($0.on))]) }, at: option.place)
+        )
+        if options["kill-on-invalid-dep"]?.value.lowercased() != "yes" { draft.set("ifNever", .bare("wait")) }
+        script.set("SLURM_JOB_DEPENDENCY", to: option.value)
+    }
+
+    private func readConstraints() {
+        if let option = options["nodelist"] {
+            guard let names = HostList.expand(option.value) else { return option.refuse("nodes such as node[1-4]") }
+            draft.set("constraints.node", .list(names.map { .text($0, at: option.place) }, at: option.place))
+        }
+        if let option = options["constraint"] {
+            guard !option.value.contains(where: "|*[(".contains) else {
+                return option.refuse("labels of nodes that are joined by &, such as ssd&rack=4")
+            }
+            let pairs = option.value.split(whereSeparator: "&,".contains).map { String($0).cut(at: "=") }
+            draft.set(
+                "constraints.labels",
+                .mapping(pairs.map { ($0.head, .text($0.tail ?? "true", at: option.place)) })
+            )
+        }
+        let requests = ["gres", "gpus-per-task", "gpus-per-node", "gpus"].compactMap { options[$0] }
+        let models = Set(
+            requests.flatMap { $0.value.split(whereSeparator: ":,".contains) }.filter { $0 != "gpu" && Int($0) == nil }
+        )
+        guard let model = models.first, let count = draft.remove("resources.gpus") else { return }
+        if models.count > 1 { requests[0].refuse("GPUs of one model") }
+        draft.set(
+            "resources.gpus",
+            .mapping([("count", count), ("model", .text(String(model).replacing("_", with: " ")))])
+        )
+    }
+
+    /// Lets the script call Slurm's commands as its owner.
+    private func provideCommands(_ call: SbatchCall) {
+        script.set("GODWIT_PROGRAM", to: call.program)
+        if !call.identity.isEmpty {
+            script.set("GODWIT_AGENT", to: call.agents)
+            script.set("GODWIT_IDENTITY", to: call.identity)
+            // The key leaves the environment, which scripts often print.
+            script.preparations += ["godwit_key=$(mktemp)", #"printf %s "$GODWIT_IDENTITY" >"$godwit_key""#]
+            script.setLate("GODWIT_IDENTITY", to: #""$godwit_key""#)
+        }
+        let search =
+            #"for p in "$GODWIT_PROGRAM" "$(command -v godwit)"; do [ -x "$p" ] && exec "$p" slurm "${0##*/}" "$@"; done"#
+        let missing = #"echo "${0##*/}: error: the job has no godwit program; add it to the image" >&2; exit 127"#
+        for name in SbatchCall.commands where name != "srun" {
+            let known = script.programs.firstIndex { $0.name == name }.map { script.programs.remove(at: $0).text }
+            script.programs.append((name, "#!/bin/sh\n\(search)\n\(known ?? missing)\n"))
+        }
+    }
+}

@@ -1,0 +1,181 @@
+/// `sacct`.
+package struct Sacct {
+    /// A job, or the step that is its script.
+    private typealias Row = (job: SlurmJob, isStep: Bool)
+
+    private struct Field {
+        let name: String
+        /// Negative for a field that is aligned left.
+        var width: Int
+        let value: (Row) -> String
+
+        init(_ name: String, _ width: Int, row value: @escaping (Row) -> String) {
+            (self.name, self.width) = (name, width)
+            self.value = value
+        }
+
+        static func both(_ name: String, _ width: Int, _ value: @escaping (SlurmJob) -> String) -> Field {
+            Field(name, width) { value($0.job) }
+        }
+
+        /// One that is empty for a step.
+        static func job(_ name: String, _ width: Int, _ value: @escaping (SlurmJob) -> String) -> Field {
+            Field(name, width) { $0.isStep ? "" : value($0.job) }
+        }
+    }
+
+    private static let table = """
+        account|accounts|A= allclusters|L allocations|X allusers|a array brief|b clusters|cluster|M= delimiter= \
+        duplicates|D endtime|E= format|fields|o= helpformat|e jobs|job|j= local name= noconvert nodelist|N= noheader|n \
+        parsable|p parsable2|P partition|r= starttime|S= state|s= units= user|uid|u=
+        """
+
+    /// The options.
+    package static var help: [String] { SlurmArguments.help(table) }
+
+    /// The jobs that it needs.
+    package private(set) var selection: SlurmSelection
+    private let arguments: SlurmArguments
+    private let known: [Field]
+    private let until: Int?
+    private var fields: [Field] = []
+
+    /// Reads the command line; words that are no options are ignored, as in Slurm.
+    package init(_ words: [String], caller: SlurmCaller) throws(SlurmError) {
+        let arguments = try SlurmArguments(words, table: Self.table)
+        func moment(_ text: String) throws(SlurmError) -> Int {
+            if let moment = caller.clock.moment(text, isPast: true) { return moment }
+            throw SlurmError("Invalid time specification: \(text); write one such as 2027-01-31T09:00 or now-2days")
+        }
+        (self.arguments, until) = (arguments, try arguments["endtime"].map(moment))
+        known = Self.fields(caller, memory: try Self.memoryFormat(arguments))
+        selection = try SlurmSelection(arguments, jobs: arguments.list("jobs"), caller: caller)
+        let isNamed = !selection.specifiers.isEmpty
+        let start = arguments["starttime"] ?? (isNamed ? nil : arguments.has("state") ? "now" : "today")
+        selection.endedSince = try start.map(moment) ?? 0
+        if selection.users.isEmpty, !isNamed, !arguments.has("allusers") { selection.users = [caller.user] }
+        var names = (arguments.has("brief") ? ["JobID", "State", "ExitCode"] : []) + arguments.list("format")
+        if names.isEmpty {
+            names =
+                (caller.environment("SACCT_FORMAT") ?? "JobID,JobName,Partition,Account,AllocCPUS,State,ExitCode")
+                .commaSeparated
+        }
+        for word in names {
+            let (name, width) = word.filter { $0 != " " }.lowercased().halves(at: "%")
+            let matches = known.filter { $0.name.lowercased().hasPrefix(name) }
+            guard var field = matches.first else {
+                throw SlurmError("Invalid field requested: \"\(word)\"; --helpformat lists the fields")
+            }
+            if let width = width.flatMap({ Int($0) }), width != 0 {
+                field.width = max(-widthLimit, min(widthLimit, width))
+            }
+            fields.append(field)
+        }
+    }
+
+    private static func memoryFormat(_ arguments: SlurmArguments) throws(SlurmError) -> (Int) -> String {
+        guard let unit = arguments["units"]?.uppercased() ?? (arguments.has("noconvert") ? "M" : nil) else {
+            return memoryText
+        }
+        guard let power = ["K", "M", "G", "T", "P"].firstIndex(of: unit) else {
+            throw SlurmError("--units takes K, M, G, T or P")
+        }
+        return { mebibytes in
+            let hundredths = Int((Double(mebibytes) * 102_400 / Double(1 << (10 * power))).rounded())
+            let fraction = hundredths % 100 == 0 ? "" : "." + String(100 + hundredths % 100).dropFirst()
+            return "\(hundredths / 100)\(fraction)\(unit)"
+        }
+    }
+
+    /// The output for what the cluster has answered.
+    package func lines(_ found: [SlurmJob]) -> [String] {
+        if arguments.has("helpformat") { return known.map(\.name) }
+        var jobs = found.filter { $0.submitted <= until ?? .max }
+        // Slurm's database does not have this state.
+        for index in jobs.indices where jobs[index].state == .completing { jobs[index].state = .running }
+        jobs = selection.select(jobs)
+        if arguments.has("array") { jobs = jobs.flatMap(\.expanded) }
+        let cells = jobs.flatMap(rows).map { row in fields.map { $0.value(row) } }
+        let header = arguments.has("noheader") ? [] : [fields.map(\.name)]
+        if arguments.has("parsable") || arguments.has("parsable2") {
+            let delimiter = arguments["delimiter"] ?? "|"
+            let end = arguments.has("parsable2") ? "" : delimiter
+            return (header + cells).map { line in line.map { cell($0) }.joined(separator: delimiter) + end }
+        }
+        let rule = header.map { _ in fields.map { String(repeating: "-", count: abs($0.width)) } }
+        let marked = cells.map { line in
+            zip(line, fields.map { abs($0.width) }).map { $0.count > $1 ? String($0.prefix($1 - 1)) + "+" : $0 }
+        }
+        return (header + rule + marked).map { line in
+            zip(line, fields).map { cell($0, width: abs($1.width), isRightAligned: $1.width > 0) + " " }.joined()
+        }
+    }
+
+    private func rows(of job: SlurmJob) -> [Row] {
+        let steps = selection.specifiers(of: job).map(\.step)
+        let isWhole = steps.isEmpty || steps.contains(nil)
+        var (whole, step) = (job, job)
+        // The signal with which the scheduler ended a job shows only in the step.
+        if [.cancelled, .timeout].contains(job.state) { (whole.exitCode, whole.signal) = (0, 0) }
+        if job.state == .pending { whole.start = nil }
+        if job.state == .timeout || job.state == .failed && job.signal > 0 { step.state = .cancelled }
+        (step.name, step.nodeCount, step.nodes) = ("batch", 1, Array(job.nodes.prefix(1)))
+        let hasStep = !job.nodes.isEmpty && !arguments.has("allocations") && (isWhole || steps.contains("batch"))
+        return (isWhole ? [(whole, false)] : []) + (hasStep ? [(step, true)] : [])
+    }
+
+    /// In alphabetical order, which decides what an abbreviation means.
+    private static func fields(_ caller: SlurmCaller, memory: @escaping (Int) -> String) -> [Field] {
+        let clock = caller.clock
+        let measured: [Field] = [
+            .both("Account", 10, \.account),
+            .both("AllocCPUS", 10) { "\($0.allCPUs)" },
+            .both("AllocNodes", 10) { "\($0.nodes.isEmpty ? 0 : $0.nodeCount)" },
+            .both("AllocTRES", 10) { $0.nodes.isEmpty ? "" : $0.resources.sorted().joined(separator: ",") },
+            .both("Cluster", 10) { _ in caller.cluster },
+            .job("Comment", 14, \.comment),
+            .both("CPUTime", 10) { longDuration($0.elapsed * $0.allCPUs) },
+            .both("CPUTimeRAW", 10) { "\($0.elapsed * $0.allCPUs)" },
+            .both("Elapsed", 10) { longDuration($0.elapsed) },
+            .both("ElapsedRaw", 10) { "\($0.elapsed)" },
+            .both("Eligible", 19) { clock.text($0.notBefore ?? $0.submitted) },
+            .both("End", 19) { clock.text($0.end, or: "Unknown") },
+            .both("ExitCode", 8, \.exitText),
+            Field("JobID", -12) { $0.job.shownID + ($0.isStep ? ".batch" : "") },
+            Field("JobIDRaw", -12) { $0.job.rawID + ($0.isStep ? ".batch" : "") },
+            .both("JobName", 10, \.name),
+            .both("NCPUS", 10) { "\($0.allCPUs)" },
+            .both("NNodes", 8) { "\($0.nodeCount)" },
+            .both("NodeList", 15) { $0.nodeList.or("None assigned") },
+            Field("NTasks", 8) { $0.isStep ? "1" : "" },
+            .job("Partition", 10, \.partition),
+            .job("Priority", 10) { "\($0.shownPriority)" },
+            .job("QOS", 10) { _ in "normal" },
+            .job("Reason", 22) { $0.state == .pending ? $0.reason : "None" },
+            .both("ReqCPUS", 8) { "\($0.allCPUs)" },
+            .job("ReqMem", 10) { memory($0.mebibytes * $0.nodeCount) },
+            .both("ReqNodes", 8) { "\($0.nodeCount)" },
+            .job("ReqTRES", 10) { $0.resources.sorted().joined(separator: ",") },
+            .job("Reservation", 20, \.reservation),
+            .both("Start", 19) { clock.text($0.start, or: $0.state.isFinal ? "None" : "Unknown") },
+            .both("State", 10, \.state.rawValue),
+            .both("Submit", 19) { clock.text($0.submitted) },
+            .job("Timelimit", 10) { $0.timeLimit.map(longDuration) ?? "UNLIMITED" },
+            .job("TimelimitRaw", 10) { job in job.timeLimit.map { "\(($0 + 59) / 60)" } ?? "UNLIMITED" },
+            .both("TotalCPU", 10) { cpuTime($0.cpuMilliseconds) },
+            .job("User", 9, \.user),
+            .job("WorkDir", 20, \.folder),
+        ]
+        // Empty in a Slurm that does not gather them, too.
+        let empty = ["AveCPU", "AveRSS", "AveVMSize", "MaxDiskRead", "MaxDiskWrite", "MaxRSS", "MaxVMSize"]
+        return (measured + empty.map { Field($0, 10) { _ in "" } }).sorted {
+            $0.name.lowercased() < $1.name.lowercased()
+        }
+    }
+
+    private static func cpuTime(_ milliseconds: Int) -> String {
+        let text = longDuration(milliseconds / 1000)
+        guard (1..<3_600_000).contains(milliseconds) else { return text }
+        return "\(text.suffix(5)).\(String(1000 + milliseconds % 1000).dropFirst())"
+    }
+}

@@ -1,0 +1,47 @@
+/// `sacctmgr`, as far as it lists a user's accounts; Snakemake checks an account with it.
+package struct Sacctmgr {
+    private static let table = "associations|s noheader|n parsable|p parsable2|P"
+
+    /// The one command and its options.
+    package static var help: [String] {
+        ["  list user|associations [NAME] [format=user,account,cluster]", ""] + SlurmArguments.help(table)
+    }
+
+    /// Whose accounts are wanted.
+    package private(set) var user: String
+    private let caller: SlurmCaller
+    private var format = "User%10,Account"
+    private let style: [String]
+
+    /// Reads the command line.
+    package init(_ words: [String], caller: SlurmCaller) throws(SlurmError) {
+        let arguments = try SlurmArguments(words, table: Self.table)
+        let operands = arguments.operands
+        let unsupported = SlurmError("only 'list user NAME format=account' is supported; use 'godwit account'")
+        guard operands.count >= 2, ["list", "show"].contains(operands[0]),
+            ["user", "assoc"].contains(where: operands[1].hasPrefix)
+        else { throw unsupported }
+        (user, self.caller) = (caller.user, caller)
+        style = ["noheader", "parsable", "parsable2"].filter(arguments.has).map { "--" + $0 }
+        for (key, value) in operands.dropFirst(2).map({ $0.halves(at: "=") }) {
+            switch (key.lowercased(), value) {
+            case ("where", nil), ("withassoc", nil): break
+            case (_, nil), ("user", _), ("name", _): user = caller.user(named: value ?? key)
+            case ("format", let fields?): format = fields
+            default: throw unsupported
+            }
+        }
+        let names = format.lowercased().commaSeparated.map { $0.halves(at: "%").head }
+        guard names.allSatisfy(["user", "account", "cluster"].contains) else { throw unsupported }
+    }
+
+    /// The output, which is laid out as that of `sacct`.
+    package func lines(accounts: [String]) throws(SlurmError) -> [String] {
+        let rows = accounts.map { account in
+            var row = SlurmJob()
+            (row.user, row.account) = (user, account)
+            return row
+        }
+        return try Sacct(style + ["--allusers", "--format", format], caller: caller).lines(rows)
+    }
+}

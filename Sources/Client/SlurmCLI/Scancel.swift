@@ -1,0 +1,65 @@
+import JobModel
+
+/// `scancel`.
+package struct Scancel {
+    private static let filters = ["account", "me", "name", "nodelist", "partition", "reservation", "state", "user"]
+    private static let table = """
+        account|A= batch|b clusters|M= ctld full|f me name|jobname|n= nodelist|w= partition|p= quiet|Q reservation|R= \
+        signal|s= state|t= user|u= verbose|v
+        """
+
+    /// The options.
+    package static var help: [String] { SlurmArguments.help(table) }
+
+    /// The jobs that it acts on.
+    package private(set) var selection: SlurmSelection
+    /// Nil cancels.
+    package private(set) var signal: Int32?
+    private let arguments: SlurmArguments
+
+    /// Reads the command line; without job numbers or `--user` it selects only the caller's jobs.
+    package init(_ words: [String], caller: SlurmCaller) throws(SlurmError) {
+        let arguments = try SlurmArguments(words, table: Self.table)
+        (self.arguments, selection) = (
+            arguments, try SlurmSelection(arguments, jobs: arguments.operands, caller: caller)
+        )
+        let given = Self.filters.filter(arguments.has)
+        // An unset shell variable must not select everything.
+        if let empty = given.first(where: { $0 != "me" && arguments.list($0).joined().allSatisfy(\.isWhitespace) }) {
+            throw SlurmError("--\(empty) is empty")
+        }
+        if selection.specifiers.isEmpty {
+            guard !given.isEmpty, arguments.operands.isEmpty else { throw SlurmError("No job identification provided") }
+            if selection.users.isEmpty { selection.users = [caller.user] }
+        }
+        guard selection.specifiers.values.joined().allSatisfy({ $0.step == nil }) else {
+            throw SlurmError("single steps cannot be named; name the job, and use --batch to signal only its script")
+        }
+        guard let name = arguments["signal"] else { return }
+        guard let number = SignalName.number(name.uppercased()) else { throw SlurmError("Unknown job signal: \(name)") }
+        // Slurm takes KILL for a cancellation.
+        if number != 9 { signal = number }
+    }
+
+    /// What sends a signal in a job's container: to all processes, to the script, or to what `srun` has started.
+    package func command(sending signal: Int32) -> [String] {
+        if arguments.has("full") { return ["/bin/sh", "-c", "kill -\(signal) -1"] }
+        // The init passes it on.
+        if arguments.has("batch") { return ["/bin/sh", "-c", "kill -\(signal) 1"] }
+        return ["/.godwit-init", "--signal-steps", "\(signal)"]
+    }
+
+    /// What to cancel: first all that waits, which would otherwise start in the room that the rest leaves.
+    package func targets(among found: [SlurmJob]) -> [[String]] {
+        var (rounds, seen) = ([[String](), []], Set<String>())
+        let jobs = selection.select(found)
+        let splitsArrays = arguments.has("state") || arguments.has("nodelist")
+        for job in jobs.filter({ $0.state == .pending }) + jobs {
+            let isNamedWhole = selection.specifiers["\(job.order.0)"]?.contains { $0.indices == nil } == true
+            let reference =
+                !splitsArrays && (selection.specifiers.isEmpty || isNamedWhole) ? job.wholeReference : job.reference
+            if seen.insert(reference).inserted { rounds[job.state == .pending ? 0 : 1].append(reference) }
+        }
+        return rounds
+    }
+}

@@ -1,0 +1,85 @@
+// The records of `scontrol show`, with the keys that have a meaning here.
+extension Scontrol {
+    /// The output of `show job`.
+    package func lines(_ found: [SlurmJob], _ selection: SlurmSelection) throws(SlurmError) -> [String] {
+        let jobs = selection.select(found)
+        if jobs.isEmpty, !selection.specifiers.isEmpty { throw .unknownJob }
+        return jobs.isEmpty ? ["No jobs in the system"] : jobs.flatMap(record(of:))
+    }
+
+    /// The output of `show node`.
+    package func lines(nodes names: [String], of cluster: SlurmCluster) throws(SlurmError) -> [String] {
+        let members = cluster.partitions.map { (name: $0.name, nodes: Set($0.nodes.map(\.name))) }
+        return try chosen("Node", names, among: cluster.nodes, by: \.name).flatMap { node in
+            var working = node
+            working.isDraining = false
+            let partitions = members.filter { $0.nodes.contains(node.name) }.map(\.name)
+            return record([
+                "NodeName=\(node.name) CoresPerSocket=1",
+                "CPUAlloc=\(node.allocatedCPUs) CPUEfctv=\(node.cpus) CPUTot=\(node.cpus) CPULoad=\(node.loadText)",
+                "AvailableFeatures=\(node.featureList)", "ActiveFeatures=\(node.featureList)", "Gres=\(node.gres)",
+                "NodeAddr=\(node.address) NodeHostName=\(node.name)",
+                "RealMemory=\(node.mebibytes) AllocMem=\(node.allocatedMebibytes) FreeMem=\(node.freeMebibytes)",
+                "State=\(working.state.long.uppercased())\(node.isDraining ? "+DRAIN" : "") ThreadsPerCore=1",
+                "Partitions=\(partitions.joined(separator: ","))",
+            ])
+        }
+    }
+
+    /// The output of `show partition`.
+    package func lines(partitions names: [String], of cluster: SlurmCluster) throws(SlurmError) -> [String] {
+        try chosen("Partition", names, among: cluster.partitions, by: \.name).flatMap { partition in
+            let nodes = partition.nodes
+            return record([
+                "PartitionName=\(partition.name)",
+                "AllowGroups=ALL AllowAccounts=\(partition.accounts.joined(separator: ",").or("ALL")) AllowQos=ALL",
+                "AllocNodes=ALL Default=\(partition.isDefault ? "YES" : "NO")",
+                "MaxNodes=UNLIMITED MaxTime=\(partition.timeLimit.map(longDuration) ?? "UNLIMITED") MinNodes=0",
+                "Nodes=\(HostList.compress(nodes.map(\.name)).or("(null)"))",
+                "State=\(partition.isUp ? "UP" : "DOWN") TotalCPUs=\(nodes.map(\.cpus).reduce(0, +)) TotalNodes=\(nodes.count)",
+                "DefMemPerNode=UNLIMITED MaxMemPerNode=UNLIMITED",
+            ])
+        }
+    }
+
+    private func chosen<Item>(
+        _ kind: String,
+        _ names: [String],
+        among all: [Item],
+        by name: (Item) -> String
+    ) throws(SlurmError) -> [Item] {
+        let wanted = Set(names)
+        if let missing = wanted.subtracting(all.map(name)).min() {
+            throw SlurmError("\(kind) \(missing) not found", isBare: true)
+        }
+        return all.filter { wanted.isEmpty || wanted.contains(name($0)) }
+    }
+
+    private func record(of job: SlurmJob) -> [String] {
+        let array = job.array.map { " ArrayJobId=\($0.number) ArrayTaskId=\($0.text)" } ?? ""
+        let dependencies = job.dependencies.joined(separator: ",").or("(null)")
+        let (start, end) = (clock.text(job.start, or: "Unknown"), clock.text(job.expectedEnd, or: "Unknown"))
+        return record([
+            "JobId=\(job.rawID)\(array) JobName=\(job.name)",
+            "UserId=\(job.user)",
+            "Priority=\(job.shownPriority) Nice=\(-job.priority) Account=\(job.account.or("(null)")) QOS=normal",
+            "JobState=\(job.state.rawValue) Reason=\(job.reason) Dependency=\(dependencies)",
+            "Requeue=\(job.requeues ? 1 : 0) BatchFlag=1 ExitCode=\(job.exitText)",
+            "RunTime=\(longDuration(job.elapsed)) TimeLimit=\(job.timeLimit.map(longDuration) ?? "UNLIMITED") TimeMin=N/A",
+            "SubmitTime=\(clock.text(job.submitted)) EligibleTime=\(clock.text(job.notBefore ?? job.submitted))",
+            "StartTime=\(start) EndTime=\(end) Deadline=\(clock.text(job.deadline, or: "N/A"))",
+            "Partition=\(job.partition)", "NodeList=\(job.nodeList)", job.nodes.first.map { "BatchHost=\($0)" },
+            "NumNodes=\(job.nodeCount) NumCPUs=\(job.allCPUs)", "TRES=\(job.resources.joined(separator: ","))",
+            "MinCPUsNode=\(job.cpus) MinMemoryNode=\(job.memoryText)",
+            job.reservation.isEmpty ? nil : "Reservation=\(job.reservation)",
+            "Command=\(job.command.or("(null)"))", "WorkDir=\(job.folder)",
+            job.comment.isEmpty ? nil : "Comment=\(job.comment)",
+            "StdErr=\(job.path(job.error))", "StdOut=\(job.path(job.output))",
+        ])
+    }
+
+    private func record(_ lines: [String?]) -> [String] {
+        let lines = lines.compactMap(\.self).map { cell($0) }
+        return isOneLiner ? [lines.joined(separator: " ")] : [lines.joined(separator: "\n   "), ""]
+    }
+}

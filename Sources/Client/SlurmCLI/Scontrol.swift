@@ -1,0 +1,134 @@
+import JobModel
+
+/// `scontrol`.
+package struct Scontrol {
+    /// What it is asked to do.
+    package enum Action {
+        /// The answer needs no cluster.
+        case print([String])
+        case ping
+        case showJobs(SlurmSelection)
+        /// None means all.
+        case showNodes([String])
+        case showPartitions([String])
+        /// With the verb of Godwit: `hold`, `release`, `pause`, `resume` or `update`.
+        case control(String, SlurmSelection, Update)
+        case requeue(SlurmSelection)
+    }
+
+    /// What `update` changes; nil stays.
+    package struct Update {
+        /// In seconds; 0 removes the limit.
+        package var timeLimit: Int?
+        /// Godwit's priority, and the most tasks at once.
+        package var priority, atOnce: Int?
+        /// Names in Godwit.
+        package var account, partition, reservation: String?
+    }
+
+    private static let table = "all|a clusters|M= details|d oneliner|o quiet|Q"
+    private static let verbs = [
+        "hold": "hold", "uhold": "hold", "release": "release", "suspend": "pause", "resume": "resume",
+    ]
+    private static let keys = "TimeLimit, Partition, Account, ReservationName, Nice and ArrayTaskThrottle"
+
+    /// The commands and options.
+    package static var help: [String] {
+        [
+            "  show job|node|partition [NAME]", "  show config", "  show hostnames|hostlist|hostlistsorted [NODES]",
+            "  hold|release|suspend|resume|requeue JOBS", "  update JobId=JOB KEY=VALUE..., with \(keys)", "  ping", "",
+        ] + SlurmArguments.help(table)
+    }
+
+    package let action: Action
+    let clock: SlurmClock
+    let isOneLiner: Bool
+
+    /// Reads the command line.
+    package init(_ words: [String], caller: SlurmCaller) throws(SlurmError) {
+        let arguments = try SlurmArguments(words, table: Self.table)
+        try caller.requireCluster(among: arguments["clusters"])
+        (clock, isOneLiner) = (caller.clock, arguments.has("oneliner"))
+        let (verb, rest) = (arguments.operands.first?.lowercased() ?? "", Array(arguments.operands.dropFirst()))
+        switch verb {
+        case "ping": action = .ping
+        case "show": action = try Self.show(rest.flatMap { $0.split(separator: "=") }.map(String.init), caller)
+        case "requeue": action = .requeue(try Self.jobs(rest))
+        case "update": action = try Self.update(rest)
+        default:
+            guard let own = Self.verbs[verb] else {
+                throw SlurmError("invalid keyword: \(verb); --help lists the commands")
+            }
+            action = .control(own, try Self.jobs(rest), Update())
+        }
+    }
+
+    private static func jobs(_ words: [String]) throws(SlurmError) -> SlurmSelection {
+        let list = words.map { $0.lowercased().trimmingPrefix("jobid=").trimmingPrefix("job=") }.joined(separator: ",")
+        let selection = try SlurmSelection(jobs: list)
+        guard !selection.specifiers.isEmpty else { throw SlurmError("No job identification provided") }
+        return selection
+    }
+
+    private static func show(_ words: [String], _ caller: SlurmCaller) throws(SlurmError) -> Action {
+        let (entity, list) = (words.first?.lowercased() ?? "", words.dropFirst().joined(separator: ","))
+        let entities = [
+            "jobs", "jobid", "nodes", "partitions", "configuration", "hostnames", "hostlist", "hostlistsorted",
+        ]
+        switch entities.first(where: { !entity.isEmpty && $0.hasPrefix(entity) }) {
+        case "jobs", "jobid":
+            var selection = try SlurmSelection(jobs: list)
+            selection.endedSince = list.isEmpty ? caller.clock.now - Squeue.endedSeconds : 0
+            return .showJobs(selection)
+        case "nodes": return .showNodes(try HostList.names(list))
+        case "partitions": return .showPartitions(list.commaSeparated)
+        case "configuration": return .print(configuration(caller))
+        case "hostnames":
+            return .print(try HostList.names(list.isEmpty ? caller.environment("SLURM_JOB_NODELIST") : list))
+        case "hostlist": return .print([HostList.compress(try HostList.names(list))])
+        case "hostlistsorted":
+            return .print([HostList.compress(try HostList.names(list).sorted { sortKey($0) < sortKey($1) })])
+        default: throw SlurmError("invalid entity: \(entity) for keyword: show; --help lists the commands")
+        }
+    }
+
+    private static func update(_ words: [String]) throws(SlurmError) -> Action {
+        var (update, named) = (Update(), [String]())
+        for word in words {
+            let (key, value) = (word.halves(at: "=").head.lowercased(), word.halves(at: "=").tail ?? "")
+            func valid(_ number: Int?) throws(SlurmError) -> Int {
+                guard let number else { throw SlurmError("Invalid value: \(word)") }
+                return number
+            }
+            switch key {
+            case "job", "jobid": named.append(value)
+            case "timelimit" where value.first == "+" || value.first == "-":
+                throw SlurmError("\(word): a relative time limit is not supported; give the whole limit")
+            case "timelimit": update.timeLimit = try valid(SlurmClock.timeLimit(value))
+            case "partition": update.partition = value
+            case "account": update.account = value
+            case "reservation", "reservationname": update.reservation = value
+            case "nice": update.priority = try valid(SlurmJob.priority(ofNice: value))
+            case "arraytaskthrottle": update.atOnce = try valid(UInt32(value).map { Int($0) })
+            default: throw SlurmError("Update of this parameter is not supported: \(word); a job's \(keys) are")
+            }
+        }
+        return .control("update", try jobs(named), update)
+    }
+
+    private static func configuration(_ caller: SlurmCaller) -> [String] {
+        let settings: KeyValuePairs = [
+            "ClusterName": caller.cluster, "KillWait": "30 sec", "MaxArraySize": "\(TaskIndices.countLimit)",
+            "MinJobAge": "\(Squeue.endedSeconds) sec", "SLURM_VERSION": SlurmCluster.version,
+        ]
+        return ["Configuration data as of \(caller.clock.text(caller.clock.now))"]
+            + settings.map { "\(cell($0.key, width: 23)) = \($0.value)" }
+    }
+}
+
+extension SlurmJob {
+    /// Godwit's priority for a value of `--nice`.
+    package static func priority(ofNice text: String) -> Int? {
+        Int32(text).map { max(SchedulingOptions.priorities.lowerBound, -Int($0)) }
+    }
+}

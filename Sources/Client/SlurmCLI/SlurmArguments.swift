@@ -1,0 +1,89 @@
+/// Why a command fails; the text follows `COMMAND: error: ` unless it is bare.
+package struct SlurmError: Error, Equatable {
+    /// Slurm's own words where programs look for them.
+    package let text: String
+    /// Whether it is printed without the command's name.
+    package let isBare: Bool
+
+    package init(_ text: String, isBare: Bool = false) { (self.text, self.isBare) = (text, isBare) }
+
+    /// What `squeue` and `scontrol` say of an unknown job.
+    package static let unknownJob = SlurmError("slurm_load_jobs error: Invalid job id specified", isBare: true)
+}
+
+/// A command line as getopt_long(3) reads it.
+struct SlurmArguments {
+    private struct Option {
+        /// The first one is its key; single letters are short options.
+        let names: [String]
+        let takesValue: Bool
+    }
+
+    private var values: [String: [String]] = [:]
+    private(set) var operands: [String] = []
+
+    /// `table` has a word for each option, such as `user|users|u=`; the `=` marks those with a value.
+    init(_ words: [String], table: String) throws(SlurmError) {
+        let options = Self.options(in: table)
+        var rest = words[...]
+        while let word = rest.popFirst() {
+            if word == "--" { break }
+            guard word.hasPrefix("-"), word.count > 1 else {
+                operands.append(word)
+                continue
+            }
+            let isLong = word.hasPrefix("--")
+            let (name, attached) =
+                isLong
+                ? String(word.dropFirst(2)).halves(at: "=")
+                : (String(word.dropFirst().prefix(1)), word.count > 2 ? String(word.dropFirst(2)) : nil)
+            var matches = options.filter { $0.names.contains(name) }
+            if matches.isEmpty, isLong { matches = options.filter { $0.names.contains { $0.hasPrefix(name) } } }
+            guard matches.count == 1, let option = matches.first else {
+                let fault = matches.isEmpty ? "not supported" : "ambiguous"
+                throw SlurmError("the option '\(word)' is \(fault); --help lists the options")
+            }
+            if !option.takesValue, !isLong, let attached { rest = ["-" + attached] + rest }
+            guard let value = option.takesValue ? attached ?? rest.popFirst() : "" else {
+                throw SlurmError("the option '\(word)' requires an argument")
+            }
+            values[option.names[0], default: []].append(value)
+        }
+        operands += rest
+    }
+
+    private static func options(in table: String) -> [Option] {
+        table.split(separator: " ").map {
+            Option(names: $0.split(whereSeparator: "|=".contains).map(String.init), takesValue: $0.last == "=")
+        }
+    }
+
+    /// One line for each option of a table.
+    static func help(_ table: String) -> [String] {
+        options(in: table).map { option in
+            let letter = option.names.first { $0.count == 1 }.map { "-\($0), " } ?? "    "
+            return "  \(letter)--\(option.names[0])\(option.takesValue ? "=VALUE" : "")"
+        }
+    }
+
+    func has(_ name: String) -> Bool { values[name] != nil }
+
+    /// The last value.
+    subscript(name: String) -> String? { values[name]?.last }
+
+    /// All values, split at commas.
+    func list(_ name: String) -> [String] { (values[name] ?? []).flatMap(\.commaSeparated) }
+}
+
+extension String {
+    var commaSeparated: [String] { split(separator: ",").map(String.init) }
+
+    /// What stands before the first separator, and behind it if there is one.
+    func halves(at separator: Character) -> (head: String, tail: String?) {
+        guard let position = firstIndex(of: separator) else { return (self, nil) }
+        return (String(self[..<position]), String(self[position...].dropFirst()))
+    }
+
+    /// Itself, or what Slurm prints for an empty value.
+    func or(_ placeholder: String) -> String { isEmpty ? placeholder : self }
+}

@@ -1,0 +1,116 @@
+import JobModel
+
+/// Reads and writes times in the user's zone; all are whole seconds since 1970.
+package struct SlurmClock: Sendable {
+    /// The time of the call.
+    package let now: Int
+    private let offset: @Sendable (Int) -> Int
+
+    /// `offset` gives the zone's seconds east of Greenwich at a moment.
+    package init(now: Int, offset: @escaping @Sendable (Int) -> Int) {
+        self.now = now
+        self.offset = offset
+    }
+
+    private static let day = 86_400
+    private static let hours = ["midnight": 0, "elevenses": 11, "noon": 12, "fika": 15, "teatime": 16]
+    private static let units = ["seconds": 1, "minutes": 60, "hours": 3600, "days": day, "weeks": 7 * day]
+
+    /// As `2027-01-31T09:05:00`.
+    package func text(_ time: Int) -> String {
+        String(Timestamp(seconds: Double(time + offset(time))).secondsText.dropLast())
+    }
+
+    func text(_ time: Int?, or placeholder: String) -> String { time.map(text) ?? placeholder }
+
+    /// The present time as ctime(3) writes it.
+    var heading: String {
+        let days = Int64((now + offset(now)) / Self.day)
+        let date = CivilDate(daysSinceEpoch: days)
+        let weekday = "SunMonTueWedThuFriSat".dropFirst(3 * Int(CivilDate.weekday(ofDay: days))).prefix(3)
+        let month = "JanFebMarAprMayJunJulAugSepOctNovDec".dropFirst(3 * Int(date.month - 1)).prefix(3)
+        return "\(weekday) \(month) \(twoDigits(Int(date.day))) \(text(now).suffix(8)) \(date.year)"
+    }
+
+    /// Reads a time as `--begin` takes it; a time of day alone is its next occurrence, or its last with `isPast`.
+    package func moment(_ text: String, isPast: Bool = false) -> Int? {
+        let text = text.lowercased()
+        if text.hasPrefix("now") { return relative(text.dropFirst(3)) }
+        let local = now + offset(now)
+        let today = local - local % Self.day
+        var reading = ["today": today, "tomorrow": today + Self.day][text] ?? date(text, isPast: isPast)
+        if reading == nil, let time = Self.timeOfDay(text) {
+            let hasPassed = today + time <= local
+            reading = today + time + (hasPassed == isPast ? 0 : isPast ? -Self.day : Self.day)
+        }
+        return reading.map { $0 - offset($0 - offset($0)) }
+    }
+
+    private func relative(_ text: Substring) -> Int? {
+        guard let sign = text.first else { return now }
+        let digits = text.dropFirst().prefix(while: \.isNumber)
+        let name = String(text.dropFirst(digits.count + 1))
+        guard "+-".contains(sign), let count = Int32(digits),
+            let unit = name.isEmpty ? 1 : Self.units[name] ?? Self.units[name + "s"]
+        else { return nil }
+        let time = now + (sign == "+" ? 1 : -1) * Int(count) * unit
+        return (0..<7_000_000_000).contains(time) ? time : nil
+    }
+
+    /// Of `YYYY-MM-DD[THH[:MM[:SS]]]` and `MM/DD[/YY][-HH:MM[:SS]]`, where dots or nothing may replace the slashes.
+    private func date(_ text: String, isPast: Bool) -> Int? {
+        func start(of date: String) -> Int? { WrittenMoment(text: date + "T00:00").map { Int($0.clock.seconds) } }
+        if let day = start(of: String(text.prefix(10))) {
+            let time = String(text.dropFirst(11))
+            return time.isEmpty ? day : Self.timeOfDay(time.count == 2 ? time + ":00" : time).map { day + $0 }
+        }
+        let (written, clock) = text.halves(at: "-")
+        let digits = written.filter { !"/.".contains($0) }
+        guard [4, 6].contains(digits.count), let time = Self.timeOfDay(clock ?? "0:00") else { return nil }
+        let (monthAndDay, present) = (
+            "-\(digits.prefix(2))-\(digits.dropFirst(2).prefix(2))", self.text(now).prefix(10)
+        )
+        let (today, year) = (String(present.dropFirst(4)), Int(present.prefix(4)) ?? 0)
+        let nearest = isPast ? (monthAndDay > today ? year - 1 : year) : monthAndDay < today ? year + 1 : year
+        return start(of: (digits.count == 6 ? "20\(digits.suffix(2))" : "\(nearest)") + monthAndDay).map { $0 + time }
+    }
+
+    private static func timeOfDay(_ text: String) -> Int? {
+        if let hour = hours[text] { return hour * 3600 }
+        let half = ["am", "pm"].firstIndex(where: text.hasSuffix)
+        let parts = text.dropLast(half == nil ? 0 : 2).filter { $0 != " " }.split(separator: ":")
+        var numbers = parts.compactMap { UInt8($0) }.map { Int($0) }
+        guard numbers.count == parts.count, (2...3).contains(parts.count), numbers[0] < 24,
+            numbers.allSatisfy({ $0 < 60 })
+        else { return nil }
+        if let half { numbers[0] = numbers[0] % 12 + half * 12 }
+        return zip(numbers, [3600, 60, 1]).reduce(0) { $0 + $1.0 * $1.1 }
+    }
+
+    /// The seconds of `M`, `M:S`, `H:M:S`, `D-H`, `D-H:M` or `D-H:M:S`, rounded up to minutes; 0 means no limit.
+    package static func timeLimit(_ text: String) -> Int? {
+        if ["-1", "unlimited", "infinite"].contains(text.lowercased()) { return 0 }
+        let (head, tail) = text.halves(at: "-")
+        let parts = (tail ?? head).split(separator: ":", omittingEmptySubsequences: false)
+        let numbers = parts.compactMap { UInt32($0) }.map { Int($0) }
+        guard numbers.count == parts.count, parts.count <= 3, let days = tail == nil ? 0 : UInt16(head) else {
+            return nil
+        }
+        let units = tail != nil || parts.count == 3 ? [3600, 60, 1] : [60, 1]
+        return (zip(numbers, units).reduce(Int(days) * day) { $0 + $1.0 * $1.1 } + 59) / 60 * 60
+    }
+}
+
+/// As `[D-]HH:MM:SS`.
+func longDuration(_ seconds: Int) -> String {
+    let clock = [seconds / 3600 % 24, seconds / 60 % 60, seconds % 60].map(twoDigits).joined(separator: ":")
+    return seconds < 86_400 ? clock : "\(seconds / 86_400)-\(clock)"
+}
+
+/// The same without leading zeros, down to `0:00`.
+func shortDuration(_ seconds: Int) -> String {
+    let text = longDuration(seconds)
+    return String(text.dropFirst(min(4, text.prefix(while: "0:".contains).count)))
+}
+
+private func twoDigits(_ number: Int) -> String { number < 10 ? "0\(number)" : "\(number)" }

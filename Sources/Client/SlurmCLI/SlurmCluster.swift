@@ -1,0 +1,65 @@
+/// Nodes and partitions.
+package struct SlurmCluster: Sendable {
+    /// The partition of jobs without a queue; it has all nodes.
+    package static let implicitPartition = "default"
+    /// The release of Slurm whose commands these are modelled on.
+    package static let version = "22.05.0"
+
+    /// A node that takes jobs.
+    package struct Node: Sendable {
+        /// Godwit's name, and the host by which other nodes reach it.
+        package var (name, address) = ("", "")
+        /// What it has.
+        package var (cpus, mebibytes, gpus) = (0, 0, 0)
+        /// What its jobs have asked for.
+        package var (allocatedCPUs, allocatedMebibytes, allocatedGPUs) = (0, 0, 0)
+        /// As measured; the load is in hundredths of a CPU.
+        package var (freeMebibytes, load) = (0, 0)
+        /// Why it takes no jobs.
+        package var (isDown, isDraining) = (false, false)
+        /// Its labels, as `--constraint` names them.
+        package var features: [String] = []
+
+        package init() {}
+
+        var state: (short: String, long: String) {
+            if isDown { return ("down*", "down*") }
+            if isDraining { return allocatedCPUs > 0 ? ("drng", "draining") : ("drain", "drained") }
+            return allocatedCPUs == 0
+                ? ("idle", "idle") : allocatedCPUs < cpus ? ("mix", "mixed") : ("alloc", "allocated")
+        }
+
+        var isAvailable: Bool { !isDown && !isDraining }
+        var reason: String { isDown ? "Not responding" : isDraining ? "Cordoned" : "none" }
+        var gres: String { gpus > 0 ? "gpu:\(gpus)" : "(null)" }
+        var featureList: String { features.joined(separator: ",").or("(null)") }
+        var loadText: String { "\(load / 100)." + String(100 + load % 100).dropFirst() }
+    }
+
+    /// A queue.
+    package struct Partition: Sendable {
+        let name: String
+        let nodes: [Node]
+        /// Whether jobs that name no partition get it, and whether it starts jobs.
+        package var (isDefault, isUp) = (false, true)
+        /// In seconds.
+        package var timeLimit: Int?
+        /// None means all.
+        package var accounts: [String] = []
+
+        package init(_ name: String, nodes: [Node]) {
+            (self.name, self.nodes) = (name, nodes.map { (sortKey($0.name), $0) }.sorted { $0.0 < $1.0 }.map(\.1))
+        }
+    }
+
+    let nodes: [Node]
+    let partitions: [Partition]
+
+    /// Adds the implicit partition unless a queue is the default.
+    package init(nodes: [Node], queues: [Partition]) {
+        var implicit = Partition(Self.implicitPartition, nodes: nodes)
+        implicit.isDefault = true
+        self.nodes = implicit.nodes
+        partitions = queues.contains { $0.isDefault || $0.name == implicit.name } ? queues : [implicit] + queues
+    }
+}

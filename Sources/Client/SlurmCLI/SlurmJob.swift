@@ -1,0 +1,144 @@
+package import JobModel
+
+/// A job, a task, or the waiting tasks of an array; times are seconds since 1970.
+package struct SlurmJob: Sendable, Equatable {
+    /// The states that a job of Godwit can have.
+    package enum State: String, Sendable, CaseIterable {
+        case pending = "PENDING", running = "RUNNING", suspended = "SUSPENDED", completing = "COMPLETING"
+        case completed = "COMPLETED", cancelled = "CANCELLED", failed = "FAILED", timeout = "TIMEOUT"
+        case nodeFailure = "NODE_FAIL", deadline = "DEADLINE", outOfMemory = "OUT_OF_MEMORY"
+
+        /// Whether the job has ended.
+        package var isFinal: Bool { ![.pending, .running, .suspended, .completing].contains(self) }
+
+        var code: String {
+            switch self {
+            case .pending: "PD"
+            case .running: "R"
+            case .suspended: "S"
+            case .completing: "CG"
+            case .completed: "CD"
+            case .cancelled: "CA"
+            case .failed: "F"
+            case .timeout: "TO"
+            case .nodeFailure: "NF"
+            case .deadline: "DL"
+            case .outOfMemory: "OOM"
+            }
+        }
+    }
+
+    /// The labels in which `sbatch` stores what only Slurm's commands show.
+    package enum Label: String, Sendable {
+        case name = "slurm.name", comment = "slurm.comment", command = "slurm.command"
+        case output = "slurm.output", error = "slurm.error"
+    }
+
+    /// Godwit's ID; that of the array for waiting tasks.
+    package var id = ""
+    /// 0 for a job from before there were numbers.
+    package var number = 0
+    /// For tasks; `isGroup` marks those that wait.
+    package var array: Tasks?
+    /// As given to `sbatch`, else Godwit's.
+    package var name = ""
+    /// The owner in Godwit.
+    package var user = ""
+    /// Empty where the job names none.
+    package var (partition, account, reservation) = ("", "", "")
+    /// Empty where they are not known.
+    package var (comment, command, folder, output, error) = ("", "", "", "", "")
+    package var state = State.pending
+    /// Why it waits or has failed, as one of Slurm's words.
+    package var reason = "None"
+    /// Those that are not met, as `afterok:12(unfulfilled)`.
+    package var dependencies: [String] = []
+    /// Empty while it waits.
+    package var nodes: [String] = []
+    /// CPUs, GPUs and memory are those on each node.
+    package var (nodeCount, cpus, gpus, mebibytes) = (1, 1, 0, 0)
+    /// Godwit's own, which is 0 by default.
+    package var priority = 0
+    /// When it was submitted.
+    package var submitted = 0
+    /// The start of a waiting job is an estimate.
+    package var start, end, notBefore, deadline: Int?
+    /// In seconds.
+    package var timeLimit: Int?
+    /// Time that it has run, and CPU time that it has used.
+    package var (elapsed, cpuMilliseconds) = (0, 0)
+    /// How its script has ended.
+    package var (exitCode, signal) = (0, 0)
+    /// Whether it starts again when its node is lost.
+    package var requeues = true
+
+    package init() {}
+
+    /// Some tasks of an array.
+    package struct Tasks: Sendable, Equatable {
+        let number: Int
+        var indices: TaskIndices
+        var isGroup: Bool
+        let atOnce: Int
+
+        /// `atOnce` is 0 without a limit.
+        package init(number: Int, indices: TaskIndices, isGroup: Bool, atOnce: Int) {
+            (self.number, self.indices, self.isGroup, self.atOnce) = (number, indices, isGroup, atOnce)
+        }
+
+        var text: String { indices.description + (isGroup && atOnce > 0 ? "%\(atOnce)" : "") }
+    }
+}
+
+extension SlurmJob {
+    /// As `12`, `12_3` or `12_[4-9]`.
+    package var shownID: String {
+        guard let array, number > 0 else { return rawID }
+        return array.isGroup ? "\(array.number)_[\(array.text)]" : "\(array.number)_\(array.text)"
+    }
+
+    /// What Godwit's methods call exactly these jobs.
+    package var reference: String { array.flatMap { $0.isGroup ? "\(id)[\($0.indices)]" : nil } ?? id }
+
+    /// What they call the job, or its whole array.
+    package var wholeReference: String { number > 0 ? "#\(array?.number ?? number)" : id }
+
+    var rawID: String { number > 0 ? "\(number)" : id }
+    var nodeList: String { HostList.compress(nodes) }
+    var allCPUs: Int { cpus * nodeCount }
+    var exitText: String { "\(exitCode):\(signal)" }
+    var memoryText: String { SlurmCLI.memoryText(mebibytes) }
+    var expectedEnd: Int? { end ?? start.flatMap { start in timeLimit.map { start + $0 } } }
+    /// Slurm's are positive, and 0 for a held job.
+    var shownPriority: Int { reason.hasPrefix("JobHeld") ? 0 : priority + 1001 }
+    var order: (Int, Int) { (array?.number ?? number, array.map { $0.isGroup ? .max : $0.indices[0] } ?? 0) }
+
+    var resources: [String] {
+        ["cpu=\(allCPUs)"] + (mebibytes > 0 ? ["mem=\(SlurmCLI.memoryText(mebibytes * nodeCount))"] : [])
+            + ["node=\(nodeCount)", "billing=\(allCPUs)"] + (gpus > 0 ? ["gres/gpu=\(gpus * nodeCount)"] : [])
+    }
+
+    /// One for each waiting task.
+    var expanded: [SlurmJob] {
+        guard let array, array.isGroup else { return [self] }
+        return (0..<array.indices.count).map { position in
+            var task = self
+            task.array?.indices = TaskIndices(index: array.indices[position])
+            task.array?.isGroup = false
+            return task
+        }
+    }
+
+    /// The path of an output file with the numbers filled in.
+    func path(_ pattern: String) -> String {
+        let index = array.flatMap { $0.isGroup ? nil : $0.text } ?? "4294967294"
+        return pattern.replacing("$GODWIT_JOB_NUMBER", with: rawID).replacing("$GODWIT_TASK_INDEX", with: index)
+            .replacing("$GODWIT_ARRAY_NUMBER", with: "\(array?.number ?? number)")
+    }
+}
+
+/// In the largest unit that gives a whole number.
+func memoryText(_ mebibytes: Int) -> String {
+    let unit = [(1 << 20, "T"), (1 << 10, "G")].first { mebibytes.isMultiple(of: $0.0) } ?? (1, "M")
+    return mebibytes == 0 ? "0" : "\(mebibytes / unit.0)\(unit.1)"
+}

@@ -1,0 +1,142 @@
+import JobModel
+
+/// Who calls, and when.
+package struct SlurmCaller: Sendable {
+    /// The user in Godwit.
+    package let user: String
+    /// The login name and the UID, which programs pass to `--user`.
+    let aliases: [String]
+    package let clock: SlurmClock
+    let cluster: String
+    let environment: @Sendable (String) -> String?
+
+    package init(
+        user: String,
+        aliases: [String],
+        cluster: String,
+        clock: SlurmClock,
+        environment: @escaping @Sendable (String) -> String?
+    ) {
+        (self.user, self.aliases, self.cluster, self.clock) = (user, aliases, cluster, clock)
+        self.environment = environment
+    }
+
+    func user(named name: String) -> String { aliases.contains(name) ? user : name }
+
+    /// Refuses a `--clusters` that does not include this one.
+    package func requireCluster(among names: String?) throws(SlurmError) {
+        guard let names, !names.commaSeparated.contains(where: ["all", cluster].contains) else { return }
+        throw SlurmError("this is the cluster '\(cluster)'; choose another with GODWIT_CONTEXT, not with --clusters")
+    }
+}
+
+/// A job as a command line names it: `12`, `12_3`, `12_[3-9]`, with `.batch` or another step behind it.
+struct JobSpecifier: Sendable {
+    /// The number, or Godwit's ID.
+    let job: String
+    let indices: TaskIndices?
+    let step: String?
+
+    init(_ text: String) throws(SlurmError) {
+        let (whole, step) = text.halves(at: ".")
+        let (job, tasks) = whole.halves(at: "_")
+        let list = tasks.flatMap { $0 == "*" ? nil : $0.filter { !"[]".contains($0) }.halves(at: "%").head }
+        (self.job, self.step) = (JobNumber(job)?.description ?? job, step)
+        indices = list.flatMap { try? TaskIndices(text: $0) }
+        guard JobNumber(job) != nil || job.count == 12 && isLabel(job), (indices == nil) == (list == nil) else {
+            throw SlurmError("Invalid job id \(text)")
+        }
+    }
+
+    /// Splits at blanks, and at commas outside brackets.
+    static func all(in text: String) throws(SlurmError) -> [JobSpecifier] {
+        var isInside = false
+        let words = text.split { character in
+            if "[]".contains(character) { isInside = character == "[" }
+            return character.isWhitespace || character == "," && !isInside
+        }
+        return try words.map { word throws(SlurmError) in try JobSpecifier(String(word)) }
+    }
+
+    var wholeReference: String { JobNumber(job) == nil ? job : "#" + job }
+
+    /// A range is left to the client, since the cluster lists whole arrays or single tasks.
+    var reference: String {
+        wholeReference + (indices.flatMap { $0.count == 1 ? "[\($0)]" : nil } ?? "")
+    }
+}
+
+/// The filters that `squeue`, `sacct`, `scancel` and `scontrol` share.
+package struct SlurmSelection: Sendable {
+    /// Empty selects all users.
+    package var users: [String] = []
+    /// Empty selects all names.
+    package var names: [String] = []
+    /// Nil selects no ended jobs.
+    package var endedSince: Int?
+    private(set) var specifiers: [String: [JobSpecifier]] = [:]
+    var states: Set<SlurmJob.State>?
+    private var (partitions, accounts, reservations, nodes) = ([String](), [String](), [String](), [String]())
+
+    /// Valid in a filter, although no job has them here.
+    private static let otherStates = """
+        CF CONFIGURING PR PREEMPTED BF BOOT_FAIL RS RESIZING RD RESV_DEL_HOLD RQ REQUEUED RF REQUEUE_FED RH REQUEUE_HOLD \
+        RV REVOKED SI SIGNALING SE SPECIAL_EXIT SO STAGE_OUT ST STOPPED
+        """.split(separator: " ")
+
+    /// Selects the jobs of a list; all if it is empty.
+    package init(jobs: String = "") throws(SlurmError) {
+        specifiers = Dictionary(grouping: try JobSpecifier.all(in: jobs), by: \.job)
+    }
+
+    init(_ arguments: SlurmArguments, jobs: [String], caller: SlurmCaller) throws(SlurmError) {
+        try self.init(jobs: jobs.joined(separator: ","))
+        try caller.requireCluster(among: arguments["clusters"])
+        users = arguments.has("me") ? [caller.user] : arguments.list("user").map(caller.user(named:))
+        (names, partitions, accounts) = (arguments.list("name"), arguments.list("partition"), arguments.list("account"))
+        (reservations, nodes) = (arguments.list("reservation"), try HostList.names(arguments["nodelist"]))
+        for word in arguments.list("state").map({ $0.uppercased() }) {
+            let found = SlurmJob.State.allCases.filter { ["ALL", $0.code, $0.rawValue].contains(word) }
+            guard !found.isEmpty || Self.otherStates.contains(word[...]) else {
+                throw SlurmError("Invalid job state specified: \(word)")
+            }
+            states = Set(found).union(states ?? [])
+        }
+    }
+
+    /// The jobs to ask the cluster for; none means all.
+    package var references: [String] { specifiers.values.joined().map(\.reference).sorted() }
+
+    /// The named jobs and ranges of tasks, as Godwit's methods call them.
+    package var targets: [String] {
+        specifiers.values.joined().map { $0.wholeReference + ($0.indices.map { "[\($0)]" } ?? "") }.sorted()
+    }
+
+    func specifiers(of job: SlurmJob) -> [JobSpecifier] {
+        Set([job.id, job.rawID, "\(job.order.0)"]).flatMap { specifiers[$0] ?? [] }
+    }
+
+    /// The selected jobs in the order of their numbers; waiting tasks are narrowed to those that are named.
+    package func select(_ jobs: [SlurmJob]) -> [SlurmJob] {
+        jobs.filter { job in
+            let filters = [
+                (users, job.user), (names, job.name), (partitions, job.partition), (accounts, job.account),
+                (reservations, job.reservation),
+            ]
+            return filters.allSatisfy { $0.isEmpty || $0.contains($1) } && states?.contains(job.state) != false
+                && (nodes.isEmpty || job.nodes.contains(where: nodes.contains))
+        }.compactMap(narrowed).sorted { $0.order < $1.order }
+    }
+
+    private func narrowed(_ job: SlurmJob) -> SlurmJob? {
+        let ranges = specifiers(of: job).map(\.indices)
+        if ranges.isEmpty || ranges.contains(nil) { return job }
+        guard let own = job.array?.indices else { return nil }
+        let positions = RangeSet(ranges.compactMap(\.self).flatMap(own.positions(of:)).map { $0..<$0 + 1 })
+        let text = positions.ranges.map { own[$0].description }.joined(separator: ",")
+        guard !text.isEmpty, let indices = try? TaskIndices(text: text) else { return nil }
+        var part = job
+        part.array?.indices = indices
+        return part
+    }
+}

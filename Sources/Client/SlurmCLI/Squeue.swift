@@ -1,0 +1,106 @@
+/// `squeue`.
+package struct Squeue {
+    /// How long ended jobs are listed: Slurm's `MinJobAge`.
+    static let endedSeconds = 300
+
+    private static let table = """
+        account|A= all|a array|r clusters|M= format|o= Format|O= jobs|job|j= local long|l me name|n= nodelist|nodes|w= \
+        noheader|h partition|partitions|p= reservation|R= sort|S= start state|states|t= user|users|u=
+        """
+
+    /// The options and fields.
+    package static var help: [String] {
+        SlurmArguments.help(table) + ColumnFormat.help(columns(SlurmClock(now: 0) { _ in 0 }, cluster: ""))
+    }
+
+    /// The jobs that it needs.
+    package private(set) var selection: SlurmSelection
+    private let arguments: SlurmArguments
+    private let caller: SlurmCaller
+    private let columns: [Column<SlurmJob>]
+    private let format: ColumnFormat<SlurmJob>
+
+    /// Reads the command line.
+    package init(_ words: [String], caller: SlurmCaller) throws(SlurmError) {
+        let arguments = try SlurmArguments(words, table: Self.table)
+        if let word = arguments.operands.first { throw SlurmError("Unrecognized option: \(word)") }
+        (self.arguments, self.caller, columns) = (
+            arguments, caller, Self.columns(caller.clock, cluster: caller.cluster)
+        )
+        var standard = caller.environment("SQUEUE_FORMAT") ?? "%.18i %.9P %.8j %.8u %.2t %.10M %.6D %R"
+        if arguments.has("long") { standard = "%.18i %.9P %.8j %.8u %.8T %.10M %.9l %.6D %R" }
+        if arguments.has("start") { standard = "%.18i %.9P %.8j %.8u %.2t %.19S %.6D %20Y %R" }
+        format = try ColumnFormat(short: arguments["format"] ?? standard, long: arguments["Format"], among: columns)
+        selection = try SlurmSelection(arguments, jobs: arguments.list("jobs"), caller: caller)
+        let usual = SlurmJob.State.allCases.filter { arguments.has("start") ? $0 == .pending : !$0.isFinal }
+        let states = selection.states ?? Set(usual)
+        selection.states = states
+        if states.contains(where: \.isFinal) { selection.endedSince = caller.clock.now - Self.endedSeconds }
+        if !selection.specifiers.isEmpty { selection.endedSince = 0 }
+    }
+
+    /// The output for what the cluster has answered.
+    package func lines(_ found: [SlurmJob]) throws(SlurmError) -> [String] {
+        if found.isEmpty, selection.specifiers.count == 1, selection.users.isEmpty, selection.names.isEmpty {
+            throw .unknownJob
+        }
+        var jobs = selection.select(found)
+        if arguments.has("array") { jobs = jobs.flatMap(\.expanded) }
+        let order = arguments["sort"] ?? caller.environment("SQUEUE_SORT") ?? (arguments.has("start") ? "S" : "P,t,-p")
+        jobs = try ColumnFormat.sorted(jobs, by: order, among: columns)
+        let hasHeader = !arguments.has("noheader")
+        return (hasHeader && arguments.has("long") ? [caller.clock.heading] : [])
+            + format.lines(jobs, hasHeader: hasHeader)
+    }
+
+    private static func columns(_ clock: SlurmClock, cluster: String) -> [Column<SlurmJob>] {
+        typealias Field = Column<SlurmJob>
+        return [
+            Field("a", "account", "ACCOUNT") { $0.account.or("(null)") },
+            Field("A", "jobid", "JOBID", \.rawID),
+            Field("b", "tres-per-node", "TRES_PER_NODE") { $0.gpus > 0 ? "gres:gpu:\($0.gpus)" : "N/A" },
+            Field("B", "batchhost", "EXEC_HOST") { $0.nodes.first ?? "n/a" },
+            Field("c", "mincpus", "MIN_CPUS") { "\($0.cpus)" },
+            Field("C", "numcpus", "CPUS") { "\($0.allCPUs)" },
+            Field("D", "numnodes", "NODES") { "\($0.nodeCount)" },
+            Field("e", "endtime", "END_TIME") { clock.text($0.expectedEnd, or: $0.start == nil ? "N/A" : "NONE") },
+            Field("E", "dependency", "DEPENDENCY") { $0.dependencies.joined(separator: ",").or("(null)") },
+            Field("F", "arrayjobid", "ARRAY_JOB_ID") { "\($0.order.0)" },
+            Field("i", "jobarrayid", "JOBID", \.shownID),
+            Field("j", "name", "NAME", \.name),
+            Field("k", "comment", "COMMENT") { $0.comment.or("(null)") },
+            Field("K", "arraytaskid", "ARRAY_TASK_ID") { $0.array?.text ?? "N/A" },
+            Field("l", "timelimit", "TIME_LIMIT") { $0.timeLimit.map(shortDuration) ?? "UNLIMITED" },
+            Field("L", "timeleft", "TIME_LEFT") { job in
+                job.timeLimit.map { shortDuration(max(0, $0 - job.elapsed)) } ?? "UNLIMITED"
+            },
+            Field("m", "minmemory", "MIN_MEMORY", \.memoryText),
+            Field("M", "timeused", "TIME") { shortDuration($0.elapsed) },
+            Field("N", "nodelist", "NODELIST", \.nodeList),
+            Field("o", "command", "COMMAND") { $0.command.or("(null)") },
+            Field("p", "priority", "PRIORITY") { "0." + String(10_000 + $0.shownPriority).dropFirst() },
+            Field("P", "partition", "PARTITION", \.partition),
+            Field("q", "qos", "QOS") { _ in "normal" },
+            Field("Q", "prioritylong", "PRIORITY") { "\($0.shownPriority)" },
+            Field("r", "reason", "REASON", \.reason),
+            Field("R", "reasonlist", "NODELIST(REASON)") { job in
+                job.state == .pending || job.reason != "None" ? "(\(job.reason))" : job.nodeList
+            },
+            Field("S", "starttime", "START_TIME") { clock.text($0.start, or: "N/A") },
+            Field("t", "statecompact", "ST", \.state.code),
+            Field("T", "state", "STATE", \.state.rawValue),
+            Field("u", "username", "USER", \.user),
+            Field("v", "reservation", "RESERVATION") { $0.reservation.or("(null)") },
+            Field("V", "submittime", "SUBMIT_TIME") { clock.text($0.submitted) },
+            Field("y", "nice", "NICE") { "\(-$0.priority)" },
+            Field("Y", "schednodes", "SCHEDNODES") { _ in "(null)" },
+            Field("Z", "workdir", "WORK_DIR", \.folder),
+            Field(nil, "cluster", "CLUSTER") { _ in cluster },
+            Field(nil, "deadline", "DEADLINE") { clock.text($0.deadline, or: "N/A") },
+            Field(nil, "exit_code", "EXIT_CODE") { "\($0.exitCode << 8 | $0.signal)" },
+            Field(nil, "stderr", "STDERR") { $0.path($0.error) },
+            Field(nil, "stdout", "STDOUT") { $0.path($0.output) },
+            Field(nil, "tres-alloc", "TRES_ALLOC") { $0.resources.joined(separator: ",") },
+        ]
+    }
+}

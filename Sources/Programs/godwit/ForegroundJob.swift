@@ -1,0 +1,111 @@
+import ControlMessages
+import JobClient
+import JobModel
+import Methods
+import Reports
+import SwiftProtobuf
+import Transport
+
+/// A job that runs as if it were a program of the user's shell, for `godwit run` and `srun`.
+struct ForegroundJob {
+    let options: ClusterOptions
+    let interactive: Bool
+    let tty: Bool
+
+    private var isAttended: Bool { interactive || tty }
+
+    /// Follows a submitted job to its end, cancels it at an interruption, and returns its exit status.
+    func follow(
+        _ reply: WireJobSubmitReply,
+        until interrupts: (AsyncStream<ExitStatus>, AsyncStream<ExitStatus>.Continuation),
+        in context: CommandContext
+    ) async throws -> ExitStatus {
+        let (interruptions, receiver) = interrupts
+        context.onInterrupt("godwit: job \(reply.name) may go on; see 'godwit job show \(reply.id)'\n")
+        async let interruption = cancel(reply, at: interruptions, in: context)
+        let end: WireJobShowReply
+        do { end = try await attach(to: reply, in: context) } catch is OutputClosed {
+            // As a program in a pipe ends when nobody reads it.
+            try await cancel(reply.id, in: context)
+            return .success
+        } catch var failure as CommandFailure {
+            failure.message = withoutStop(failure.message) + "; job \(reply.name) may go on"
+            throw failure
+        }
+        receiver.finish()
+        if let status = await interruption { return status }
+        JobFollower.warn(of: end.job, in: context)
+        return try Self.status(of: end)
+    }
+
+    /// Prints the job's output until it has ended.
+    private func attach(to job: WireJobSubmitReply, in context: CommandContext) async throws -> WireJobShowReply {
+        let follower = JobFollower(options: options)
+        if job.node.isEmpty {
+            let reason = context.calendar.localized(oneLine(job.waitsFor))
+            context.diagnostics.write("godwit: \(printable(job.name)) waits: \(reason)\n")
+            _ = try await follower.wait(for: job.id, in: context) { $0.state != JobState.queued.rawValue }
+        }
+        if isAttended {
+            try await attend(job.id, in: context)
+        } else {
+            try await LogReader(request: .with { $0.follow = true }, options: options, isJobKnown: true).print(
+                job.id,
+                in: context
+            )
+        }
+        _ = try await follower.wait(for: job.id, in: context) { $0.hasEnded }
+        return try await options.withConnection(in: context) {
+            try await $0.call(.jobShow, .with { $0.job.nameOrID = job.id })
+        }
+    }
+
+    /// Starts the job's program on the user's input and terminal; the job ends with it.
+    private func attend(_ id: String, in context: CommandContext) async throws {
+        let follower = JobFollower(options: options)
+        let waiting = [JobState.queued, .starting].map(\.rawValue)
+        if try await follower.wait(for: id, in: context, until: { !waiting.contains($0.state) }).hasEnded {
+            return
+        }
+        let session = Session(interactive: interactive, tty: tty, isRaw: options.outputOptions.raw)
+        _ = try await options.withConnection(in: context) {
+            try await session.run([], in: id, through: $0, in: context)
+        }
+    }
+
+    /// Cancels the job when the user interrupts; nil when that does not happen.
+    private func cancel(
+        _ job: WireJobSubmitReply,
+        at interruptions: AsyncStream<ExitStatus>,
+        in context: CommandContext
+    ) async -> ExitStatus? {
+        for await status in interruptions {
+            context.diagnostics.write("godwit: cancelling \(printable(job.name)); another Ctrl-C leaves at once\n")
+            do { try await cancel(job.id, in: context) } catch {
+                (error as? CommandFailure)?.tell(in: context)
+            }
+            return status
+        }
+        return nil
+    }
+
+    private func cancel(_ id: String, in context: CommandContext) async throws {
+        _ = try await options.withConnection(in: context) {
+            try await $0.call(.jobCancel, .with { $0.job.nameOrID = id })
+        }
+    }
+
+    /// The container's exit code; any other end is also explained.
+    private static func status(of end: WireJobShowReply) throws -> ExitStatus {
+        guard var failure = JobFollower.failure(of: end.job) else { return .success }
+        let exit = Reason(end.exitReason) ?? LegacyMessages.reason(ofExit: end.exit)
+        if let code = exit?.numbers["exitCode"].flatMap(UInt8.init(exactly:)), code > 0 {
+            failure.status = ExitStatus(rawValue: Int32(code))
+            if end.job.state == JobState.failed.rawValue { return failure.status }
+        }
+        if let signal = exit?.numbers["signal"].flatMap(UInt8.init(exactly:)) {
+            failure.status = ExitStatus(rawValue: 128 + (exit?.code == .outOfMemory ? 9 : Int32(signal)))
+        }
+        throw failure
+    }
+}

@@ -1,0 +1,117 @@
+import ControlMessages
+import JobClient
+import LinuxSystem
+import Methods
+import SlurmCLI
+import SwiftProtobuf
+
+// `scancel` and `scontrol`.
+extension SlurmClient {
+    func scancel(_ words: [String]) async throws -> ExitStatus {
+        let command = try Scancel(words, caller: caller)
+        if let signal = command.signal { return try await run(command.command(sending: signal), in: command.selection) }
+        // A job that has ended meanwhile refuses, which is no error; so only what fails twice counts.
+        if try await cancel(command).isEmpty { return .success }
+        return report(try await cancel(command))
+    }
+
+    private func cancel(_ command: Scancel) async throws -> [CommandFailure] {
+        var failures: [CommandFailure] = []
+        for round in command.targets(among: try await jobs(command.selection)) where !round.isEmpty {
+            failures += try await connected { connection in
+                try await round.mapAtOnce { job -> CommandFailure? in
+                    do {
+                        _ = try await connection.call(.jobCancel, .with { ($0.job.nameOrID, $0.noWait) = (job, true) })
+                        return nil
+                    } catch let failure as CommandFailure where failure.status != .unreachable { return failure }
+                }
+            }.compactMap(\.self)
+        }
+        return failures
+    }
+
+    /// Runs a program in the container of each selected job.
+    private func run(_ program: [String], in selection: SlurmSelection) async throws -> ExitStatus {
+        let running = selection.select(try await jobs(selection)).filter { $0.state == .running }
+        if running.isEmpty, !selection.references.isEmpty {
+            throw SlurmError("Kill job error: Invalid job id specified; only a running job takes a signal")
+        }
+        return try await forEach(running) { job, connection in
+            let first = job.nodeCount > 1 ? "\(job.id)[0]" : job.id
+            let remote = try await RemoteCommand(program, in: first, through: connection)
+            remote.feed(from: nil)
+            guard try await remote.status(output: { _ in }, errors: { try context.diagnostics.send($0) }) == 0 else {
+                throw CommandFailure(.failure, "Kill job error on job id \(job.shownID)")
+            }
+        }
+    }
+
+    func scontrol(_ words: [String]) async throws -> ExitStatus {
+        let command = try Scontrol(words, caller: caller)
+        switch command.action {
+        case .print(let lines): return try print(lines)
+        case .showJobs(let selection): return try print(command.lines(await jobs(selection), selection))
+        case .showNodes(let names): return try print(command.lines(nodes: names, of: await cluster()))
+        case .showPartitions(let names): return try print(command.lines(partitions: names, of: await cluster()))
+        case .control(let verb, let selection, let update): return try await control(verb, selection, update)
+        case .requeue(let selection): return try await requeue(selection)
+        case .ping:
+            let leader = try await context.connect(Self.request).closing { try await $0.call(.status).leader }
+            try print(["Slurmctld(primary) at \(leader.isEmpty ? "(null) is DOWN" : "\(leader) is UP")"])
+            return leader.isEmpty ? .failure : .success
+        }
+    }
+
+    private func control(
+        _ verb: String,
+        _ selection: SlurmSelection,
+        _ update: Scontrol.Update
+    ) async throws -> ExitStatus {
+        var request = WireJobSteerRequest.with { ($0.verb, $0.jobs) = (verb, selection.targets) }
+        if let seconds = update.timeLimit { request.longestRunSeconds = Double(seconds) }
+        if let priority = update.priority { request.priority = Int32(clamping: priority) }
+        if let count = update.atOnce { request.atOnce = UInt32(clamping: count) }
+        if let account = update.account { request.account = account }
+        if let reservation = update.reservation { request.reservation = reservation }
+        if let partition = update.partition { request.queue = try await isImplicit(partition) ? "" : partition }
+        let reply = try await connected { try await $0.call(.jobSteer, request) }
+        return report(reply.refusals.map { CommandFailure(.failure, $0) })
+    }
+
+    /// Whether a partition is the one of jobs without a queue.
+    func isImplicit(_ partition: String) async throws -> Bool {
+        guard partition == SlurmCluster.implicitPartition else { return false }
+        return try await connected { try await $0.call(.sharesShow).queues.allSatisfy { $0.name != partition } }
+    }
+
+    private func requeue(_ selection: SlurmSelection) async throws -> ExitStatus {
+        let live = selection.select(try await jobs(selection))
+        if live.isEmpty { throw SlurmError("Invalid job id specified; 'godwit job restart' runs an ended job again") }
+        return try await forEach(live.filter { $0.state != .pending }) { job, connection in
+            guard job.requeues else { throw CommandFailure(.failure, "job \(job.shownID) has --no-requeue") }
+            _ = try await connection.call(
+                .jobRestore,
+                .with { ($0.job.nameOrID, $0.fromBeginning, $0.noWait) = (job.id, true, true) }
+            )
+        }
+    }
+
+    /// Tries each job once, since these requests must not take effect twice.
+    private func forEach(
+        _ jobs: [SlurmJob],
+        _ body: (SlurmJob, any AgentConnection) async throws -> Void
+    ) async throws -> ExitStatus {
+        try await connected { connection in
+            var failures: [CommandFailure] = []
+            for job in jobs {
+                do { try await body(job, connection) } catch let failure as CommandFailure { failures.append(failure) }
+            }
+            return report(failures)
+        }
+    }
+
+    private func report(_ failures: [CommandFailure]) -> ExitStatus {
+        for failure in failures { context.tell(failure, as: command) }
+        return failures.isEmpty ? .success : .failure
+    }
+}

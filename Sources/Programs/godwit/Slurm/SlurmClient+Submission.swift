@@ -1,0 +1,211 @@
+import ArgumentParser
+import ControlAPI
+import ControlMessages
+import ForeignJobs
+import FoundationEssentials
+import JobClient
+import JobModel
+import Methods
+import Reports
+import SlurmCLI
+import SwiftProtobuf
+import TLS
+import Transport
+
+// `sbatch`, and `srun` outside a job.
+extension SlurmClient {
+    /// A script with all that its submission needs.
+    private struct Script {
+        var call: SbatchCall
+        var bytes: [UInt8] = []
+        var arguments: [String] = []
+        /// By long name.
+        var options: [String: String] = [:]
+    }
+
+    func sbatch(_ words: [String]) async throws -> ExitStatus {
+        let script = try script(of: words)
+        if script.options["test-only"] != nil { return try await test(script) }
+        let reply = try await submit(script)
+        if script.options["parsable"] != nil {
+            try print(["\(reply.number)"])
+        } else if script.options["quiet"] == nil {
+            try print(["Submitted batch job \(reply.number)"])
+        }
+        return script.options["wait"] == nil ? .success : try await wait(for: reply.id)
+    }
+
+    private func script(of words: [String]) throws -> Script {
+        let (options, rest) = try split(words, isStep: false)
+        var script = Script(call: SbatchCall(options: options.flatMap(\.words), clock: caller.clock))
+        if let line = script.call.values(for: [], environment: { _ in nil })["wrap"] {
+            guard rest.isEmpty else { throw SlurmError("Script arguments not permitted with --wrap option") }
+            script.bytes = Array("#!/bin/sh\n# This script was created by sbatch --wrap.\n\n\(line)\n".utf8)
+            script.call.defaultName = "wrap"
+        } else if let file = rest.first {
+            guard File.exists(file) else { throw SlurmError("Unable to open file \(file)") }
+            (script.bytes, script.arguments) = (try File.read(file), Array(rest.dropFirst()))
+            script.call.path = absolute(file, from: try File.workingDirectory())
+            script.call.defaultName = String(file.split(separator: "/").last ?? "")
+        } else {
+            script.bytes = try context.readStandardInput()
+        }
+        guard let text = ForeignJob.text(ofScript: script.bytes, isCertain: true), text.hasPrefix("#!") else {
+            let fault =
+                "This does not look like a batch script. The first line must start with #!, for instance #!/bin/sh"
+            throw SlurmError(script.bytes.isEmpty ? "Batch script is empty!" : fault)
+        }
+        script.options = script.call.values(for: script.bytes, environment: context.environment)
+        return script
+    }
+
+    private func split(
+        _ words: [String],
+        isStep: Bool
+    ) throws -> (options: [(name: String?, words: [String])], rest: [String]) {
+        let line = SbatchCall.split(words, isStep: isStep)
+        let ofBatchJobs = isStep ? ["array", "wrap", "wait", "parsable", "test-only"] : []
+        guard let unknown = line.options.first(where: { $0.name.map(ofBatchJobs.contains) ?? true }) else {
+            return line
+        }
+        throw SlurmError("the option '\(unknown.words[0])' is not supported; --help lists the options")
+    }
+
+    func srun(_ words: [String]) async throws -> ExitStatus {
+        let (options, program) = try split(words, isStep: true)
+        guard let name = program.first?.split(separator: "/").last else {
+            throw SlurmError("No command given to execute.")
+        }
+        let ofStep =
+            SbatchCall.stepOptions.map { String($0.prefix { $0 != "=" }) } + ["output", "error", "input", "open-mode"]
+        let own = options.filter { ofStep.contains($0.name ?? "") && $0.name != "pty" }
+        let hasTerminal = options.contains { $0.name == "pty" }
+        var script = Script(
+            call: SbatchCall(
+                options: options.filter { !ofStep.contains($0.name ?? "") }.flatMap(\.words),
+                clock: caller.clock
+            )
+        )
+        script.bytes = Array("#!/bin/sh\nexec \"$@\"\n".utf8)
+        script.arguments = (hasTerminal ? [] : ["srun"] + own.flatMap(\.words) + ["--"]) + program
+        script.options = script.call.values(for: [], environment: context.environment)
+        // A client can attach only to a job with one container.
+        let isSpread = script.options["ntasks"] != nil && script.options["ntasks-per-node"] != nil
+        let isAttached = script.options["nodes"].map { $0 == "1" } ?? !isSpread
+        if hasTerminal, !isAttached { throw SlurmError("--pty needs a job with one node; use --nodes=1") }
+        (script.call.defaultName, script.call.streams) = (String(name), isAttached ? .attached : .log)
+        let job = ForegroundJob(options: try ClusterOptions.parse([]), interactive: isAttached, tty: hasTerminal)
+        let (interruptions, receiver) = AsyncStream<ExitStatus>.makeStream()
+        let reply = try await submit(script) { context.divertInterrupt(receiver) }
+        do { return try await job.follow(reply, until: (interruptions, receiver), in: context) } catch let failure
+            as CommandFailure
+        {
+            context.tell(failure, as: command)
+            return failure.status
+        }
+    }
+
+    private func submit(_ script: Script, willSubmit: () -> Void = {}) async throws -> WireJobSubmitReply {
+        var script = script
+        let (credentials, key) = (try credentials.get(), try TokenKey.random())
+        let hasToken = context.environment("GODWIT_JOB_TOKEN") != "no"
+        if hasToken {
+            script.call.identity = try key.bundle(
+                as: credentials.identity.identity,
+                trusting: credentials.identity.authorities
+            ).pem
+            script.call.agents = credentials.agents.map(\.description).joined(separator: ",")
+        }
+        let submission = try await submission(of: script)
+        let reply = try await sending {
+            try await submission.submit(
+                idempotencyKey: String(key.hash.suffix(24)),
+                tokenHash: hasToken ? key.hash : "",
+                willSubmit: willSubmit
+            )
+        }
+        if !reply.sizeWarning.isEmpty { warn(reply.sizeWarning) }
+        return reply
+    }
+
+    private func test(_ script: Script) async throws -> ExitStatus {
+        let submission = try await submission(of: script)
+        let plan = try await sending {
+            try await submission.ask(attaching: .digests) { document in
+                try await connected { try await $0.call(.jobPlan, .with { $0.document = document }) }
+            }
+        }
+        if plan.admission.verdict == .infeasible { throw SlurmError("allocation failure: \(plan.admission.reason)") }
+        let start = caller.clock.text(max(caller.clock.now, Int(whole: plan.estimate.startUnixSeconds)))
+        context.diagnostics.write(
+            "sbatch: Job 0 to start at \(start)\(plan.node.isEmpty ? "" : " on nodes " + plan.node)\n"
+        )
+        return .success
+    }
+
+    private func submission(of script: Script) async throws -> Submission {
+        try caller.requireCluster(among: script.options["clusters"])
+        var (call, generator) = (script.call, SystemRandomNumberGenerator())
+        (call.suffix, call.program) = (String(JobID.random(using: &generator).rawValue.prefix(8)), SlurmProgram.path)
+        call.isImplicitPartition = try await isImplicit(String(script.options["partition"]?.prefix { $0 != "," } ?? ""))
+        if script.options["dependency"]?.split(separator: ",").contains("singleton") == true {
+            var selection = try SlurmSelection()
+            (selection.users, selection.names) = ([caller.user], [script.options["job-name"] ?? call.defaultName])
+            call.namesakes = Set(selection.select(try await jobs(selection)).map(\.wholeReference)).sorted()
+        }
+        var source = WireDocument()
+        (source.name, source.content, source.workingDirectory) = (
+            call.defaultName, Data(script.bytes), try File.workingDirectory()
+        )
+        var submission = Submission(source, by: context.submitter, now: context.now, sleep: context.sleep) {
+            try await context.connect(Self.request)
+        }
+        (submission.conversion.sbatch, submission.conversion.arguments) = (call, script.arguments)
+        submission.conversion.image = script.options["container-image"]
+        // Options have been refused by now. What is left are guesses from the script's text.
+        submission.conversion.accepted = Difference.allCases
+        var isWanted = context.diagnostics.isTerminal || script.options["verbose"] != nil
+        submission.report = { event in
+            guard case .remarks(let remarks) = event, exchange(&isWanted, with: false) else { return }
+            for remark in remarks where remark.difference != nil || script.options["verbose"] != nil {
+                warn(located(remark.reason, at: remark.line, remark.subject))
+            }
+        }
+        return submission
+    }
+
+    private func sending<Reply>(_ body: () async throws -> Reply) async throws -> Reply {
+        let text: String
+        do { return try await retrying(body) } catch SubmissionFailure.invalidDocument(_, let failure) {
+            text = failure.problems.map { located($0.message, at: $0.place.line, $0.path) }.joined(separator: "; ")
+        } catch SubmissionFailure.infeasible(let failure) {
+            text = failure.message
+        } catch {
+            let failure = CommandFailure.rendering(error, outcome: "", options: try .parse([]), in: context)
+            text = context.calendar.localized((failure as? CommandFailure)?.message ?? "\(failure)")
+        }
+        throw SlurmError(
+            "\(command == "srun" ? "Unable to allocate resources" : "Batch job submission failed"): \(text)"
+        )
+    }
+
+    private func located(_ text: String, at line: Int, _ subject: String) -> String {
+        [line > 0 ? "line \(line)" : "", subject, text].filter { !$0.isEmpty }.joined(separator: ": ")
+    }
+
+    private func warn(_ text: String) { context.diagnostics.write("\(command): warning: \(printable(text))\n") }
+
+    /// The highest exit code of the job's tasks.
+    ///
+    /// It holds no connection meanwhile, so a job that waits for another can be checkpointed.
+    private func wait(for id: String) async throws -> ExitStatus {
+        var (selection, pause) = (try SlurmSelection(jobs: id), Duration.milliseconds(100))
+        while try await !jobs(selection).isEmpty {
+            try await context.sleep(pause)
+            pause = min(pause * 1.3, .seconds(10))
+        }
+        selection.endedSince = 0
+        let codes = try await jobs(selection).map { $0.state == .completed ? 0 : max(1, $0.exitCode) }
+        return ExitStatus(rawValue: Int32(codes.max() ?? 1))
+    }
+}

@@ -1,0 +1,108 @@
+import ControlAPI
+import ControlMessages
+import ForeignJobs
+import JobClient
+import JobModel
+import Methods
+import Reports
+import SlurmCLI
+import SwiftProtobuf
+import TLS
+
+/// What Slurm's commands ask the cluster.
+struct SlurmClient: Sendable {
+    /// Longer than an election or the restart of an agent takes; engines give up a whole workflow at one error.
+    private static let retrySeconds = 60.0
+    static let request = ConnectionRequest(agents: [], identity: nil, timeout: nil)
+
+    let command: String
+    let context: CommandContext
+    let caller: SlurmCaller
+    /// Some commands need none.
+    let credentials: Result<Credentials, any Error>
+
+    init(_ command: String, in context: CommandContext) {
+        (self.command, self.context) = (command, context)
+        credentials = Result { try ControlConnection.credentials(for: Self.request) }
+        let (known, submitter) = (try? credentials.get(), context.submitter)
+        caller = SlurmCaller(
+            user: known?.userName ?? submitter.userName,
+            aliases: [submitter.userName, String(submitter.user.prefix { $0 != ":" })],
+            cluster: known?.identity.identity.cluster.rawValue ?? "",
+            clock: SlurmClock(now: Int(context.now()), offset: context.calendar.offsetSeconds),
+            environment: context.environment
+        )
+    }
+
+    /// Repeats something while no agent or no leader answers.
+    func retrying<Value>(_ body: () async throws -> Value) async throws -> Value {
+        let end = context.now() + Self.retrySeconds
+        var pause = Duration.milliseconds(50)
+        while true {
+            do { return try await body() } catch let failure as CommandFailure
+                where [.unreachable, .timedOut].contains(failure.status) && context.now() < end
+            {
+                // Some engines take any text there for a failure.
+                if context.diagnostics.isTerminal, pause == .milliseconds(400) {
+                    context.diagnostics.write("\(command): \(oneLine(failure.message)); retrying for a minute\n")
+                }
+                try await context.sleep(pause)
+                pause = min(pause * 2, .seconds(2))
+            }
+        }
+    }
+
+    func connected<Value>(_ body: (any AgentConnection) async throws -> Value) async throws -> Value {
+        try await retrying { try await context.connect(Self.request).closing(after: body) }
+    }
+
+    /// At least the jobs that a selection selects.
+    func jobs(_ selection: SlurmSelection) async throws -> [SlurmJob] {
+        var request = WireJobRowsRequest()
+        (request.jobs, request.users) = (selection.references, selection.users)
+        if let since = selection.endedSince { request.endedSinceUnixSeconds = Double(since) }
+        // The names of workflows' jobs and of runs have dots and brackets.
+        if selection.names.count == 1, let name = selection.names.first, !name.contains(where: ".[".contains) {
+            request.namePrefix = SbatchCall.namePrefix(of: name)
+        }
+        return try await connected { connection in
+            var jobs: [SlurmJob] = []
+            try await connection.stream(.jobRows, request) {
+                jobs += $0.rows.map { SlurmJob($0, now: caller.clock.now) }
+            }
+            return jobs
+        }
+    }
+
+    func cluster() async throws -> SlurmCluster {
+        try await connected { try await SlurmCluster(nodes: $0.call(.nodeList).nodes, shares: $0.call(.sharesShow)) }
+    }
+
+    @discardableResult
+    func print(_ lines: [String]) throws -> ExitStatus {
+        try context.output.send(lines.map { $0 + "\n" }.joined())
+        return .success
+    }
+
+    func squeue(_ words: [String]) async throws -> ExitStatus {
+        let command = try Squeue(words, caller: caller)
+        return try print(command.lines(await jobs(command.selection)))
+    }
+
+    func sacct(_ words: [String]) async throws -> ExitStatus {
+        let command = try Sacct(words, caller: caller)
+        return try print(command.lines(await jobs(command.selection)))
+    }
+
+    func sinfo(_ words: [String]) async throws -> ExitStatus {
+        let command = try Sinfo(words, caller: caller)
+        return try print(command.lines(await cluster()))
+    }
+
+    func sacctmgr(_ words: [String]) async throws -> ExitStatus {
+        let command = try Sacctmgr(words, caller: caller)
+        let accounts = try await connected { try await $0.call(.sharesShow).accounts }
+        let own = accounts.filter { $0.name == command.user || $0.members.contains(command.user) }.map(\.name)
+        return try print(command.lines(accounts: own.isEmpty ? [command.user] : own))
+    }
+}

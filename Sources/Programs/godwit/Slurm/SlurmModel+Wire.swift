@@ -1,0 +1,123 @@
+import ControlMessages
+import JobModel
+import SlurmCLI
+import Transport
+
+extension SlurmJob {
+    /// Slurm's words for Godwit's wait reasons; all others are `Resources`.
+    private static let reasons = [
+        "queued": "Priority", "priority": "Priority", "held": "JobHeldUser", "dependency": "Dependency",
+        "dependencyFailed": "DependencyNeverSatisfied", "throttled": "JobArrayTaskLimit", "notBefore": "BeginTime",
+        "backoff": "BeginTime", "queueStopped": "PartitionDown", "quotaReached": "AssociationResourceLimit",
+        "reservationPending": "Reservation", "nodesTooSmall": "PartitionConfig", "noEligibleNode": "ReqNodeNotAvail",
+        "nodeReserved": "ReqNodeNotAvail",
+    ]
+    private static let failures: [State: String] = [
+        .failed: "NonZeroExitCode", .timeout: "TimeLimit", .outOfMemory: "OutOfMemory", .deadline: "DeadLine",
+        .nodeFailure: "NodeDown",
+    ]
+    private static let conditions = ["success": "afterok", "failure": "afternotok", "end": "afterany"]
+
+    init(_ row: WireJobRow, now: Int) {
+        self.init()
+        let job = row.job
+        func label(_ key: Label) -> String { row.labels[key.rawValue] ?? "" }
+        func given(_ seconds: Double) -> Int? { seconds > 0 ? Int(whole: seconds) : nil }
+        (id, number, user, priority) = (job.id, Int(clamping: job.number), job.user, Int(job.priority))
+        array = (try? TaskIndices(text: row.indices)).map {
+            Tasks(number: Int(clamping: row.arrayNumber), indices: $0, isGroup: row.isGroup, atOnce: Int(row.atOnce))
+        }
+        name =
+            row.labels[Label.name.rawValue] ?? (array != nil && !row.isGroup ? splitIndex(job.name)?.parent : nil)
+            ?? job.name
+        (comment, command, output, error) = (label(.comment), label(.command), label(.output), label(.error))
+        partition = job.queue.isEmpty ? SlurmCluster.implicitPartition : job.queue
+        (account, reservation, folder, requeues) = (
+            job.account, job.reservation, row.workingDirectory, row.restartsWhenLost
+        )
+        (nodeCount, cpus, gpus) = (Int(row.nodeCount), Int(whole: row.vcpus.rounded(.up)), Int(row.gpus))
+        (mebibytes, timeLimit) = (Int(row.memoryLimitBytes >> 20), given(job.longestRunSeconds))
+        (submitted, end) = (Int(whole: job.submittedUnixSeconds), given(job.endedUnixSeconds))
+        (notBefore, deadline) = (given(row.notBeforeUnixSeconds), given(row.notAfterUnixSeconds))
+        (elapsed, cpuMilliseconds) = (Int(whole: job.runSeconds), Int(whole: job.consumedCpuSeconds * 1000))
+        dependencies = row.dependencies.map {
+            "\(Self.conditions[$0.on] ?? "after"):\($0.job)(\($0.isBroken ? "failed" : "unfulfilled"))"
+        }
+        state = State(row)
+        if state == .pending {
+            reason = row.isHeldByAdministrator ? "JobHeldAdmin" : Self.reasons[job.waitReason.code] ?? "Resources"
+            start = given(max(job.estimate.startUnixSeconds, row.notBeforeUnixSeconds))
+        } else {
+            (reason, nodes) = (Self.failures[state] ?? "None", row.nodes)
+            start = given(job.startedUnixSeconds) ?? (state.isFinal ? nil : now)
+        }
+        guard state.isFinal else { return }
+        (exitCode, signal) = (
+            Int(whole: row.exit.numbers["exitCode"] ?? 0), Int(whole: row.exit.numbers["signal"] ?? 0)
+        )
+        guard state == .failed, exitCode == 0 else { return }
+        // Scripts take 0:0 for a success.
+        (reason, exitCode) = ("JobLaunchFailure", signal == 0 ? 1 : 0)
+    }
+}
+
+extension SlurmJob.State {
+    fileprivate init(_ row: WireJobRow) {
+        let job = row.job
+        switch JobState(rawValue: job.state) {
+        case .queued: self = row.isResuming && job.halt.isEmpty ? .running : .pending
+        case .starting, .restoring, .running, .checkpointing, .migrating, nil:
+            self = job.halt == "paused" ? .suspended : .running
+        case .suspended: self = .suspended
+        case .stopping: self = row.isResuming ? .running : .completing
+        case .completed: self = .completed
+        case .cancelled: self = .cancelled
+        case .failed:
+            switch Reason(row.exit)?.code {
+            case .outOfMemory?: self = .outOfMemory
+            case .containerLost?, .fenced?, .nodeShutdown?: self = .nodeFailure
+            case nil where row.notAfterUnixSeconds > 0: self = .deadline
+            default: self = job.longestRunSeconds > 0 && job.runSeconds >= job.longestRunSeconds ? .timeout : .failed
+            }
+        }
+    }
+}
+
+extension SlurmCluster {
+    init(nodes all: [WireNode], shares: WireSharesReply) {
+        let workers = all.filter {
+            $0.state != "left" && $0.capacityVcpus > 0 && ($0.role == "worker" || $0.runningJobs > 0)
+        }
+        let queues = shares.queues.map { queue in
+            let members = workers.filter { node in queue.labels.allSatisfy { node.labels[$0.key] == $0.value } }
+            var partition = Partition(queue.name, nodes: members.map { Node($0) })
+            (partition.isDefault, partition.isUp, partition.accounts) = (
+                queue.isDefault, !queue.isStopped, queue.accounts
+            )
+            if queue.longestRunSeconds > 0 { partition.timeLimit = Int(whole: queue.longestRunSeconds) }
+            return partition
+        }
+        self.init(nodes: workers.map { Node($0) }, queues: queues)
+    }
+}
+
+extension SlurmCluster.Node {
+    fileprivate init(_ node: WireNode) {
+        self.init()
+        (name, address) = (
+            node.name, String(node.address[..<(node.address.lastIndex(of: ":") ?? node.address.endIndex)])
+        )
+        (cpus, mebibytes, gpus) = (max(1, Int(whole: node.capacityVcpus)), Int(node.memoryBytes >> 20), node.gpus.count)
+        allocatedCPUs = min(cpus, Int(whole: node.requestedVcpus.rounded(.up)))
+        (allocatedMebibytes, allocatedGPUs) = (Int(node.requestedMemoryBytes >> 20), Int(node.requestedGpus))
+        (freeMebibytes, load) = (max(0, mebibytes - Int(node.memoryUsedBytes >> 20)), Int(whole: node.usedVcpus * 100))
+        isDraining = ["cordoned", "draining"].contains(node.state)
+        isDown = !isDraining && node.state != "alive"
+        features = node.labels.map { $0.value == "true" ? $0.key : "\($0.key)=\($0.value)" }.sorted()
+    }
+}
+
+extension Int {
+    /// Rounds down; 0 for what is negative or absurd.
+    init(whole number: Double) { self = (0..<1e15).contains(number) ? Int(number) : 0 }
+}

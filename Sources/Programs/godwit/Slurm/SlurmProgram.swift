@@ -1,0 +1,109 @@
+import ForeignJobs
+import Glibc
+import LinuxSystem
+import Reports
+import SlurmCLI
+
+/// One of Slurm's commands; as in Slurm, every failure has the exit status 1.
+struct SlurmProgram {
+    private let name: String
+    private let words: [String]
+
+    /// Nil unless the arguments are `slurm` and the name of a command.
+    init?(_ arguments: [String]) {
+        guard arguments.count >= 2, arguments[0] == "slurm", SbatchCall.commands.contains(arguments[1]) else {
+            return nil
+        }
+        (name, words) = (arguments[1], Array(arguments.dropFirst(2)))
+    }
+
+    /// The file of this program.
+    static var path: String {
+        FileSystem.linkTarget("/proc/self/exe") ?? "godwit"
+    }
+
+    /// The arguments of `godwit` for a command line whose first word may be a link of `godwit slurm install`.
+    static func arguments(of line: [String]) -> [String] {
+        // The launcher of the archive replaces the first word, but the kernel keeps the name of the link.
+        let first = BundledPrograms.archive == nil ? line.first : try? FileSystem.readLine("/proc/self/comm")
+        let name = String(first?.split(separator: "/").last ?? "")
+        return (SbatchCall.commands.contains(name) ? ["slurm", name] : []) + line.dropFirst()
+    }
+
+    /// Inside a job, `srun` starts a step, which is the task of the container's init.
+    static func becomeStepIfInJob(_ arguments: [String]) {
+        let program = "/.godwit-init"
+        guard arguments.starts(with: ["slurm", "srun"]), unsafe getenv("SLURM_JOB_ID") != nil, File.exists(program)
+        else { return }
+        let words: [String] = [program, "--srun"] + arguments.dropFirst()
+        unsafe execv(program, words.map { unsafe strdup($0) } + [nil])
+    }
+
+    func run(in context: CommandContext) async -> ExitStatus {
+        do {
+            if let text = information {
+                try context.output.send(text.map { $0 + "\n" }.joined())
+                return .success
+            }
+            return try await context.keepingConnection { try await run(SlurmClient(name, in: $0)) }
+        } catch is OutputClosed {
+            return .success
+        } catch {
+            context.tell(error, as: name)
+            return .failure
+        }
+    }
+
+    private func run(_ client: SlurmClient) async throws -> ExitStatus {
+        switch name {
+        case "sbatch": try await client.sbatch(words)
+        case "srun": try await client.srun(words)
+        case "squeue": try await client.squeue(words)
+        case "sacct": try await client.sacct(words)
+        case "sinfo": try await client.sinfo(words)
+        case "scancel": try await client.scancel(words)
+        case "scontrol": try await client.scontrol(words)
+        default: try await client.sacctmgr(words)
+        }
+    }
+
+    /// The answer to `--help` or `--version`.
+    private var information: [String]? {
+        guard let first = words.first else { return nil }
+        if ["-V", "--version"].contains(first) || name == "scontrol" && first == "version" {
+            return ["slurm \(SlurmCluster.version)"]
+        }
+        guard ["--help", "--usage"].contains(first) || first == "-h" && !["squeue", "sinfo"].contains(name) else {
+            return nil
+        }
+        let (operands, options): (String, [String]) =
+            switch name {
+            case "sbatch": (" [SCRIPT [ARGUMENT...]]", SbatchCall.supportedOptions.map { "  --" + $0 })
+            case "srun":
+                (
+                    " PROGRAM [ARGUMENT...]",
+                    ["  the options of sbatch, and:"] + SbatchCall.stepOptions.map { "  --" + $0 }
+                )
+            case "squeue": ("", Squeue.help)
+            case "sacct": ("", Sacct.help)
+            case "sinfo": ("", Sinfo.help)
+            case "scancel": (" [JOB...]", Scancel.help)
+            case "scontrol": (" COMMAND", Scontrol.help)
+            default: (" COMMAND", Sacctmgr.help)
+            }
+        return [
+            "Usage: \(name) [OPTION...]\(operands)",
+            "This is Godwit \(Godwit.version). The options mean what they mean in Slurm; see using/slurm.md in the manual.",
+            "",
+        ] + options
+    }
+}
+
+extension CommandContext {
+    /// Prints an error as Slurm's commands do.
+    func tell(_ error: any Error, as command: String) {
+        let slurm = error as? SlurmError
+        let text = slurm?.text ?? calendar.localized((error as? CommandFailure)?.message ?? "\(error)")
+        diagnostics.write((slurm?.isBare == true ? "" : "\(command): error: ") + printable(text) + "\n")
+    }
+}
