@@ -1,6 +1,7 @@
-"""Runs the same scripts under a real Slurm and under Godwit. Files, exit state and signals must agree."""
+"""Runs the same scripts and commands under a real Slurm and under Godwit. Files, ends and output must agree."""
 
 import argparse
+import difflib
 import os
 import re
 import shutil
@@ -12,7 +13,10 @@ from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
 from cases import CASES, Case
-from schedulers import Failure, Godwit, Scheduler, Slurm, as_user, wait_for
+from schedulers import Failure, Godwit, Scheduler, Slurm, as_user, run_as_user, wait_for
+from sessions import PRELUDE, SESSIONS, Session
+
+JOB_NUMBER = rb"(?<![1-9])100\d{3}(?!\d)"
 
 
 def files_of(folder: Path) -> dict[str, tuple[str, bytes]]:
@@ -20,7 +24,7 @@ def files_of(folder: Path) -> dict[str, tuple[str, bytes]]:
 
     def plain(data: bytes) -> bytes:
         data = re.sub(rb"(?m)^slurmstepd[^\n]*\n", b"", data.replace(bytes(folder), b"FOLDER"))
-        return re.sub(rb"[1-9]\d{7,9}", b"NUMBER", data)
+        return re.sub(JOB_NUMBER, b"NUMBER", data)
 
     found = {}
     for path in sorted(folder.rglob("*")):
@@ -65,7 +69,24 @@ def differences(case: Case, slurm: dict, godwit: dict) -> list[str]:
     return found
 
 
-def compare(cases: list[Case], programs: Path, folder: Path) -> int:
+def transcript(session: Session, scheduler: Scheduler) -> str:
+    folder = scheduler.folder / "cases" / f"session-{session.name}"
+    as_user(["mkdir", folder], check=True)
+    variables = scheduler.variables | {"NAME": session.name, "SBATCH_ACCOUNT": "lab"}
+    done = run_as_user(["bash", "-c", PRELUDE + session.commands], variables, timeout=600, cwd=folder, input=b"")
+    (scheduler.folder / f"session-{session.name}.log").write_bytes(done.stdout + done.stderr)
+    return re.sub(JOB_NUMBER, b"NUMBER", done.stdout.replace(bytes(folder), b"FOLDER")).decode()
+
+
+def changed_lines(session: Session, slurm: str, godwit: str) -> list[str]:
+    lines = [[repr(line) for line in text.splitlines()] for text in (slurm, godwit)]
+    found = list(difflib.unified_diff(*lines, "Slurm", "Godwit", lineterm="", n=1))
+    if session.shows not in slurm or "in vain" in slurm:
+        found.append(f"Slurm should print {session.shows!r} and reach the end, but gave {slurm!r}")
+    return found
+
+
+def compare(cases: list[Case | Session], programs: Path, folder: Path) -> int:
     subprocess.run(["ip", "link", "set", "lo", "up"], check=True)
     # With 127.0.0.1 alone, getaddrinfo tells Slurm that the machine has no IPv4.
     subprocess.run(["ip", "address", "add", "127.0.0.2/8", "dev", "lo"], check=True)
@@ -73,15 +94,16 @@ def compare(cases: list[Case], programs: Path, folder: Path) -> int:
     failures = 0
     # All at once, the slow ones first: Slurm's time limits are whole minutes.
     with ThreadPoolExecutor(2 * len(cases)) as pool:
-        runs = [(case, [pool.submit(observe, case, scheduler) for scheduler in schedulers]) for case in cases]
+        runs = [(case, [pool.submit(observe if isinstance(case, Case) else transcript, case, scheduler) for scheduler in schedulers]) for case in cases]
         for case, futures in reversed(runs):
             try:
-                found = differences(case, *(future.result() for future in futures))
+                judge = differences if isinstance(case, Case) else changed_lines
+                found = judge(case, *(future.result() for future in futures))
             except (Failure, subprocess.SubprocessError) as error:
                 found = [str(error)]
             print(f"{'FAILED' if found else 'agrees'}  {case.name}", *found, sep="\n        ", flush=True)
             failures += bool(found)
-    print(f"{len(cases) - failures} of {len(cases)} scripts agree")
+    print(f"{len(cases) - failures} of {len(cases)} scripts and sessions agree")
     return 1 if failures else 0
 
 
@@ -96,14 +118,14 @@ def main() -> int:
     parser = argparse.ArgumentParser(prog="integration/slurm/run", description=__doc__)
     parser.add_argument("--programs", type=Path, required=True, metavar="DIR", help="where godwit and godwitd are")
     parser.add_argument("--inside", type=Path, help=argparse.SUPPRESS)
-    parser.add_argument("names", nargs="*", metavar="CASE", help="only these cases of cases.py")
+    parser.add_argument("names", nargs="*", metavar="CASE", help="only these of cases.py and sessions.py")
     arguments = parser.parse_args()
-    if unknown := set(arguments.names) - {case.name for case in CASES}:
-        parser.error(f"cases.py has no case {', '.join(sorted(unknown))}")
-    if os.geteuid() != 0 or not shutil.which("slurmctld", path="/usr/sbin"):
+    if unknown := set(arguments.names) - {case.name for case in CASES + SESSIONS}:
+        parser.error(f"there is no case or session {', '.join(sorted(unknown))}")
+    if os.geteuid() != 0 or not shutil.which("slurmdbd", path="/usr/sbin"):
         parser.error("needs root, and Slurm: run `agents/packaging/prerequisites slurm`")
     if arguments.inside:
-        cases = [case for case in CASES if case.name in arguments.names or not arguments.names]
+        cases = [case for case in CASES + SESSIONS if case.name in arguments.names or not arguments.names]
         return compare(cases, arguments.programs.resolve(), arguments.inside)
     folder = Path(tempfile.mkdtemp(prefix="godwit-slurm-", dir="/var/tmp"))
     folder.chmod(0o755)

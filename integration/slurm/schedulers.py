@@ -12,11 +12,14 @@ import threading
 import time
 from collections.abc import Callable
 from pathlib import Path
+from typing import Any
 
 from cases import Case
 
 USER, UID = "nobody", 65534
 CPUS = 256
+# Of the first job; long enough to be told from other numbers in the output.
+FIRST_NUMBER = 100002
 PATH = "/usr/sbin:/usr/bin:/sbin:/bin"
 # Clients of all cases at once would take the processors from the jobs.
 CLIENTS = threading.Semaphore(4)
@@ -36,13 +39,16 @@ def wait_for(probe: Callable, what: str, pause: float = 0.2, seconds: int = 400)
     return answer
 
 
-def as_user(command: list, variables: dict | None = None, check: bool = False, umask: int = 0o022, **more):
+def run_as_user(command: list, variables: dict | None = None, check: bool = False, umask: int = 0o022, **more: Any) -> subprocess.CompletedProcess:
     environment = {"PATH": PATH, "USER": USER, "LOGNAME": USER, "HOME": "/nonexistent"} | (variables or {})
     identity = {"user": UID, "group": UID, "extra_groups": [], "umask": umask}
+    return subprocess.run(command, env=environment, capture_output=True, check=check, **identity, **more)
+
+
+def as_user(command: list, variables: dict | None = None, **more: Any) -> subprocess.CompletedProcess:
+    """For a command that ends soon."""
     with CLIENTS:
-        return subprocess.run(
-            command, env=environment, capture_output=True, timeout=120, check=check, **identity, **more
-        )
+        return run_as_user(command, variables, timeout=120, **more)
 
 
 def summary(ends: list[str]) -> str:
@@ -95,8 +101,7 @@ class Slurm(Scheduler):
             SlurmdSpoolDir={folder}/spool
             SlurmctldPidFile={folder}/slurmctld.pid
             SlurmdPidFile={folder}/slurmd.pid
-            # Long enough to be told from other numbers in the output.
-            FirstJobId=10000000
+            FirstJobId={FIRST_NUMBER}
             MinJobAge=3600
             AccountingStorageType=accounting_storage/slurmdbd
             AccountingStorageHost=127.0.0.1
@@ -175,7 +180,8 @@ class Godwit(Scheduler):
     def __init__(self, folder: Path, programs: Path, cgroup: str) -> None:
         super().__init__(folder)
         # The user may be unable to enter the folder of the programs.
-        self.godwit = shutil.copy(programs / "godwit", folder)
+        (folder / "bin").mkdir()
+        self.godwit = shutil.copy(programs / "godwit", folder / "bin")
         self.variables = {"GODWIT_AGENT": "127.0.0.1:7420", "GODWIT_IDENTITY": f"{folder}/user.pem"}
         self.administer(f"ca init --cluster test --folder {folder}/ca")
         for name, holder in [
@@ -200,6 +206,16 @@ class Godwit(Scheduler):
         self.administer(f"access paths add {folder}/cases --writable")
         self.administer("access enforce paths")
         self.administer("access scripts --on-nodes")
+        self.administer("queue set main --default")
+        self.administer("queue set short --time-limit 30min")
+        self.administer(f"account set lab --add-member {USER}")
+        self.administer(f"slurm install {folder}/bin")
+        self.administer(f"access paths add {folder}/bin")
+        self.variables["PATH"] = f"{folder}/bin:{PATH}"
+        # Each task of an array takes a number.
+        (folder / "skip.yaml").write_text(f"{{name: skip, image: none, array: {FIRST_NUMBER - 2}, hold: true}}")
+        self.administer(f"job submit {folder}/skip.yaml")
+        self.administer("job cancel skip")
 
     def administer(self, words: str) -> None:
         environment = self.variables | {"GODWIT_IDENTITY": f"{self.folder}/admin.pem"}
