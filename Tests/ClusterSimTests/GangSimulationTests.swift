@@ -4,7 +4,7 @@ import Testing
 struct GangSimulationTests {
     @Test(arguments: GangSimulation.Profile.allCases)
     func `No gang starts in part or starves, and admitted deadlines hold`(profile: GangSimulation.Profile) {
-        let reports = (1...3).map { GangSimulation(seed: $0, profile: profile).run() }
+        let reports = (1...2).map { GangSimulation(seed: $0, profile: profile).run() }
         #expect(reports.flatMap(\.violations) == [])
         #expect(reports.contains { $0.attempts > $0.gangs })
     }

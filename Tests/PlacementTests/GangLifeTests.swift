@@ -85,6 +85,36 @@ struct GangLifeTests {
         #expect(gang?.state == .failed && gang?.message.contains("exit code 1") == true)
     }
 
+    @Test mutating func `A start that is broken off is no loss`() {
+        bench.gang(1, of: 2)
+        bench.plan()
+        for member in bench.members(of: 1) { bench.makeReady(member) }
+        bench.endMember(0, .exited(code: 7), at: 3)
+        bench.endMember(1, .signalled(number: 9, isOutOfMemory: false), at: 3.1)
+        #expect(gang?.state == .failed)
+    }
+
+    @Test mutating func `A gang of 256 members starts and ends`() {
+        for number in 4...256 { bench.node(number) }
+        bench.gang(1, of: 256)
+        bench.runGang(1)
+        #expect(gang?.state == .running)
+        for member in bench.members(of: 1) {
+            bench.apply(
+                .job(
+                    .exited(
+                        job: member.id,
+                        incarnation: member.incarnation,
+                        exit: .exited(code: 0),
+                        consumed: nil,
+                        time: Bench.at(9)
+                    )
+                )
+            )
+        }
+        #expect(gang?.state == .completed)
+    }
+
     @Test mutating func `The time limit ends it without a retry`() {
         run { ($0.terms.longestRun, $0.retries.limit) = (.seconds(15), 1) }
         for member in 0...1 { bench.endMember(member, .signalled(number: 9, isOutOfMemory: false), at: 17) }

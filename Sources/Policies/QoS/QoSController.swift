@@ -255,7 +255,8 @@ package struct QoSController: Sendable, Codable, Equatable {
             return min(demand.limit, Self.paperReserve * demand.work / demand.deadline)
         }
         let promised = running.filter { !isGoverned[$0] }.map(need).reduce(0, +)
-        guard promised > 0 || running.contains(where: { jobs[$0].isHeldForArray == true }) else { return }
+        guard promised > 0 || running.contains(where: { jobs[$0].isHeldForArray == true || jobs[$0].isMember == true })
+        else { return }
         let pinned = running.reduce(0) { $0 + (jobs[$1].pinnedAllocation?.rawValue ?? 0) }
         let floors = paper.map { min(outcomes[$0].allocation, max(need($0), configuration.minimumAllocation)) }
         let extras = zip(paper, floors).map { outcomes[$0].allocation - $1 }

@@ -60,6 +60,8 @@ extension Replica {
                     .notFound,
                     "Function '\(name)' has no call \(index). `godwit function show \(name)` lists the newest."
                 )
+            } else if parent.isGang {
+                reference = try parent.id(ofMember: index).rawValue
             } else if let turn = try parent.name(ofTurn: index) {
                 reference = "\(parent.submitter)/\(turn)"
             } else if let task = try parent.task(at: parent.position(ofTask: index)) {

@@ -23,3 +23,13 @@ extension ClusterState {
         }
     }
 }
+
+extension Command {
+    /// Whether it only reports CPU time or allocations, which every node does often and which end no attempt.
+    var isMeasurement: Bool {
+        switch self {
+        case .job(.ledger), .job(.allocate): true
+        default: false
+        }
+    }
+}

@@ -66,7 +66,9 @@ package struct ClusterState: Sendable, Equatable {
             }
             if case .attributed = command { return .accepted(acceptance) }
             chargeMirroredJob(after: command, acceptance)
-            if version >= 9, let time = command.time { jobTable.settle(&acceptance, at: time, in: context) }
+            if version >= 9, let time = command.time {
+                jobTable.settle(&acceptance, at: time, in: context, tendsGangs: !command.isMeasurement)
+            }
             return .accepted(acceptance)
         } catch {
             version = before

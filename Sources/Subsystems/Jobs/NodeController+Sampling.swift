@@ -91,7 +91,8 @@ extension NodeController {
         var view = JobView(id: record.id, specification: record.specification, submitted: record.submitted)
         view.cpuLimit = record.cpuLimit
         view.pinnedAllocation = record.heldAllocation
-        if record.heldAllocation != record.pinnedAllocation { view.isHeldForArray = true }
+        if record.isMember { view.isMember = true }
+        if record.heldAllocation != record.pinnedAllocation, !record.isMember { view.isHeldForArray = true }
         view.guarantee = state.guarantee(of: record)
         view.isStarting = record.instance.map { $0.readySince == nil && $0.retirement == nil }
         view.hasNoPromise = record.admission.map {

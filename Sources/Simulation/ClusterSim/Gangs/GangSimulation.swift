@@ -38,7 +38,7 @@ package struct GangSimulation {
     /// Seconds in which gangs, deadlines and faults come.
     private static let arrivalTime = 150
     /// Far more than all gangs take one after the other.
-    private static let timeLimit = 1500
+    private static let timeLimit = 1200
 
     let profile: Profile
     let mistake: Mistake?

@@ -6,7 +6,12 @@ extension JobTable {
     /// Draws all consequences of a command within that command, so that no change of leader can come between.
     ///
     /// Each step compares records, and does nothing a second time.
-    package mutating func settle(_ acceptance: inout Acceptance, at time: Timestamp, in cluster: JobContext) {
+    package mutating func settle(
+        _ acceptance: inout Acceptance,
+        at time: Timestamp,
+        in cluster: JobContext,
+        tendsGangs: Bool = true
+    ) {
         let count = acceptance.changed.count
         var (position, isTied, pending) = (0, false, PendingDependents())
         // How many changes each gang has seen, so that it is not tended once for each member.
@@ -20,7 +25,9 @@ extension JobTable {
             isTied = isTied || job.flow != nil
             if job.state.isFinal { noteEnd(of: job, for: &pending, at: time, in: cluster, into: &acceptance) }
             if job.state.isFinal { noteEnd(ofCall: job, at: time, in: cluster, into: &acceptance) }
-            if let gang = job.isMember ? job.parent : job.isGang ? job.id : nil, position >= tended[gang] ?? 0 {
+            if tendsGangs, let gang = job.isMember ? job.parent : job.isGang ? job.id : nil,
+                position >= tended[gang] ?? 0, !awaitsOtherMembers(job)
+            {
                 tended[gang] = acceptance.changed.count
                 tendGang(gang, at: time, in: cluster, into: &acceptance)
             }

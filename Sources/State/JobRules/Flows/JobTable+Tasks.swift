@@ -76,12 +76,7 @@ extension JobTable {
     /// The task that `NAME[17]` means; nil when the state has no such array.
     func task(named reference: String, for viewer: Visibility) throws(Refusal) -> JobRecord? {
         guard let (name, index) = splitIndex(reference), let array = try? resolve(name, for: viewer) else { return nil }
-        if array.isGang {
-            let count = array.specification.memberCount
-            guard index < count else { throw Refusal(.notFound, "'\(name)' has the members 0 to \(count - 1).") }
-            guard array.memberIDs.isEmpty else { return records[array.id.child(index)] }
-            throw Refusal(.conflict, "'\(name)' has no members before it is placed. Name the whole job.")
-        }
+        if array.isGang { return records[try array.id(ofMember: index)] }
         if let turn = try array.name(ofTurn: index) { return try job(named: "\(array.submitter)/\(turn)", for: viewer) }
         return try array.task(at: array.position(ofTask: index)).map { records[$0.id] ?? unborn($0.id) ?? $0 }
     }

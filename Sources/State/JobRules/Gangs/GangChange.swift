@@ -57,9 +57,8 @@ struct GangChange {
         for number in members.indices where members[number].record.state == .restoring {
             members[number].record.flow?.member?.isReady = true
         }
-        let readyCount = members.count { $0.record.member?.isReady == true }
-        guard readyCount == members.count else {
-            return gang.enter(gang.record.state, "\(readyCount) of \(members.count) members are ready.")
+        guard members.allSatisfy({ $0.record.member?.isReady == true }) else {
+            return gang.enter(gang.record.state, "Waits until all members are ready.")
         }
         for number in members.indices { members[number].record.flow?.member?.isReleased = true }
         guard members.allSatisfy({ $0.record.incarnationStarted != nil || $0.record.member?.end != nil }) else {

@@ -62,6 +62,25 @@ extension JobTable {
         take(change.gang, into: &acceptance)
     }
 
+    /// Whether a member has only taken a step of a start or stop that another has still to take.
+    ///
+    /// Nothing follows for the gang then. Tending all members at each such step would take quadratic time.
+    func awaitsOtherMembers(_ job: JobRecord) -> Bool {
+        guard let member = job.member, let gang = job.parent.flatMap(self.job) else { return false }
+        let count = gang.specification.memberCount
+        let others = (1..<count).lazy.map { self.job(gang.id.child((member.number + $0) % count)) }
+        switch (gang.state, job.state) {
+        case (.stopping, .suspended): return others.contains { $0?.state == .stopping }
+        case (.running, .suspended):
+            return member.end?.isSuccess == true && gang.specification.gang?.launch == .all && !gang.isPaused
+                && others.contains { $0?.state == .running }
+        case (.starting, .starting):
+            return member.end == nil && (!member.isReady || others.contains { $0?.member?.isReady == false })
+        case (.starting, .running): return member.isReleased && others.contains { $0?.state == .starting }
+        default: return false
+        }
+    }
+
     /// Draws the consequences of a change of a gang, or of one of its members, for all of them.
     mutating func tendGang(_ id: JobID, at time: Timestamp, in cluster: JobContext, into acceptance: inout Acceptance) {
         guard var change = try? gangChange(id, at: time, in: cluster), !change.members.isEmpty else { return }

@@ -28,9 +28,10 @@ extension JobChange {
 
     private func isResultOfStop(_ exit: ContainerExit) -> Bool {
         guard record.state == .stopping else { return false }
-        // A node also reports a container as lost that it was told to stop before it had made it.
-        if exit.isInterruption { return record.incarnationStarted == nil }
-        // A stop kills only after its grace; half of that allows for clocks that differ.
+        // A start that is broken off is reported as a kill, or as lost if there was no container yet.
+        if ExitDiagnosis.isLoss(exit), record.incarnationStarted == nil { return true }
+        if exit.isInterruption { return false }
+        // A container that had started is killed only after its grace; half of that allows for clocks that differ.
         let delay = ExitDiagnosis.isLoss(exit) ? (record.request?.grace ?? .zero) / 2 : .zero
         return time >= record.stateSince + delay
     }

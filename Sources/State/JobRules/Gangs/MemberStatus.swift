@@ -56,6 +56,16 @@ extension JobRecord {
         isGang && incarnation.rawValue > 0 ? (0..<specification.memberCount).map { id.child($0) } : []
     }
 
+    /// Refuses a number that the gang does not have, or not yet.
+    package func id(ofMember number: Int) throws(Refusal) -> JobID {
+        let (name, count) = (specification.name, specification.memberCount)
+        guard number < count else { throw Refusal(.notFound, "'\(name)' has the members 0 to \(count - 1).") }
+        guard incarnation.rawValue > 0 else {
+            throw Refusal(.conflict, "'\(name)' has no members before it is placed. Name the whole job.")
+        }
+        return id.child(number)
+    }
+
     /// What is left of the running time that a gang has declared for its deadline.
     package func declaredRunTimeLeft(at time: Timestamp) -> Duration? {
         specification.gang?.runTime.map { max(.zero, $0 - runTime(at: time)) }
