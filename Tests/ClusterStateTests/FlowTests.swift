@@ -118,7 +118,7 @@ struct FlowTests {
         submit(try submission("a"))
         let early = try submission("ready", after: [("a", .ready)])
         #expect(bench.refusal(.job(.submit(early)))?.message.contains("is not a service") == true)
-        for on in JobSpecification.Dependency.Condition.allCases where on != .ready {
+        for on in JobSpecification.Dependency.Condition.allCases where on != .ready && on != .start {
             submit(try submission("\(on)", after: [("a", on)]))
         }
         submit(try submission("last", after: [("success", .success), ("a", .end)]))

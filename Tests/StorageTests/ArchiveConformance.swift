@@ -16,7 +16,7 @@ import Testing
             (job.name, job.submission) = ("n\(number % 2)", "key\(number)")
             (job.submitted, job.ended) = (Timestamp(rawValue: -Int64(number)), Timestamp(rawValue: Int64(number)))
             if number == 2 { job.state = .failed }
-            if number == 6 { job.array = id(1) }
+            if number == 6 { job.array = id(1) } else { job.jobNumber = 100 - Int(number) }
             return job
         }
         // Twice, as after a crash.
@@ -27,6 +27,7 @@ import Testing
             (.idBeginning("i"), [1, 2]),
             (.idBeginning("h"), []),
             (.submission("key7"), [7]), (.numbers(3..<7), [3, 6]),
+            (.jobNumber(upTo: 97), [3, 7]), (.jobNumber(upTo: 96), [7]), (.jobNumber(upTo: 92), []),
         ]
         for (query, numbers) in queries {
             #expect(try await archive.jobs(query, limit: 2) == batch.archived.filter { numbers.contains($0.number) })

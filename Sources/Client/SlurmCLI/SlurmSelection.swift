@@ -113,7 +113,7 @@ package struct SlurmSelection: Sendable {
     }
 
     func specifiers(of job: SlurmJob) -> [JobSpecifier] {
-        Set([job.id, job.rawID, "\(job.order.0)"]).flatMap { specifiers[$0] ?? [] }
+        Set([job.id.halves(at: "-").head, job.rawID, "\(job.order.0)"]).flatMap { specifiers[$0] ?? [] }
     }
 
     /// The selected jobs in the order of their numbers; waiting tasks are narrowed to those that are named.
@@ -130,7 +130,7 @@ package struct SlurmSelection: Sendable {
 
     private func narrowed(_ job: SlurmJob) -> SlurmJob? {
         let ranges = specifiers(of: job).map(\.indices)
-        if ranges.isEmpty || ranges.contains(nil) { return job }
+        if specifiers.isEmpty || ranges.contains(nil) { return job }
         guard let own = job.array?.indices else { return nil }
         let positions = RangeSet(ranges.compactMap(\.self).flatMap(own.positions(of:)).map { $0..<$0 + 1 })
         let text = positions.ranges.map { own[$0].description }.joined(separator: ",")

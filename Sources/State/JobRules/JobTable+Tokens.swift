@@ -4,7 +4,11 @@ package import UserRules
 
 extension JobRecord {
     /// The job's token while it is valid, which is while the job has a container.
-    package var activeToken: UserKey? { state.mayHaveContainer ? token : nil }
+    ///
+    /// It does not count on the node of another user, who could read it there.
+    package var activeToken: UserKey? {
+        token != nil && state.mayHaveContainer && !isGang && node?.owner ?? submitter == submitter ? token : nil
+    }
 
     /// Where a container with a token and a network of its own finds its node's agent; nil for all others.
     package var agentPort: Int? { token != nil && (specification.isIsolated || address != nil) ? 7420 : nil }

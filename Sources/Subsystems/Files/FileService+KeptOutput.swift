@@ -22,9 +22,10 @@ extension FileService {
 
     func listKept(_ request: WireKeptOutputRequest, _ call: RPCCall) async throws -> WireKeptOutputReply {
         let viewer = await replica.visibility
+        let numbered = JobNumber(request.job) == nil ? nil : try? await replica.resolve(request.job).id.rawValue
         let order = WireKeptOutputOrder.with {
             let isOwnOnly = call.peer.right != .admin && viewer.sharedAccounts.isEmpty
-            ($0.id, $0.user) = (request.job, isOwnOnly ? call.peer.commonName : "")
+            ($0.id, $0.user) = (numbered ?? request.job, isOwnOnly ? call.peer.commonName : "")
         }
         let (state, user) = (await replica.state, UserID(rawValue: call.peer.commonName))
         let others = state.nodes.filter { other in

@@ -37,7 +37,7 @@ struct CheckpointList: GodwitCommand {
     )
 
     @Argument(
-        help: ArgumentHelp("Only checkpoints of this job (name or id). Default: all jobs.", valueName: "job"),
+        help: ArgumentHelp("Only checkpoints of this job (name, number or id). Default: all jobs.", valueName: "job"),
         completion: jobCompletion
     )
     var job: String?

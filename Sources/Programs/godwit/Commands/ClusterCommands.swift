@@ -2,6 +2,7 @@ import Reports
 import JobClient
 import ArgumentParser
 import ControlMessages
+import JobModel
 import Methods
 
 /// What `godwit status` says of itself, under both of its names.
@@ -124,7 +125,7 @@ struct ClusterEvents: GodwitCommand {
     @Option(help: ArgumentHelp("Only requests of this user.", valueName: "name"))
     var user: String?
 
-    @Option(help: ArgumentHelp("Only requests about jobs with this name or id.", valueName: "job"))
+    @Option(help: ArgumentHelp("Only requests about jobs with this name, number or id.", valueName: "job"))
     var job: String?
 
     @Option(
@@ -149,6 +150,12 @@ struct ClusterEvents: GodwitCommand {
         var request = WireClusterEventsRequest()
         (request.limit, request.follow, request.node) = (max(1, limit), watch, node ?? "")
         (request.user, request.job) = (user ?? "", job ?? "")
+        if let job, JobNumber(job) != nil {
+            request.job = try await options.withConnection(in: context) {
+                // It may be the name of a job that is forgotten.
+                (try? await $0.call(.jobShow, .with { $0.job.nameOrID = job }).job.id) ?? job
+            }
+        }
         request.sinceUnixSeconds = since?.seconds(in: context) ?? 0
         request.untilUnixSeconds = until?.seconds(in: context) ?? 0
         if watch { context.onInterrupt("") }

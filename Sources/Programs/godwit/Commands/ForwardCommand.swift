@@ -32,7 +32,7 @@ struct ForwardCommand: GodwitCommand {
     var local: NamedPort
 
     @Argument(
-        help: ArgumentHelp("A job's name or id, or an IPv4 address, and the port.", valueName: "job:port"),
+        help: ArgumentHelp("A job's name, number or id, or an IPv4 address, and the port.", valueName: "job:port"),
         transform: { try NamedPort($0) }
     )
     var target: NamedPort

@@ -27,7 +27,7 @@ struct JobCancel: GodwitCommand {
     )
 
     @Argument(
-        help: ArgumentHelp("Job names or ids; an id prefix is enough.", valueName: "job"),
+        help: ArgumentHelp("Job names, numbers or ids; an id prefix is enough.", valueName: "job"),
         completion: jobCompletion
     )
     var jobs: [String] = []

@@ -9,7 +9,7 @@ import SwiftProtobuf
 struct JobSelection: ParsableArguments {
     @Argument(
         help: ArgumentHelp(
-            "Job names or ids. Default: all jobs that match the options and that you may control.",
+            "Job names, numbers or ids. Default: all jobs that match the options and that you may control.",
             valueName: "job"
         ),
         completion: jobCompletion

@@ -29,7 +29,7 @@ struct JobLogs: GodwitCommand {
     )
 
     @Argument(
-        help: ArgumentHelp("Job names or ids; an id prefix is enough.", valueName: "job"),
+        help: ArgumentHelp("Job names, numbers or ids; an id prefix is enough.", valueName: "job"),
         completion: jobCompletion
     )
     var jobs: [String]

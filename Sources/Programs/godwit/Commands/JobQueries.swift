@@ -61,7 +61,7 @@ struct JobWatch: GodwitCommand {
     )
 
     @Argument(
-        help: ArgumentHelp("The job's name or id. Default: all jobs.", valueName: "job"),
+        help: ArgumentHelp("The job's name, number or id. Default: all jobs.", valueName: "job"),
         completion: jobCompletion
     )
     var job: String?

@@ -22,7 +22,7 @@ struct JobWait: GodwitCommand {
             """
     )
 
-    @Argument(help: ArgumentHelp("Names or ids.", valueName: "job"), completion: jobCompletion)
+    @Argument(help: ArgumentHelp("Names, numbers or ids.", valueName: "job"), completion: jobCompletion)
     var jobs: [String]
 
     @OptionGroup(title: "Global options") var options: ClusterOptions

@@ -16,7 +16,8 @@ struct OutputGroup: ParsableCommand {
         subcommands: [OutputList.self, OutputFetch.self, OutputRetry.self, OutputDiscard.self]
     )
 
-    static let jobHelp: ArgumentHelp = "The name or id of a job, array or schedule, or an ID from 'output list'."
+    static let jobHelp: ArgumentHelp =
+        "The name, number or id of a job, array or schedule, or an ID from 'output list'."
 
     /// Prints a reply, and its warnings as diagnostics.
     static func print(

@@ -14,7 +14,7 @@ let nodeCompletion = CompletionKind.shellCommand("godwit completions nodes 2>/de
 /// The job that a command is about.
 struct JobArgument: ParsableArguments {
     @Argument(
-        help: ArgumentHelp("The job's name or id; an id prefix is enough.", valueName: "job"),
+        help: ArgumentHelp("The job's name, number or id; an id prefix is enough.", valueName: "job"),
         completion: jobCompletion
     )
     var job: String
