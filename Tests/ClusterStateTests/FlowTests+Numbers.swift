@@ -91,6 +91,15 @@ extension FlowTests {
         }
         #expect(bench.job.activeToken == nil)
     }
+
+    @Test(arguments: [("ada--pc", true), ("bo--pc", false)])
+    mutating func theNodeOfAnotherUserEndsTheTokenOfAllTasks(node: String, isKept: Bool) throws {
+        var job = try submission("a") { $0.array = .init(indices: .init(count: 9)) }
+        job.token = UserKey(hash: "", kind: .token, user: Bench.user, role: .submit, created: time, expires: time)
+        submit(job)
+        bench.apply(.job(.begin(job: try self["a[0]"].id, node: NodeID(rawValue: node), time: time)))
+        for task in ["a[0]", "a[1]", "a[8]"] { #expect(try (self[task].token != nil) == isKept) }
+    }
 }
 
 extension JobSpecification {

@@ -353,13 +353,13 @@ struct ForeignJobTests {
 
     @Test(
         arguments: [
-            ("", 1, "as in --image python:3.12"), ("--image a", 4, "add --accept start,nodes"),
-            ("--image a --accept nodes", 4, "add --accept nodes,start"), ("--image a --accept node", 2, "use nodes"),
-            ("--image a --accept start,nodes", 0, "<stdin>:2: differs (nodes): -N 2"),
+            ("", 1, "as in --image python:3.12"), ("--image a", 4, "add --accept start,limits"),
+            ("--image a --accept limits", 4, "add --accept limits,start"), ("--image a --accept node", 2, "use nodes"),
+            ("--image a --accept start,limits", 0, "<stdin>:2: differs (start): -H"),
         ] as [(String, Int32, String)]
     )
     func nothingStartsUntilAllDifferencesAreAccepted(words: String, status: Int32, said: String) async throws {
-        let (run, sent) = try await Self.submit(Self.slurm("-N 2 -H"), words, to: ScriptedAgent())
+        let (run, sent) = try await Self.submit(Self.slurm("-H --propagate"), words, to: ScriptedAgent())
         Case("", said).check(run.diagnostics)
         #expect(run.status.rawValue == status && sent.count == (status == 0 ? 1 : 0))
     }

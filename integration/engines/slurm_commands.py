@@ -31,6 +31,8 @@ class Shell:
     def __init__(self, cluster: Cluster) -> None:
         self.cluster = cluster
         self.folder = lab.own_folder(installed(cluster) / os.urandom(4).hex())
+        # Her jobs may run as another Unix user.
+        self.folder.chmod(0o777)
 
     def __call__(self, command: str, status: int = 0) -> str:
         shared = installed(self.cluster)
@@ -118,8 +120,8 @@ def calls_from_a_job(cluster: Cluster) -> None:
     child = shell.inside('cp "$GODWIT_IDENTITY" key.pem; sbatch --parsable --hold --wrap true')
     shell.expect(f"squeue -h -j {child} -o '%u %T'", "ada PENDING")
     expect(shell.inside(f"scancel {child}; sacct -nXP -o state -j {child}") == "CANCELLED", "it was not cancelled")
-    said = shell.inside("env; godwit token create lasting")
-    expect("a job cannot create tokens" in said and "PRIVATE KEY" not in said, said)
+    said = shell.inside("env; godwit token create lasting; godwit node invite --owned")
+    expect(said.count("a job cannot") == 2 and "PRIVATE KEY" not in said, said)
     shell(f"GODWIT_IDENTITY=key.pem squeue; scancel {job}")
     shell.await_state(job, "CANCELLED")
     eventually("the end of the key", lambda: shell("GODWIT_IDENTITY=key.pem squeue", status=1))

@@ -1,16 +1,38 @@
 """SlurmCommandFaults: Slurm's commands on three nodes, while jobs move and agents fail."""
 
+import re
+import shutil
+import subprocess
 from concurrent.futures import ThreadPoolExecutor
 
+import lab
 from cluster import Cluster
 from engine import await_voters
 from expectations import eventually, expect
-from slurm_commands import COMMAND_LOOP, Shell
+from slurm_commands import COMMAND_LOOP, Shell, installed
 
 
 def expect_own_view(shell: Shell, job: str) -> None:
     said = shell.inside("squeue -h -j $SLURM_JOB_ID -o '%i %T'")
     expect(said == f"{job} RUNNING", said)
+
+
+def in_an_image(cluster: Cluster) -> None:
+    """An image without `godwit` says so, and one with it has all commands; later checks use that."""
+    root = installed(cluster) / "root"
+    for name in ("bin", "tmp"):
+        (root / name).mkdir(parents=True)
+    tools = [shutil.copy(f"/usr/bin/{name}", root / "bin") for name in [*lab.TOOLS.split(), "printenv", "tail"]]
+    listing = subprocess.check_output(["ldd", cluster.programs / "godwit", *tools], text=True)
+    subprocess.run(["cp", "--parents", "--dereference", *set(re.findall(r"(/\S+) \(0x", listing)), root], check=True)
+    # An agent without CAP_SYS_RESOURCE can checkpoint only root's programs.
+    cluster.godwit("access", "unix-users", "set", "ada", "0:0", "--allow-root")
+    shell = Shell(cluster)
+    said = shell(f"srun --container-image={root} squeue", status=127)
+    expect("the job has no godwit program" in said, said)
+    shutil.copy(cluster.programs / "godwit", root / "bin")
+    cluster.godwit("access", "scripts", "--image", f"{root}/")
+    shell.expect("srun squeue -h -o %j", "squeue")
 
 
 def moves(cluster: Cluster) -> None:
@@ -73,7 +95,8 @@ def accounts_and_nodes(cluster: Cluster) -> None:
     """Labels are features, a cordoned node is drained, and memory and a deadline end a job."""
     shell = Shell(cluster)
     cluster.godwit("account", "set", "lab", "--add-member", "ada")
-    shell.expect("sacctmgr -n -s list user nobody format=account%256", "lab")
+    shell.expect("sacctmgr -n -s list user nobody format=account%256 | grep -w lab", "lab")
+    await_voters(cluster)
     cluster.godwit("node", "label", "north2", "ssd=true")
     cluster.godwit("node", "cordon", "north3")
     eventually("the states", lambda: shell.expect("sinfo -h -o '%t %N'", "idle north[1-2]\ndrain north3"))
@@ -98,4 +121,4 @@ def disabled_user(cluster: Cluster) -> None:
     eventually("the refusal", lambda: shell.inside("squeue").startswith("squeue: error:"))
 
 
-CHECKS = [moves, moves_with_address, several_nodes, lost_leader, accounts_and_nodes, moves_without_privacy, disabled_user]
+CHECKS = [in_an_image, moves, moves_with_address, several_nodes, lost_leader, accounts_and_nodes, moves_without_privacy, disabled_user]

@@ -9,7 +9,7 @@ import subprocess
 import sys
 import tempfile
 import time
-from concurrent.futures import ThreadPoolExecutor
+from concurrent.futures import ThreadPoolExecutor, wait
 from pathlib import Path
 
 from cases import CASES, Case
@@ -86,6 +86,10 @@ def changed_lines(session: Session, slurm: str, godwit: str) -> list[str]:
     return found
 
 
+def is_first(case: Case | Session) -> bool:
+    return isinstance(case, Session) and case.is_first
+
+
 def compare(cases: list[Case | Session], programs: Path, folder: Path) -> int:
     subprocess.run(["ip", "link", "set", "lo", "up"], check=True)
     # With 127.0.0.1 alone, getaddrinfo tells Slurm that the machine has no IPv4.
@@ -94,7 +98,12 @@ def compare(cases: list[Case | Session], programs: Path, folder: Path) -> int:
     failures = 0
     # All at once, the slow ones first: Slurm's time limits are whole minutes.
     with ThreadPoolExecutor(2 * len(cases)) as pool:
-        runs = [(case, [pool.submit(observe if isinstance(case, Case) else transcript, case, scheduler) for scheduler in schedulers]) for case in cases]
+        runs = []
+        for case in sorted(cases, key=lambda case: not is_first(case)):
+            run = observe if isinstance(case, Case) else transcript
+            runs.append((case, [pool.submit(run, case, scheduler) for scheduler in schedulers]))
+            if is_first(case):
+                wait(runs[-1][1])
         for case, futures in reversed(runs):
             try:
                 judge = differences if isinstance(case, Case) else changed_lines

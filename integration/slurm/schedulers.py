@@ -209,9 +209,9 @@ class Godwit(Scheduler):
         self.administer("queue set main --default")
         self.administer("queue set short --time-limit 30min")
         self.administer(f"account set lab --add-member {USER}")
+        self.variables["PATH"] = f"{folder}/bin:{PATH}"
         self.administer(f"slurm install {folder}/bin")
         self.administer(f"access paths add {folder}/bin")
-        self.variables["PATH"] = f"{folder}/bin:{PATH}"
         # Each task of an array takes a number.
         (folder / "skip.yaml").write_text(f"{{name: skip, image: none, array: {FIRST_NUMBER - 2}, hold: true}}")
         self.administer(f"job submit {folder}/skip.yaml")

@@ -9,6 +9,8 @@ class Session:
     # What the output must contain under Slurm.
     shows: str
     commands: str
+    # Whether it must run before all others.
+    is_first: bool = False
 
 
 # All jobs of a session have its name, since the sessions run at once. Slurm's database lags behind its controller.
@@ -31,7 +33,7 @@ SESSIONS = [
         unset SBATCH_JOB_NAME
         printf '#!/bin/sh\necho $SLURM_JOB_NAME $SLURM_JOB_PARTITION "$@"\n' >job.sh
         sbatch -W -p short -o a job.sh -x 'b c'
-        sbatch -WQ -p main -o b <job.sh
+        sbatch -WQ -J in -p main -o b <job.sh
         j=$(submit -W --wrap 'echo $SLURM_JOB_NAME $SLURM_JOB_ID; exit 3'); echo $?
         cat a b; grep -c "wrap $j" slurm-$j.out
         status sbatch --test-only job.sh
@@ -103,10 +105,11 @@ SESSIONS = [
         "times",
         "DEADLINE",
         r"""
-        late=$(submit -H -t 1 --deadline now+70 --wrap true); asked=$(date +%s)
+        late=$(submit -H -t 1 --deadline now+100 --wrap true); asked=$(date +%s)
         j=$(submit -b now+10 --deadline now+1hour --wrap 'date +%s >began'); reach $j COMPLETED
         echo $(($(cat began) >= asked + 10))
-        reach $late DEADLINE; squeue -h -t all -j $late -o '%T %r'
+        # Slurm does not look at the deadline of a held job.
+        sleep 35; scontrol release $late; reach $late DEADLINE; squeue -h -t all -j $late -o '%T %r'
         """,
     ),
     Session(
@@ -134,6 +137,7 @@ SESSIONS = [
         sinfo -p short -o '%R|%a|%c|%D|%F|%G|%l|%T|%z'; sinfo -O partition,cpus:.5
         scancel $j
         """,
+        is_first=True,
     ),
     Session(
         "signals",

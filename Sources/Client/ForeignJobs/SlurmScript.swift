@@ -66,7 +66,9 @@ struct SlurmScript {
 
     init(_ script: BatchScript) {
         self.script = script
-        let inherited = Self.variables.fields.map { $0.cut(at: "=") }.compactMap { variable, option in
+        // Those of `sbatch` mean nothing to `srun`.
+        let variables = script.draft.submitter.sbatch?.streams ?? .files == .files ? Self.variables : "CONTAINER_IMAGE"
+        let inherited = variables.fields.map { $0.cut(at: "=") }.compactMap { variable, option in
             script.draft.submitter.environment("SBATCH_" + variable).map { value -> BatchScript.Directive in
                 let name = option ?? variable.lowercased().replacing("_", with: "-")
                 return (0, [Self.withoutValue.contains(name) ? "--\(name)" : "--\(name)=\(value)"])

@@ -74,6 +74,7 @@ extension ClusterState {
     private mutating func endKeys(into acceptance: inout Acceptance, where isEnded: (UserKey) -> Bool) {
         users.removeKeys(where: isEnded)
         jobTable.endTokens(into: &acceptance, where: isEnded)
+        acceptance.changed = Set(acceptance.changed).sorted()
     }
 
     private static let leader = UserID(rawValue: "leader")

@@ -4,24 +4,26 @@ package import UserRules
 
 extension JobRecord {
     /// The job's token while it is valid, which is while the job has a container.
-    ///
-    /// It does not count on the node of another user, who could read it there.
-    package var activeToken: UserKey? {
-        token != nil && state.mayHaveContainer && !isGang && node?.owner ?? submitter == submitter ? token : nil
-    }
+    package var activeToken: UserKey? { state.mayHaveContainer ? token : nil }
 
     /// Where a container with a token and a network of its own finds its node's agent; nil for all others.
     package var agentPort: Int? { token != nil && (specification.isIsolated || address != nil) ? 7420 : nil }
 }
 
 extension JobTable {
-    /// Takes their tokens from live jobs; the jobs keep running.
+    /// Takes their tokens from live jobs, which keep running; appends them to the changed jobs.
     package mutating func endTokens(into acceptance: inout Acceptance, where isEnded: (UserKey) -> Bool) {
         for var job in jobs(in: .live) where job.token.map(isEnded) == true {
             job.token = nil
             records[job.id] = job
             acceptance.changed.append(job.id)
         }
-        acceptance.changed = Set(acceptance.changed).sorted()
+    }
+
+    /// Ends a token that goes to the node of another user, who could read it there; all tasks of an array share it.
+    mutating func endTokenIfExposed(of job: JobRecord, into acceptance: inout Acceptance) {
+        guard let token = job.token else { return }
+        let owners = [job.node, job.assignedNode, job.migration?.destination].compactMap { $0?.owner }
+        if owners.contains(where: { $0 != job.submitter }) { endTokens(into: &acceptance) { $0 == token } }
     }
 }

@@ -16,6 +16,13 @@ struct InvitationHandler: Sendable {
     func create(_ request: WireInviteRequest, _ call: RPCCall) async throws -> WireInviteReply {
         let id = InvitationID(keyHash: request.keyHash)
         if !request.user.isEmpty || request.role != PeerIdentity.ownedUnit { try call.require(.admin) }
+        let callers = CallerCredentials(replica: replica, signer: certifier.signer, tls: certifier.tls)
+        // The node's certificate would outlive the job.
+        if call.peer.right != .admin, certifier.tls != nil,
+            try await callers.grant(of: call, at: certifier.now()).isOfJob
+        {
+            throw RPCFailure(.forbidden, "a job cannot invite nodes; use your own login")
+        }
         // A repeated request finds its invitation, also on another leader.
         if await replica.state.invitations[id]?.keyHash != request.keyHash {
             let invitation = try await checked(request, by: UserID(rawValue: call.peer.commonName))

@@ -4,6 +4,7 @@ import ArgumentParser
 import ControlMessages
 import JobModel
 import Methods
+import SwiftProtobuf
 
 /// What `godwit status` says of itself, under both of its names.
 private let statusDiscussion = "Each problem is printed on one line, with its remedy. JSON: StatusReply."

@@ -88,12 +88,14 @@ extension SlurmClient {
         )
         script.bytes = Array("#!/bin/sh\nexec \"$@\"\n".utf8)
         script.arguments = (hasTerminal ? [] : ["srun"] + own.flatMap(\.words) + ["--"]) + program
+        script.call.streams = .log
         script.options = script.call.values(for: [], environment: context.environment)
         // A client can attach only to a job with one container.
         let isSpread = script.options["ntasks"] != nil && script.options["ntasks-per-node"] != nil
         let isAttached = script.options["nodes"].map { $0 == "1" } ?? !isSpread
         if hasTerminal, !isAttached { throw SlurmError("--pty needs a job with one node; use --nodes=1") }
-        (script.call.defaultName, script.call.streams) = (String(name), isAttached ? .attached : .log)
+        script.call.defaultName = String(name)
+        if isAttached { script.call.streams = .attached }
         let job = ForegroundJob(options: try ClusterOptions.parse([]), interactive: isAttached, tty: hasTerminal)
         let (interruptions, receiver) = AsyncStream<ExitStatus>.makeStream()
         let reply = try await submit(script) { context.divertInterrupt(receiver) }
@@ -124,7 +126,7 @@ extension SlurmClient {
                 willSubmit: willSubmit
             )
         }
-        if !reply.sizeWarning.isEmpty { warn(reply.sizeWarning) }
+        if !reply.sizeWarning.isEmpty, showsWarnings(of: script) { warn(reply.sizeWarning) }
         return reply
     }
 
@@ -164,7 +166,7 @@ extension SlurmClient {
         submission.conversion.image = script.options["container-image"]
         // Options have been refused by now. What is left are guesses from the script's text.
         submission.conversion.accepted = Difference.allCases
-        var isWanted = context.diagnostics.isTerminal || script.options["verbose"] != nil
+        var isWanted = showsWarnings(of: script)
         submission.report = { event in
             guard case .remarks(let remarks) = event, exchange(&isWanted, with: false) else { return }
             for remark in remarks where remark.difference != nil || script.options["verbose"] != nil {
@@ -191,6 +193,11 @@ extension SlurmClient {
 
     private func located(_ text: String, at line: Int, _ subject: String) -> String {
         [line > 0 ? "line \(line)" : "", subject, text].filter { !$0.isEmpty }.joined(separator: ": ")
+    }
+
+    /// Programs often read standard error together with the job's number.
+    private func showsWarnings(of script: Script) -> Bool {
+        context.diagnostics.isTerminal || script.options["verbose"] != nil
     }
 
     private func warn(_ text: String) { context.diagnostics.write("\(command): warning: \(printable(text))\n") }

@@ -37,6 +37,7 @@ extension JobTable {
                 tellDependents(of: job, at: time, in: cluster, into: &acceptance)
             }
             if job.isParent { tend(job.id, at: time, in: cluster, into: &acceptance) }
+            endTokenIfExposed(of: job, into: &acceptance)
         }
         if isTied || acceptance.changed.count > count { acceptance.changed = Set(acceptance.changed).sorted() }
     }

@@ -78,15 +78,15 @@ struct JobRowsHandler: Sendable {
         }
     }
 
-    private func send(_ jobs: some Sequence<JobRecord>, _ listing: Listing) async throws {
+    private func send(_ jobs: some Sequence<JobRecord>, of array: JobRecord? = nil, _ listing: Listing) async throws {
         var batch: [JobRecord] = []
         for job in jobs where listing.wants(job) {
             if job.tasks == nil { batch.append(job) } else { try await sendTasks(of: job, listing) }
             guard batch.count == Self.batchSize else { continue }
-            try await send(rows: rows(batch), listing)
+            try await send(rows: rows(batch, of: array), listing)
             batch = []
         }
-        try await send(rows: rows(batch), listing)
+        try await send(rows: rows(batch, of: array), listing)
     }
 
     private func sendTasks(of array: JobRecord, _ listing: Listing) async throws {
@@ -102,12 +102,12 @@ struct JobRowsHandler: Sendable {
             } else if listing.since != nil, let task = array.task(at: position) {
                 ended.append(try await replica.job(task.id) ?? task)
             }
-            if ended.count == Self.batchSize { try await send(exchange(&ended, with: []), listing) }
+            if ended.count == Self.batchSize { try await send(exchange(&ended, with: []), of: array, listing) }
         }
-        try await send(ended, listing)
+        try await send(ended, of: array, listing)
         guard !waiting.isEmpty else { return }
-        var row = await rows([array])[0]
-        (row.isGroup, row.arrayNumber) = (true, row.job.number)
+        var row = await rows([array], of: array)[0]
+        row.isGroup = true
         (row.job.state, row.job.startedUnixSeconds) = (JobState.queued.rawValue, 0)
         if !row.job.hasWaitReason {
             let next = listing.state.jobs(in: .next(of: array.id)).first { _ in true }
@@ -121,11 +121,16 @@ struct JobRowsHandler: Sendable {
         }
     }
 
-    private func rows(_ jobs: [JobRecord]) async -> [WireJobRow] {
+    private func rows(_ jobs: [JobRecord], of array: JobRecord?) async -> [WireJobRow] {
         let moment = now()
         var rows = jobs.map { JobRow($0, status: nil, now: moment) }
         await summaries.addEstimates(to: &rows)
-        return zip(jobs, rows).map { $0.wireRow(summary: $1.summary) }
+        return zip(jobs, rows).map { job, summed in
+            var row = job.wireRow(summary: summed.summary)
+            // A restarted array has a new number, and keeps the tasks that had completed.
+            if let number = array?.number { row.arrayNumber = UInt64(number) }
+            return row
+        }
     }
 
     private func send(rows: [WireJobRow], _ listing: Listing) async throws {
