@@ -39,6 +39,21 @@ import Testing
         }
     }
 
+    @Test func `Named devices are found in all files of their kind`() throws {
+        try withNode { folder in
+            for name in ["kfd", "nvidia0"] {
+                let text = "{kind: a.org/b, devices: [{name: \(name), containerEdits: {deviceNodes: [{path: /dev/\(name)}]}}]}"
+                try FileSystem.writePlain(Array(text.utf8), to: "\(folder)/cdi/\(name).yaml")
+            }
+            func paths(_ names: String...) throws -> [String] {
+                try DeviceEdits([], named: names, folders: ["\(folder)/cdi"], deviceFolder: "\(folder)/dev").nodes.map(\.path)
+            }
+            #expect(try paths("a.org/b=nvidia0") == ["/dev/nvidia0"])
+            #expect(try paths("a.org/b=kfd", "a.org/b=nvidia0").count == 2)
+            #expect(throws: ContainerError.self) { try paths("a.org/c=kfd") }
+        }
+    }
+
     @Test(arguments: ["nvidia.yaml", "nvidia.yml", "nvidia.json"])
     func `A CDI specification may be YAML or JSON, and is its maker's own`(name: String) throws {
         let yaml = """

@@ -51,9 +51,15 @@ struct ForeignJobTests {
         Case(slurm("--time 1-2 --gres=gpu:a100:2 --job-n=x#y"), "time: 1d2h", "name: x\n", "gpus: 2", "any model"),
         Case(slurm("-a 2,5-9:2%2"), "indices: \"2,5-9:2\"", "atOnce: 2", "SLURM_ARRAY_TASK_COUNT: \"4\""),
         Case(slurm("-t 10 --signal=B:USR1@60 --no-requeue"), "signal: USR1", "grace: 1m", "recovery: fail"),
-        Case(slurm("-t 10 --signal=USR1"), "line 2: differs (signal)"),
-        Case(slurm("-N2 -d afterok:1 --new 1 -p gpu"), "(nodes)", "(dependency)", "(unknown): --new 1", "note: -p gpu"),
-        Case(slurm("-n 4", "srun ./a"), "line 3: differs (tasks)", "cpus: 4"),
+        Case(slurm("-t 10 --signal=USR1"), "GODWIT_STEP_SIGNAL: \"10\"", "!differs"),
+        Case(slurm("-t 1 --signal=USR1@90"), "line 2: differs (signal)"),
+        Case(slurm("-N2 -d afterok:1 --new 1 -p gpu"), "(dependency)", "(unknown): --new 1", "note: -p gpu"),
+        Case(slurm("-n 4", "srun ./a"), "!differs", "!nodes:", "cpus: 4"),
+        Case(slurm("-N3 -n7 -c2 -G6 --mem-per-cpu=1G"), "count: 3", "ranks: 3", "cpus: 6", "gpus: 2", "6GiB", "3,2(x2)"),
+        Case(slurm("-n 8 --ntasks-per-node 4", "scontrol show hostnames"), "count: 2", "launch: mpi", "!differs"),
+        Case(slurm("-N 2-4 --exclusive --network=host"), "count: 2", "exclusive: true", "hostNetwork: true"),
+        Case(pbs("-l nodes=2:ppn=3,mem=4gb"), "count: 2", "ranks: 3", "memory: 2GiB", "PBS_NP: \"6\""),
+        Case(pbs("-l select=1:ncpus=1+2:ncpus=4"), "count: 3", "differs (nodes)"),
         Case(
             slurm("-n 4", "srun -n1 ./a\nmodule load gcc\n#SBATCH -N 2"),
             "note: module load",
@@ -103,7 +109,7 @@ struct ForeignJobTests {
         Case(pbs("-N a -l nodes=1:ppn=4,pmem=1gb,walltime=1:30:00 -j oe"), "memory: 4GiB", "1h30m", "2>&1", "!differs"),
         Case(
             pbs("-l select=2:ncpus=8:mem=2gb -J 1-3 -W depend=afterok:1"),
-            "(nodes)",
+            "count: 2",
             "cpus: 8",
             "\"1-3\"",
             "(dependency)"
@@ -311,7 +317,7 @@ struct ForeignJobTests {
     @Test func whatUsersWriteStaysText() async throws {
         let folder = try TemporaryFolder()
         let name = "a'\u{301} $(touch b) `touch b`;"
-        let body = "srun -u -c 2 printf '%s|' \"$SLURM_JOB_NAME\" $SLURM_ARRAY_TASK_ID \"$@\"\nmodule load a\nexit 3"
+        let body = "printf '%s|' \"$SLURM_JOB_NAME\" $SLURM_ARRAY_TASK_ID \"$@\"\nmodule load a\nexit 3"
         let arguments = ["$(touch b)", "", "c\u{A0}\u{1B}\n", " d\n\n"]
         let run = await Self.convert(Self.slurm("-J \"\(name)\" -a 7 -o %x-%3a", body), ["--"] + arguments)
         let job = try Self.job(run.output)

@@ -184,4 +184,17 @@ SUBMISSIONS = [
     refused("too-much-memory", "--mem=100T"),
 ]
 
-CASES = SIGNALS + ENDS + FILES + ARRAYS + VARIABLES + SUBMISSIONS
+TASK = "sh -c 'echo $SLURM_PROCID $SLURM_LOCALID $SLURM_NODEID $SLURM_NTASKS $SLURM_GTIDS $SLURM_STEP_ID'"
+WARNED = f"""srun bash -c 'trap "echo task warned; exit" USR2; {WAIT}'"""
+
+STEPS = [
+    Case("step-variables", "-n 3", f"srun {TASK}; srun -n2 {TASK}", b"1 1 0 2 0,1 1", sort=True),
+    Case("step-labels", "-n 11", "srun -l echo a", b" 9: a", sort=True),
+    Case("step-input", "-n 2", "seq 3 | srun wc -l; seq 4 | srun -i none wc -l", b"3\n3\n0\n0"),
+    Case("step-files", "-n 2 -J x", "srun -o %x-%s-%2t -e errors sh -c 'echo a; echo b >&2'", b"x-0-01"),
+    Case("step-exit", "-n 3", QUIET + "srun sh -c 'exit $SLURM_PROCID'; echo $?; srun -n4 true; echo $?", b"2\n1"),
+    Case("step-export", "-n 2", "export A=a; mkdir d; srun -D d --export=ALL,B=b sh -c 'echo $A$B ${PWD##*/}'", b"ab d"),
+    Case("step-warning", "-t 2 --signal=USR2@110", f"trap 'echo script warned' USR2; {WARNED}", b"task warned"),
+]
+
+CASES = STEPS + SIGNALS + ENDS + FILES + ARRAYS + VARIABLES + SUBMISSIONS
