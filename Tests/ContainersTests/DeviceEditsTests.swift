@@ -42,11 +42,14 @@ import Testing
     @Test func `Named devices are found in all files of their kind`() throws {
         try withNode { folder in
             for name in ["kfd", "nvidia0"] {
-                let text = "{kind: a.org/b, devices: [{name: \(name), containerEdits: {deviceNodes: [{path: /dev/\(name)}]}}]}"
+                let text =
+                    "{kind: a.org/b, devices: [{name: \(name), containerEdits: {deviceNodes: [{path: /dev/\(name)}]}}]}"
                 try FileSystem.writePlain(Array(text.utf8), to: "\(folder)/cdi/\(name).yaml")
             }
             func paths(_ names: String...) throws -> [String] {
-                try DeviceEdits([], named: names, folders: ["\(folder)/cdi"], deviceFolder: "\(folder)/dev").nodes.map(\.path)
+                try DeviceEdits([], named: names, folders: ["\(folder)/cdi"], deviceFolder: "\(folder)/dev").nodes.map(
+                    \.path
+                )
             }
             #expect(try paths("a.org/b=nvidia0") == ["/dev/nvidia0"])
             #expect(try paths("a.org/b=kfd", "a.org/b=nvidia0").count == 2)

@@ -55,7 +55,15 @@ struct ForeignJobTests {
         Case(slurm("-t 1 --signal=USR1@90"), "line 2: differs (signal)"),
         Case(slurm("-N2 -d afterok:1 --new 1 -p gpu"), "(dependency)", "(unknown): --new 1", "note: -p gpu"),
         Case(slurm("-n 4", "srun ./a"), "!differs", "!nodes:", "cpus: 4"),
-        Case(slurm("-N3 -n7 -c2 -G6 --mem-per-cpu=1G"), "count: 3", "ranks: 3", "cpus: 6", "gpus: 2", "6GiB", "3,2(x2)"),
+        Case(
+            slurm("-N3 -n7 -c2 -G6 --mem-per-cpu=1G"),
+            "count: 3",
+            "ranks: 3",
+            "cpus: 6",
+            "gpus: 2",
+            "6GiB",
+            "3,2(x2)"
+        ),
         Case(slurm("-n 8 --ntasks-per-node 4", "scontrol show hostnames"), "count: 2", "launch: mpi", "!differs"),
         Case(slurm("-N 2-4 --exclusive --network=host"), "count: 2", "exclusive: true", "hostNetwork: true"),
         Case(pbs("-l nodes=2:ppn=3,mem=4gb"), "count: 2", "ranks: 3", "memory: 2GiB", "PBS_NP: \"6\""),

@@ -1,7 +1,9 @@
 """The start of members together with other features."""
 
 import json
+import subprocess
 import tarfile
+from pathlib import Path
 from typing import Any
 
 from cluster import Cluster
@@ -25,6 +27,18 @@ def own_image(cluster: Cluster) -> dict[str, Any]:
     with tarfile.open(archive := cluster.folder / "web.tar", "w") as packed:
         packed.add(cluster.root / "web", "web")
     return {"image": {"rootfsArchive": str(archive)}, "mounts": []}
+
+
+def proofs(cluster: Cluster) -> None:
+    """godwit-init computes SipHash as OpenSSL does."""
+    header = Path(__file__).parent / "../../Sources/Programs/godwit-init/siphash.h"
+    source = "int main(void) { unsigned long w[7]; read(0, w, 56); *w = siphash(w, w + 2, 5); write(1, w, 8); }"
+    command = ["cc", "-include", "unistd.h", "-include", header, "-o", cluster.folder / "siphash", "-x", "c", "-"]
+    subprocess.run(command, input=source, text=True, check=True)
+    key, message = bytes(range(16)), bytes(range(200, 240))
+    peer = ["openssl", "mac", "-binary", "-macopt", f"hexkey:{key.hex()}", "-macopt", "size:8", "SIPHASH"]
+    own = subprocess.check_output([cluster.folder / "siphash"], input=key + message)
+    expect(own == subprocess.check_output(peer, input=message), f"it gives {own.hex()}")
 
 
 def host_network(cluster: Cluster) -> None:
@@ -175,5 +189,5 @@ def allowed_access(cluster: Cluster) -> None:
     expect(f"{kind}=second" in unknown["message"], unknown["message"])
 
 
-CHECKS = [host_network, enable_network, allow_scripts, host_network, array_output, restart, graceful_stop, steps, other_scripts]
+CHECKS = [proofs, host_network, enable_network, allow_scripts, host_network, array_output, restart, graceful_stop, steps, other_scripts]
 CHECKS += [checkpointed_step, late_member, privacy, allowed_access]

@@ -29,7 +29,7 @@ def run_script(cluster: Cluster, name: str, text: str) -> str:
     expect(done.returncode == 0, f"{name} was refused: {done.stdout}{done.stderr}")
     cluster.jobs.append(json.loads(done.stdout)["id"])
     ended = cluster.attempt("job", "wait", cluster.jobs[-1], "--timeout", "85s")
-    written = output.read_text() if output.exists() else ""
+    written = output.read_text() if output.exists() else cluster.attempt("job", "logs", cluster.jobs[-1]).stderr
     expect(ended.returncode == 0, f"{name}: {ended.stdout}{ended.stderr}{written}")
     return written
 

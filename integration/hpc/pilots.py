@@ -31,6 +31,14 @@ def burst(world: World) -> None:
     site.expect_nothing_left()
 
 
+def gang(world: World) -> None:
+    """A job of two members gets two pilots, on whose network the members find each other."""
+    site.set_class()
+    job = site.submit(0.1, 1, nodes=2, hostNetwork=True, timeLimit="1m")
+    world.godwit("job", "wait", job, "--timeout", "100s")
+    expect("done" in world.godwit("job", "logs", f"{site.show(job)['name']}[1]"), "member 1 has not run")
+
+
 def only_what_fits(world: World) -> None:
     """A job that neither fits nor can be checkpointed starts no pilot; bob can neither use nor change ada's."""
     site.set_class(minimum=1, idle="1h")
@@ -152,6 +160,7 @@ def budget_runs_out(world: World) -> None:
 
 CHECKS = [
     burst,
+    gang,
     only_what_fits,
     three_allocations,
     one_pilot_at_a_time,
