@@ -11,6 +11,7 @@ from gang import YIELDING, mpi_program, root, shared
 
 def allow_scripts(cluster: Cluster) -> None:
     """ada gets a Unix user, and a folder with the MPI program `ranks`."""
+    cluster.folder.chmod(0o711)
     cluster.godwit("access", "unix-users", "set", "ada", "4321:4321")
     cluster.godwit("access", "paths", "add", shared(cluster), "--writable")
     cluster.godwit("access", "scripts", "--on-nodes")

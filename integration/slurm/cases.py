@@ -184,7 +184,7 @@ SUBMISSIONS = [
     refused("too-much-memory", "--mem=100T"),
 ]
 
-TASK = "sh -c 'echo $SLURM_PROCID $SLURM_LOCALID $SLURM_NODEID $SLURM_NTASKS $SLURM_GTIDS $SLURM_STEP_ID'"
+TASK = "sh -c 'echo $SLURM_PROCID $SLURM_LOCALID $SLURM_NODEID $SLURM_NTASKS $SLURM_GTIDS $SLURM_STEPID'"
 WARNED = f"""srun bash -c 'trap "echo task warned; exit" USR2; {WAIT}'"""
 
 STEPS = [

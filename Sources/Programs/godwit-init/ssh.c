@@ -45,7 +45,7 @@ void run_ssh(char **arguments, char **environment) {
     /* Commands that are written for a login on a cluster expect bash. */
     const char *shell = find_program("bash", environment, "") ?: "/bin/sh";
     char **command = (char **)list(shell, *word ? "-c" : 0, joined(parts));
-    struct task task = {member, command, environment, "", 1, 2, !isGiven['n'] && !isGiven['f'], 0};
+    struct task task = {member, command, with_variable(environment, "SHELL", shell), "", 1, 2, !isGiven['n'] && !isGiven['f'], 0};
     if (isGiven['f'] && fork_process() > 0) quit(0);
     quit(run_tasks(&task, 1, 0));
 }

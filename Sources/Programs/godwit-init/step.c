@@ -30,12 +30,11 @@ static char **step_environment(char **environment, const struct step *step, cons
     if (options->cpusPerTask) environment = with_variable(environment, "SLURM_CPUS_PER_TASK", decimal(options->cpusPerTask));
     environment = with_all(environment, "SLURM_NTASKS SLURM_NPROCS SLURM_STEP_NUM_TASKS", decimal(step->tasks));
     environment = with_all(environment, "SLURM_NNODES SLURM_STEP_NUM_NODES", decimal(step->nodes));
-    environment = with_all(environment, "SLURM_STEP_ID SLURM_STEPID", decimal(step->number));
+    /* With SLURM_STEP_ID, Open MPI 4 demands Slurm's PMI even for a single rank. */
+    environment = with_all(environment, find_program("orted", environment, "") ? "SLURM_STEPID" : "SLURM_STEP_ID SLURM_STEPID", decimal(step->number));
     environment = with_all(environment, "SLURM_TASKS_PER_NODE SLURM_STEP_TASKS_PER_NODE", counts);
     environment = with_all(environment, "SLURM_LAUNCH_NODE_IPADDR SLURM_SRUN_COMM_HOST", gang.members[gang.own].address);
     environment = with_variable(environment, "SLURM_STEP_NODELIST", names);
-    /* Open MPI 4 would take SLURM_STEP_ID for the promise of Slurm's PMI, also in a step of one task. */
-    environment = with_variable(environment, "OMPI_MCA_schizo", "^slurm");
     return with_variable(environment, LAYOUT_VARIABLE, layout);
 }
 
@@ -51,11 +50,11 @@ static const char *pattern_value(char letter, char **environment) {
     case '%': return "%";
     case 'A': return variable(environment, "SLURM_ARRAY_JOB_ID") ?: job;
     case 'a': return variable(environment, "SLURM_ARRAY_TASK_ID") ?: "4294967294";
-    case 'J': return join(job, ".", variable(environment, "SLURM_STEP_ID"));
+    case 'J': return join(job, ".", variable(environment, "SLURM_STEPID"));
     case 'j': return job;
     case 'N': return variable(environment, "SLURMD_NODENAME");
     case 'n': return variable(environment, "SLURM_NODEID");
-    case 's': return variable(environment, "SLURM_STEP_ID");
+    case 's': return variable(environment, "SLURM_STEPID");
     case 't': return variable(environment, "SLURM_PROCID");
     case 'u': return variable(environment, "SLURM_JOB_USER");
     case 'x': return variable(environment, "SLURM_JOB_NAME");

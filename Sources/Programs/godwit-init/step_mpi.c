@@ -55,9 +55,9 @@ void remove_host_files(const char *stem) { call(unlinkat, AT_FDCWD, join(stem, "
 int mpi_rank(char **environment) { return whole_number(variable(environment, "OMPI_COMM_WORLD_RANK") ?: variable(environment, "PMI_RANK")); }
 
 char **without_lone_ranks(char **environment) {
-    /* Each MPI prints the value that it cannot use, so the value is the advice. It is no valid host name, and is never looked up. */
-    const char *advice = "[srun:start-this-program-with-its-own-mpirun]";
+    /* Each MPI prints the value that it cannot use, so the value is the advice. It is no valid host name. */
+    const char *advice = "[srun-cannot-connect-this-program-so-use-its-own-mpirun]";
     if (!variable(environment, "OMPI_COMM_WORLD_RANK")) environment = with_variable(environment, "OMPI_MCA_pml", advice);
-    if (!variable(environment, "PMI_RANK")) environment = with_variable(environment, "PMI_PORT", advice);
+    if (!variable(environment, "PMI_RANK")) environment = with_variable(environment, "PMI_PORT", join(advice, ":1"));
     return environment;
 }

@@ -53,7 +53,7 @@ static struct demand size_step(struct step *step, const struct step_options *opt
         fail(1, "srun: the step needs ", decimal(most * demand.cpusPerTask), " CPUs on a node, and the job has ",
              decimal(demand.cpusPerNode), "; raise #SBATCH --ntasks, or add --overcommit");
     /* A step within a step would wait for its own caller. */
-    demand.sharesCPUs = options->overlaps || options->overcommits || variable(environment, "SLURM_STEP_ID");
+    demand.sharesCPUs = options->overlaps || options->overcommits || variable(environment, "SLURM_STEPID");
     /* The steps of a job with one task have always run at once, and scripts may rely on it. */
     demand.sharesCPUs |= gang.count == 1 && from_job(environment, "SLURM_NTASKS") <= 1;
     return demand;

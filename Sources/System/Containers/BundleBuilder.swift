@@ -74,7 +74,9 @@ struct BundleBuilder {
                     in: ContainerFiles(root: root, mounts: mounts, user: user)
                 )
             } : arguments
-        if portable != nil || request.id.isReused || request.member != nil { words = InitProcess.forced(words) }
+        // The init looks for a member's program, since its `ssh` is not in the image.
+        if request.member != nil { words = InitProcess.forced(arguments) }
+        if portable != nil || request.id.isReused { words = InitProcess.forced(words) }
         if request.setup.stopsAllProcesses == true || request.member?.isIdle == true {
             words = InitProcess.stoppingAll(words, with: request.setup.stopSignal ?? request.image.stopSignal ?? 15)
         }
@@ -222,6 +224,8 @@ struct BundleBuilder {
         set("PATH", "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin")
         set("HOME", home)
         set("HOSTNAME", request.hostname)
+        // Open MPI warns without it when the image does not know the user.
+        if request.member != nil { set("SHELL", "/bin/sh") }
         set(request.image.environment)
         set(devices)
         for variable in request.environment { set(variable.name, variable.value) }
