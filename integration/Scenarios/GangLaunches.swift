@@ -23,6 +23,8 @@ struct GangFeatures: GangScenario {
     static let promise =
         "members start under privacy, on their nodes' network, with devices, across restarts, and from batch scripts"
     static let module = "launch_features"
+    /// Public gateways have two addresses on one interface, which Open MPI 4 cannot use.
+    static let layout = ["north:nat"]
     static let isLong = true
 }
 
@@ -31,6 +33,7 @@ struct GangExamples: GangScenario {
     static let name = "GangExamples"
     static let promise = "the manual's examples work with Open MPI 4 and 5, MPICH, torchrun and Spark"
     static let module = "examples"
+    static let layout = GangFeatures.layout
     static let isLong = true
 }
 
@@ -39,6 +42,7 @@ struct GangLaunchBenchmark: GangScenario {
     static let name = "GangLaunchBenchmark"
     static let promise = "none; it measures the start of eight members, and MPI against plain mpirun, when it is named"
     static let module = "launch_benchmark"
+    static let layout = GangFeatures.layout
     static let needsWholeMachine = true
     static let isBenchmark = true
 }

@@ -26,9 +26,9 @@ def is_installed(name: str) -> bool:
     return (SOFTWARE / name).exists()
 
 
-def run_example(cluster: Cluster, name: str, *software: str) -> str:
+def run_example(cluster: Cluster, name: str, *software: str, **more: object) -> str:
     folders = [str(SOFTWARE / package) for package in software] + ["/usr"]
-    keys = {
+    keys = more | {
         "image": {"rootfs": str(root(cluster))},
         "mounts": [{"source": folder, "target": folder, "readOnly": True} for folder in folders],
         "env": YIELDING | {"PATH": ":".join(f"{folder}/bin" for folder in folders)},
@@ -81,6 +81,12 @@ def open_mpi_5(cluster: Cluster) -> None:
     other_mpi(cluster, "openmpi5")
 
 
+def open_mpi_5_on_hosts(cluster: Cluster) -> None:
+    """The same program on the nodes' own network."""
+    if is_installed("openmpi5"):
+        expect_lines(run_example(cluster, "solve", "openmpi5", hostNetwork=True), SIX_RANKS)
+
+
 def mpich(cluster: Cluster) -> None:
     """mpirun and srun with MPICH, whose ranks do not run alone under Open MPI's mpirun either."""
     other_mpi(cluster, "mpich")
@@ -100,4 +106,4 @@ def spark(cluster: Cluster) -> None:
         expect(len(parts) == 2 and sum(map(int, parts.values())) == 500500, said)
 
 
-CHECKS = [enable_network, allow_scripts, open_mpi_4, open_mpi_5, mpich, torchrun, spark]
+CHECKS = [enable_network, allow_scripts, open_mpi_4, open_mpi_5, open_mpi_5_on_hosts, mpich, torchrun, spark]

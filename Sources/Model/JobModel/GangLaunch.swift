@@ -51,6 +51,20 @@ package enum GangLaunch {
         return all
     }
 
+    /// Keeps Open MPI's TCP to the subnet of members on their nodes' network.
+    ///
+    /// It would use every interface, and hang on bridges that have the same address on all nodes.
+    package static func interfaceVariables(for addresses: [IPv4Address]) -> [String: String] {
+        guard let first = addresses.first?.rawValue else { return [:] }
+        let length = addresses.reduce(30) { min($0, ($1.rawValue ^ first).leadingZeroBitCount) }
+        guard length >= 8 else { return [:] }
+        let subnet = "\(IPv4Address(rawValue: first & ~(UInt32.max >> length)))/\(length)"
+        return [
+            "OMPI_MCA_btl_tcp_if_include": subnet, "OMPI_MCA_oob_tcp_if_include": subnet,
+            "PRTE_MCA_prte_if_include": subnet,
+        ]
+    }
+
     /// The lines of `/etc/hosts` for members with these addresses.
     package static func hosts(_ addresses: [IPv4Address]) -> String {
         addresses.enumerated().map { "\($1)\t\(hostname(of: $0))\n" }.joined()

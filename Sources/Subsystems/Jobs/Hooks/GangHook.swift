@@ -21,6 +21,10 @@ struct GangHook: JobHook {
         plan.specification.environment.add(
             defaults: GangLaunch.variables(of: member.number, in: job, port: listeners[0].port)
         )
+        // Open MPI refuses a list to include beside one to exclude.
+        if job.usesHostNetwork, !job.environment.contains(where: { $0.name.hasSuffix("_if_exclude") }) {
+            plan.specification.environment.add(defaults: GangLaunch.interfaceVariables(for: listeners.map(\.address)))
+        }
         plan.files += GangLaunch.files(of: member.number, in: job, listeners: listeners, secret: secret).map {
             ContainerFile(.bytes(Array($0.text.utf8), mode: $0.mode), at: $0.path)
         }
