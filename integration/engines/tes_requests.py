@@ -123,26 +123,23 @@ def ends(cluster: Cluster) -> None:
     """Each way to end has its state and its reason; output that cannot be stored is kept."""
     with connected(cluster) as tasks, file_server({}) as url:
         failing = tasks.submit("echo said; echo wrong >&2; exit 3")
-        ignored = tasks.submit("exit 3", executor={"ignore_error": True})
+        ignored = tasks.submit("exit 3", executor={"ignore_error": True}, resources={"backend_parameters": {"VmSize": "x"}})
         lacking = tasks.submit(":", inputs=[{"path": "/a", "url": f"{lab.shared(cluster)}/none"}])
         unstored = tasks.submit("echo kept >/a", outputs=[{"path": "/a", "url": f"{url}/full?hunter2"}])
         log = tasks.end(failing, "EXECUTOR_ERROR")["logs"][0]
         expect((log["exit_code"], log["stdout"], log["stderr"]) == (3, "said\n", "wrong\n"), str(log))
-        tasks.end(ignored)
+        tasks.end(ignored, saying="ignored: VmSize")
         tasks.end(lacking, "SYSTEM_ERROR", "no file or folder")
         expect("hunter2" not in str(tasks.end(unstored, "SYSTEM_ERROR", "status 403")), "a token is in the log")
         cluster.godwit("output", "fetch", unstored, cluster.folder / "kept", user="ada")
         expect([file.read_text() for file in cluster.folder.glob("kept/*/a")] == ["kept\n"], "the output is lost")
 
         running = tasks.submit("sleep 600", resources={"backend_parameters": {"Deadline": "1h", "cpu_time": "1s"}})
-        waiting = tasks.submit(":", resources={"backend_parameters": {"gpus": "1", "VmSize": "x"}})
         eventually("the start", lambda: tasks.state(running) == "RUNNING")
         expect(cluster.ask("job", "show", running)["job"].get("deadlineUnixSeconds"), "the job has no deadline")
-        expect(tasks.state(waiting) == "QUEUED", "a task got a GPU that no node has")
-        for task in (running, waiting, failing):
+        for task in (running, failing):
             expect(tasks.client.ask("POST", f"{TASKS}/{task}:cancel") == {}, "a cancellation has fields")
         tasks.end(running, "CANCELED")
-        tasks.end(waiting, "CANCELED", "ignored: VmSize")
         tasks.end(failing, "EXECUTOR_ERROR")
 
 
@@ -173,7 +170,8 @@ def refusals(cluster: Cluster) -> None:
             (400, "exactly one executor", {"executors": tasks.task(":")["executors"] * 2}),
             (400, "inputs[0]: 'a' must be absolute", {"volumes": ["/v"], "inputs": [{"path": "a", "content": "a"}]}),
             (400, "backend_parameters.time_limit", {"resources": {"backend_parameters": {"time_limit": "soon"}}}),
-            (400, "godwit secret set s3", {"inputs": [{"path": "/a", "url": "s3://bucket/a"}]}),
+            (400, "64 GPUs", {"resources": {"backend_parameters": {"gpus": "64"}}}),
+            (409, "godwit secret set s3", {"inputs": [{"path": "/a", "url": "s3://bucket/a"}]}),
             (403, "may not use", {"inputs": [{"path": "/a", "url": f"{folder}/../../closed"}]}),
             (403, "may not use", {"outputs": [{"path": "/a", "url": f"{closed}/a"}]}),
         ]:

@@ -100,7 +100,7 @@ struct TESCall {
         } catch let failure as RPCFailure where !failure.problems.isEmpty {
             throw APIError(.badRequest, conversion.message(for: failure.problems))
         } catch let failure as RPCFailure where failure.code == .notFound {
-            // A secret or a queue is missing, and clients take 404 for a wrong route.
+            // Something that the task names is missing, and clients take 404 for a wrong route.
             throw APIError(.badRequest, failure.message)
         } catch let failure as RPCFailure where failure.reason.code == .infeasible {
             // TES has no option to submit it anyway.
