@@ -16,6 +16,7 @@ struct TESEngines: ServiceScenario {
     static let nodes = WebPage.nodes
     static let settings = WebPage.settings
     static let isLong = true
+    static let timeLimit = Duration.seconds(900)
 }
 
 /// Real clients of Slurm's commands, configured as in the manual.
@@ -28,4 +29,5 @@ struct SlurmEngines: ServiceScenario {
     static let nodes = WebPage.nodes
     static let settings = WebPage.settings
     static let isLong = true
+    static let timeLimit = Duration.seconds(900)
 }

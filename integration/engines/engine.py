@@ -130,4 +130,4 @@ def disturbed(cluster: Cluster, job: dict[str, Any]) -> Iterator[None]:
         note(f"killed the leader {leader.name}, and drained {job['node']}")
         yield
     finally:
-        cluster.godwit("node", "uncordon", job["node"])
+        cluster.godwit("node", "undrain", job["node"])
