@@ -12,6 +12,7 @@ from cluster import Cluster
 from engine import ENGINES, Engine, await_voters, disturbed, if_installed
 from expectations import eventually, expect
 from server import await_port, make_certificate, running
+from tes_requests import TASKS, connected
 
 
 @contextlib.contextmanager
@@ -94,7 +95,24 @@ def py_tes_with_faults(cluster: Cluster) -> None:
         engine.expect_ends(completed=2, failed=1, cancelled=1)
 
 
+def lost_agents(cluster: Cluster) -> None:
+    """A task that is sent during an election runs once, and its end is reported while its node is away."""
+    with connected(cluster) as tasks:
+        await_voters(cluster)
+        tasks.client.ask("GET", TASKS)
+        cluster.leader().kill()
+        task = tasks.submit("echo said", name="election")
+        node = tasks.end(task, saying="said")["metadata"]["node"]
+        listed = tasks.client.ask("GET", f"{TASKS}?name_prefix=election")["tasks"]
+        expect(listed == [{"id": task, "state": "COMPLETE"}], str(listed))
+        cluster.reset()
+        await_voters(cluster)
+        cluster.nodes[node].kill()
+        expect(tasks.end(task)["logs"][0]["exit_code"] == 0, "the exit code is lost")
+
+
 CHECKS = [
+    lost_agents,
     *if_installed("python", py_tes),
     *if_installed("minio", py_tes_with_s3),
     *if_installed("cromwell", cromwell),

@@ -163,6 +163,7 @@ def lists(cluster: Cluster) -> None:
 def refusals(cluster: Cluster) -> None:
     """A wrong task is refused with its field, and no path or link gives more than the user may read and write."""
     folder, closed = lab.own_folder(lab.shared(cluster) / "links"), lab.own_folder(cluster.folder / "closed")
+    hurried = {"deadline": "10s", "cpu_time": "10s"}
     (folder / "outside").symlink_to(closed)
     (lab.shared(cluster) / "of-root").touch(0o600)
     with connected(cluster) as tasks:
@@ -171,12 +172,13 @@ def refusals(cluster: Cluster) -> None:
             (400, "inputs[0]: 'a' must be absolute", {"volumes": ["/v"], "inputs": [{"path": "a", "content": "a"}]}),
             (400, "backend_parameters.time_limit", {"resources": {"backend_parameters": {"time_limit": "soon"}}}),
             (400, "64 GPUs", {"resources": {"backend_parameters": {"gpus": "64"}}}),
+            (400, "Allow more time", {"resources": {"cpu_cores": 1, "backend_parameters": hurried}}),
             (409, "godwit secret set s3", {"inputs": [{"path": "/a", "url": "s3://bucket/a"}]}),
             (403, "may not use", {"inputs": [{"path": "/a", "url": f"{folder}/../../closed"}]}),
             (403, "may not use", {"outputs": [{"path": "/a", "url": f"{closed}/a"}]}),
         ]:
             detail = tasks.client.ask("POST", TASKS, tasks.task(":", **fields), status)["detail"]
-            expect(words in detail, detail)
+            expect(words in detail and "--allow" not in detail, detail)
         for words, fields in [
             ("may not use", {"inputs": [{"path": "/a", "url": str(folder)}]}),
             ("may not use", {"outputs": [{"path": "/a", "url": f"{folder}/outside/a"}]}),
