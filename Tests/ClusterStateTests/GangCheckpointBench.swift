@@ -59,7 +59,7 @@ struct GangCheckpointBench {
         switch member.state {
         case .queued: if let node = member.assignedNode { apply(.job(.begin(job: job, node: node, time: now))) }
         case .starting where member.member?.isReleased != true:
-            apply(.gang(.memberReady(job: job, incarnation: incarnation, port: nil, time: now)))
+            apply(.gang(.memberReady(job: job, incarnation: incarnation, listener: nil, time: now)))
         case .starting, .migrating: apply(.job(.started(job: job, incarnation: incarnation, time: now)))
         case .restoring where member.barrier == .open:
             apply(.job(.started(job: job, incarnation: incarnation, time: now)))
