@@ -36,9 +36,7 @@ struct GangCheckpointBench {
     }
 
     mutating func register(_ node: Int) {
-        let registration = Bench.registration(node, at: (now - Bench.start).inSeconds) {
-            $0.speaks = 10
-        }
+        let registration = Bench.registration(node, at: (now - Bench.start).inSeconds)
         apply(.node(.registerNode(registration)))
     }
 

@@ -3,12 +3,15 @@
 import os
 import signal
 import statistics
+import subprocess
+import sys
 import time
 from concurrent.futures import ThreadPoolExecutor
+from pathlib import Path
 
 from cluster import Cluster, is_running
 from expectations import eventually, expect, expect_in_time, note
-from faults import await_health, drain, killed_member, node_of, restart
+from faults import await_health, drain, first_process, killed_member, node_of, restart
 from gang import enable_network
 from ring import MEMBERS, Ring, expect_undisturbed_results
 
@@ -100,6 +103,50 @@ def shutdown(cluster: Cluster) -> None:
         ring.finish()
 
 
+def reaches(sender: int, ring: Ring, member: int) -> bool:
+    """Whether a datagram from the network namespace of a process arrives at a member."""
+    counters = Path(f"/proc/{first_process(ring, member)[0]}/net/snmp")
+
+    def undelivered() -> str:
+        return [line for line in counters.read_text().splitlines() if line.startswith("Udp:")][1].split()[2]
+
+    before, address = undelivered(), ring.summary(member)["address"].partition("/")[0]
+    script = f"from socket import *; socket(AF_INET, SOCK_DGRAM).sendto(b'x', ('{address}', 9))"
+    subprocess.run(["nsenter", "--target", str(sender), "--net", sys.executable, "-c", script], check=True)
+    time.sleep(1)
+    return undelivered() != before
+
+
+def frozen_member(cluster: Cluster) -> None:
+    """A member that was frozen on an unplugged node cannot reach the next attempt when the node is plugged in again."""
+    await_health(cluster)
+    ring = Ring(cluster, "fenced", checkpoint=ON_REQUEST)
+    with ring.explaining():
+        ring.await_progress()
+        ring.command("checkpoint")
+        ring.await_copies()
+        node, home, (old,) = node_of(ring, 2), node_of(ring, 0), first_process(ring, 2)
+        expect(reaches(old, ring, 0), "the probe does not work")
+        subprocess.run(["integration/sites", "unplug", os.environ["GODWIT_SITES"], node.name], check=True)
+        try:
+            # Its agent would soon kill the container.
+            node.kill()
+            ring.await_attempt(1)
+            ring.await_progress()
+        finally:
+            subprocess.run(["integration/sites", "plug", os.environ["GODWIT_SITES"], node.name], check=True)
+        since = len(ring.trace())
+        # So that the lost node's route to it is still right.
+        if node_of(ring, 0) is not home:
+            ring.command("migrate", "--to", home.name, member=0)
+        expect(not any(reaches(old, ring, 0) for _ in range(3)), "the frozen member has reached the next attempt")
+        restart(cluster, node)
+        eventually("the end of the frozen member", lambda: not is_running(old))
+        ring.await_progress()
+        ring.expect_no_repeat(since)
+        ring.finish()
+
+
 def during_launch(cluster: Cluster) -> None:
     """A gang is restored from checkpoints that were taken while mpirun was starting its ranks."""
     ring = Ring(cluster, "early", checkpoint=ON_REQUEST)
@@ -130,4 +177,4 @@ def standstill(cluster: Cluster) -> None:
     expect_in_time("the median standstill", statistics.median(times), 2)
 
 
-CHECKS = (enable_network, commands, killed_agents, shutdown, during_launch, standstill)
+CHECKS = (enable_network, commands, killed_agents, shutdown, frozen_member, during_launch, standstill)

@@ -75,6 +75,24 @@ package struct Firewall: Sendable, Equatable {
         }
     }
 
+    /// Drops what a lost node sends under the address of a container that runs elsewhere by now.
+    ///
+    /// Its kernel still serves the frozen container's connections, which a restored successor has too.
+    private var fences: [String] {
+        let site = plan.members(of: plan.own.site)
+        return [false, true].flatMap { isGateway -> [String] in
+            let lost = site.filter { !$0.isLive && $0.isGateway == isGateway }.map { Self.text($0.hardwareAddress) }
+            guard !lost.isEmpty else { return [] }
+            // A gateway without its agent still forwards the packets of other sites.
+            let live = Set<NodeID?>((isGateway ? site : plan.members).filter(\.isLive).map { $0.node })
+            let placed = addresses(of: plan.containers.filter { live.contains($0.node) })
+            let sender = "iifname \"\(NetworkMember.link)\" ether saddr { \(lost.joined(separator: ", ")) }"
+            return ["ip", "ip6"].compactMap { family in
+                Self.list(placed, family).map { "\(sender) \(family) saddr \($0) counter drop" }
+            }
+        }
+    }
+
     /// Which packets are judged, and who cannot have sent them.
     private var hooks: [String] {
         func ours(_ side: String, _ rest: String) -> [String] { machine.interfaces.map { "\(side) \"\($0)\" \(rest)" } }
@@ -98,6 +116,7 @@ package struct Firewall: Sendable, Equatable {
                 "forward",
                 ["type filter hook forward priority filter"],
                 turns,
+                fences,
                 ours("iifname", "goto inner"),
                 ours("oifname", "goto outer"),
                 others,

@@ -349,6 +349,8 @@ package final class SystemContainerHost: ContainerHost, LogSource {
                 try? runtime.unfreeze(id(key))
                 _ = try await runtime.stop(id(key), grace: grace)
             } else {
+                // Its job may have been restored elsewhere, whose connections its end would reset.
+                if frozenForLease().contains(key) { try? await runtime.cutNetwork(of: id(key)) }
                 try await runtime.kill(id(key))
                 // On cgroup v1 a process dies only when it is thawed, and without a lease the shim freezes it again.
                 if frozenForLease().contains(key) { try? await runtime.group(of: id(key)).kill() }
