@@ -299,7 +299,7 @@ package struct RescuePlan: Sendable {
         for other in scene.jobs where other.record.latestEnd?.seconds ?? .infinity > latest {
             then.add(other.candidate)
         }
-        return then.means.hasRoom(for: job)
+        return then.means.hasRoom(for: job) && (!job.specification.isExclusive || then.jobCount == 0)
     }
 
     private func room(
