@@ -8,7 +8,7 @@ struct GangFaults: GangScenario {
 /// All kinds of faults, at random moments.
 struct GangManyFaults: GangScenario {
     static let name = "GangManyFaults"
-    static let promise = "an MPI program gives its undisturbed result after each of 100 faults of six kinds"
+    static let promise = "an MPI program gives its undisturbed result after each of 100 faults at random moments"
     static let module = "many_faults"
     static let isLong = true
     static let timeLimit = Duration.seconds(2400)

@@ -5,6 +5,7 @@ import signal
 import statistics
 import subprocess
 import sys
+import tarfile
 import time
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
@@ -12,7 +13,7 @@ from pathlib import Path
 from cluster import Cluster, is_running
 from expectations import eventually, expect, expect_in_time, note
 from faults import await_health, drain, first_process, killed_member, node_of, restart
-from gang import enable_network
+from gang import Gang, enable_network
 from ring import MEMBERS, Ring, expect_undisturbed_results
 
 ON_REQUEST = {"interval": "6h"}
@@ -177,4 +178,32 @@ def standstill(cluster: Cluster) -> None:
     expect_in_time("the median standstill", statistics.median(times), 2)
 
 
-CHECKS = (enable_network, commands, killed_agents, shutdown, frozen_member, during_launch, standstill)
+def isolated(cluster: Cluster) -> None:
+    """Members in user namespaces keep their connections, also over the loopback, as mpirun has them to its ranks."""
+    cluster.godwit("access", "enforce", "privacy")
+    with tarfile.open(archive := cluster.folder / "busybox.tar", "w") as packed:
+        packed.add("/bin/busybox", "busybox")
+    script = """
+        count() { i=0; while sleep 0.2; do echo $((i += 1)); done; }
+        if [ "$GODWIT_MEMBER" = 1 ]; then until count | nc member-0 9000; do :; done; fi
+        sleep 9999 | nc -l -p 9001 >/received &
+        until netstat -ltn | grep -q 9001; do sleep 0.1; done
+        sleep 9999 | nc -l -p 9000 | nc 127.0.0.1 9001
+    """
+    keys = {"image": {"rootfsArchive": str(archive)}, "mounts": [], "nodes": 2, "checkpoint": ON_REQUEST}
+    gang = Gang(cluster, "private", "/busybox", "sh", "-c", script, owner="ada", **keys)
+    gang.await_state("running")
+
+    def received() -> list[int]:
+        return [int(word) for word in gang.command("exec", "--", "/busybox", "cat", "/received").split()]
+
+    for verb, member in (("checkpoint", None), ("restore", None), ("migrate", 0)):
+        eventually("a connection", received)
+        gang.command(verb, member=member)
+        count = len(received())
+        eventually(f"more lines after `job {verb}`", lambda count=count: len(received()) > count + 5)
+    numbers = received()
+    expect(numbers == list(range(1, len(numbers) + 1)), str(numbers))
+
+
+CHECKS = (enable_network, commands, killed_agents, shutdown, frozen_member, during_launch, standstill, isolated)

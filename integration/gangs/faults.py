@@ -22,7 +22,7 @@ Fault = Callable[[Ring, int], None]
 
 SEED = int(os.environ.get("GODWIT_SEED") or random.randrange(10**6))
 # Short, so that many faults hit a checkpoint or its copies.
-INTERVAL = 2
+INTERVAL = 3
 
 
 def node_of(ring: Ring, member: int) -> Node:
@@ -60,13 +60,26 @@ def killed_member(ring: Ring, member: int) -> None:
     ring.await_attempt(attempt)
 
 
-def killed_node(ring: Ring, member: int) -> None:
-    """The node comes back only when the gang runs without it."""
-    attempt, nodes = ring.attempt(), [node_of(ring, number) for number in range(MEMBERS)]
+def kill_node(ring: Ring, member: int) -> Node:
+    nodes = [node_of(ring, number) for number in range(MEMBERS)]
     node = nodes[member]
     processes = [one for number in range(MEMBERS) if nodes[number] is node for one in first_process(ring, number)]
     node.kill()
     kill(processes)
+    return node
+
+
+def rebooted_node(ring: Ring, member: int) -> None:
+    """The node is killed, and is back before it is declared lost."""
+    attempt = ring.attempt()
+    restart(ring.cluster, kill_node(ring, member))
+    ring.await_attempt(attempt)
+
+
+def killed_node(ring: Ring, member: int) -> None:
+    """The node comes back only when the gang runs without it."""
+    attempt = ring.attempt()
+    node = kill_node(ring, member)
     ring.await_attempt(attempt)
     ring.await_progress()
     restart(ring.cluster, node)
@@ -82,14 +95,20 @@ def drain(ring: Ring, member: int) -> None:
     """Only the members of that node get new containers."""
     before = [ring.summary(number) for number in range(MEMBERS)]
     node = before[member]["node"]
+
+    def has_left(number: int) -> bool:
+        summary = ring.summary(number)
+        return summary["node"] != node and "migration" not in summary
+
     try:
-        ring.cluster.godwit("node", "drain", node, "--wait")
+        ring.cluster.godwit("node", "drain", node)
+        for number in (number for number, old in enumerate(before) if old["node"] == node):
+            eventually(f"the migration of member {number}", lambda number=number: has_left(number), 90, pause=0.5)
     finally:
         ring.cluster.godwit("node", "undrain", node)
     for number, old in enumerate(before):
-        new = ring.summary(number)
-        expect(new["node"] != node, f"member {number} is still on {node}")
-        expect(old["node"] == node or new["incarnation"] == old["incarnation"], f"member {number} was restarted")
+        is_kept = old["node"] == node or ring.summary(number)["incarnation"] == old["incarnation"]
+        expect(is_kept, f"member {number} was restarted")
 
 
 def preemption(ring: Ring, member: int) -> None:
@@ -113,6 +132,10 @@ def failed_dump(ring: Ring, member: int) -> None:
     expect(done.returncode and f"Member {member}" in " ".join(done.stderr.split()), done.stdout + done.stderr)
 
 
+ROLLBACKS = (killed_member, rebooted_node, killed_node)
+ALL_FAULTS = (*ROLLBACKS, killed_leader, drain, preemption, failed_dump)
+
+
 def survive(cluster: Cluster, faults: Sequence[Fault], count: int) -> None:
     """Each job gets every fault once, since one that is lost again and again waits longer each time."""
     note(f"GODWIT_SEED={SEED}")
@@ -132,7 +155,7 @@ def survive(cluster: Cluster, faults: Sequence[Fault], count: int) -> None:
                 ring.faults.append(f"{fault.__name__} of member {member}")
                 fault(ring, member)
                 ring.await_progress()
-                if fault not in (killed_member, killed_node):
+                if fault not in ROLLBACKS:
                     ring.expect_no_repeat(since)
                 standstills[fault.__name__].append(ring.standstill(since))
             steps += ring.finish()
