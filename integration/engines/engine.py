@@ -109,8 +109,8 @@ def await_voters(cluster: Cluster) -> None:
 
 
 @contextlib.contextmanager
-def disturbed(cluster: Cluster, job: dict[str, Any]) -> Iterator[None]:
-    """Kills the leader, and drains the node of a running job, which must continue on another."""
+def disturbed(cluster: Cluster, job: dict[str, Any], migrates: bool = True) -> Iterator[None]:
+    """Kills the leader, and drains the node of a running job, which continues on another if it `migrates`."""
     await_voters(cluster)
     leader = cluster.leader()
     leader.kill()
@@ -126,7 +126,8 @@ def disturbed(cluster: Cluster, job: dict[str, Any]) -> Iterator[None]:
         return True
 
     try:
-        eventually("the migration", has_moved, 90, 1)
+        if migrates:
+            eventually("the migration", has_moved, 90, 1)
         note(f"killed the leader {leader.name}, and drained {job['node']}")
         yield
     finally:

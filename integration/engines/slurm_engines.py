@@ -4,11 +4,14 @@ import functools
 import os
 import shutil
 import signal
+from pathlib import Path
 
 import lab
 from cluster import Cluster
-from engine import Engine, disturbed, if_installed
-from expectations import expect
+from engine import SECONDS, Engine, disturbed, if_installed
+from expectations import eventually, expect, note
+
+CAP_SYS_RESOURCE = 1 << 24
 
 
 @functools.cache
@@ -66,8 +69,16 @@ def snakemake_with_faults(cluster: Cluster) -> None:
     """A workflow goes on while the leader is killed and its step's node is drained; the step starts only once."""
     engine = prepare(cluster, "Snakemake", "profiles/default/config.yaml")
     starts = engine.folder / "starts"
-    with engine.running("snakemake last.txt"), disturbed(cluster, engine.await_step(starts.exists)):
-        (engine.folder / "go").touch()
+    capabilities = int(Path("/proc/self/status").read_text().partition("CapEff:")[2].split()[0], 16)
+    if not (migrates := bool(capabilities & CAP_SYS_RESOURCE)):
+        note("not tried: the migration of a step that is not root's (CAP_SYS_RESOURCE); the drain waits for its end")
+    with engine.running("snakemake last.txt") as process:
+        step = engine.await_step(starts.exists)
+        with disturbed(cluster, step, migrates):
+            (engine.folder / "go").touch()
+            eventually("the end of the workflow", lambda: process.poll() is not None, SECONDS)
+    nodes = [job["node"] for job in engine.jobs() if job["id"] != step["id"]]
+    expect(step["node"] not in nodes, "the next step ran on the drained node")
     expect(starts.read_text() == (engine.folder / "last.txt").read_text() == "start\n", starts.read_text())
     engine.expect_ends(completed=2)
 
