@@ -28,6 +28,7 @@ let scenarios: [any Scenario.Type] = [
     GangLaunches.self, GangFeatures.self, GangExamples.self, GangLaunchBenchmark.self,
     GangIsOneJob.self, GangCombinations.self,
     GangFaults.self, GangManyFaults.self, GangCheckpoints.self,
+    SmallTasks.self, SmallTaskFaults.self,
     FunctionFolders.self, FunctionsOfOSCAR.self, FunctionBurst.self,
     FunctionRestarts.self, FunctionSites.self, FunctionAutoscaling.self,
     ServiceUpdates.self, ServiceFailures.self, ServiceFeatures.self, ServiceScaling.self,

@@ -32,6 +32,8 @@ struct BenchmarkContext: Sendable {
     var anyLoad = false
     /// How many run through the queue, and how many wait in it.
     var jobs = (short: 0, waiting: 0)
+    /// How many tasks an array has.
+    var taskCount = 0
     /// Where godwitd, godwit and godwit-shim are.
     var programs: String
     /// The CRIU that an agent would use here; nil when there is none that works.

@@ -14,7 +14,7 @@ struct GodwitBench: AsyncParsableCommand {
         CopiesBenchmark.self, MigrationBenchmark.self, PolicyBenchmark.self, DeadlineBenchmark.self,
         GossipBenchmark.self, QueueBenchmark.self, MachinesBenchmark.self,
         ConsensusBenchmark.self, WritesBenchmark.self, SitesBenchmark.self, NetworkBenchmark.self,
-        SteadyPathsBenchmark.self,
+        SteadyPathsBenchmark.self, TasksBenchmark.self, SingleJobsBenchmark.self,
     ]
 
     static let configuration = CommandConfiguration(
@@ -26,6 +26,7 @@ struct GodwitBench: AsyncParsableCommand {
             verdict   whether the goal was reached; a row without a goal is for information
 
             Needs root, runc, CRIU and cc, for gossip also serf, for consensus and writes also etcd, for queue also Slurm, \
+            for tasks and single-jobs what integration/tasks/install-peers installs, \
             for migration also socat, for network also iperf3, openvpn, babeld and wireguard-tools, and the programs as \
             `agents/packaging/build` makes them. Run it from the project's folder on a machine that does nothing else. What it makes carries
             its own name and is removed at the end.
@@ -45,6 +46,9 @@ struct GodwitBench: AsyncParsableCommand {
 
     @Option(help: ArgumentHelp("How many short jobs run through the queue.", valueName: "n"))
     var shortJobs = 500
+
+    @Option(help: ArgumentHelp("How many tasks an array has.", valueName: "n"))
+    var tasks = 10_000
 
     @Option(help: ArgumentHelp("How many jobs wait in the queue.", valueName: "n"))
     var waitingJobs = 10_000
@@ -74,8 +78,8 @@ struct GodwitBench: AsyncParsableCommand {
         guard (1...100).contains(runs) else { throw ValidationError("--runs must be 1 to 100.") }
         guard (5...3600).contains(seconds) else { throw ValidationError("--seconds must be 5 to 3600.") }
         guard agents.allSatisfy({ (4...64).contains($0) }) else { throw ValidationError("--agents must be 4 to 64.") }
-        guard [shortJobs, waitingJobs].allSatisfy((1...100_000).contains) else {
-            throw ValidationError("--short-jobs and --waiting-jobs must be 1 to 100000.")
+        guard [shortJobs, waitingJobs, tasks].allSatisfy((1...100_000).contains) else {
+            throw ValidationError("--short-jobs, --waiting-jobs and --tasks must be 1 to 100000.")
         }
         for name in only where !Self.benchmarks.contains(where: { $0.name == name }) {
             throw ValidationError("there is no benchmark '\(name)'; --list names them.")
@@ -106,6 +110,7 @@ struct GodwitBench: AsyncParsableCommand {
             )
             context.anyLoad = anyLoad
             context.jobs = (shortJobs, waitingJobs)
+            context.taskCount = tasks
             reports.append(try await measure(benchmark, context))
             if Interruption.hasHappened { break }
         }

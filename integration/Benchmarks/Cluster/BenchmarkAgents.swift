@@ -103,6 +103,21 @@ struct BenchmarkAgents: Sendable {
         }
     }
 
+    /// Starts all of them, and returns a connection to the first when all vote.
+    func startVoters(in processes: ProcessSet) async throws -> AgentConnection {
+        for number in ports.indices {
+            var command = command(number)
+            command.arguments += ["--set", "cluster.voterAfter=5s"]
+            try processes.start(number, command, log: logPath(of: number))
+            try await waitForNodes(number + 1)
+        }
+        let client = try await connect(0)
+        _ = try await context.eventually("a vote for each agent", within: .seconds(120), every: .milliseconds(250)) {
+            try await client.call(.status).voters.count == ports.count ? true : nil
+        }
+        return AgentConnection(context: context, client: client)
+    }
+
     /// Waits until so many nodes are alive.
     func waitForNodes(_ count: Int) async throws {
         _ = try await context.eventually("\(count) nodes that are alive", every: .milliseconds(50)) {

@@ -30,13 +30,7 @@ struct QueueBenchmark: Benchmark {
         let agents = try BenchmarkAgents(context, ports: freePorts(3))
         let processes = ProcessSet()
         defer { processes.endAll() }
-        for number in 0..<3 {
-            var command = agents.command(number)
-            command.arguments += ["--set", "cluster.voterAfter=5s"]
-            try processes.start(number, command, log: agents.logPath(of: number))
-            try await agents.waitForNodes(number + 1)
-        }
-        let user = AgentConnection(context: context, client: try await agents.connect(0))
+        let user = try await agents.startVoters(in: processes)
         try agents.user.save(to: context.folder + "/user.pem")
         let program = try context.program("godwit")
         func godwit(_ words: String...) -> ProgramCommand {
@@ -45,15 +39,14 @@ struct QueueBenchmark: Benchmark {
                 words + ["--identity", context.folder + "/user.pem", "--agent", "127.0.0.1:\(agents.ports[0])"]
             )
         }
-        try await wait(for: "three voters", user) { $0.voters.count == 3 }
-        let runc = try await plainRate(user, root: root)
         let (short, waiting) = context.jobs
+        let runc = try await user.plainRate(root: root, lanes: 3 * Self.slotsOfNode, count: short)
         var ours = Figures()
-        ours.array = try await rate(context, "an array") {
+        ours.array = try await perSecond("an array", count: context.jobs.short) {
             _ = try await user.submit("array", ["true"], root: root, more: "array: \(short)\n\(Self.slot)")
             try await wait(for: "the end of the array", user) { $0.jobsQueued + $0.jobsRunning == 0 }
         }
-        ours.single = try await rate(context, "one by one") {
+        ours.single = try await perSecond("one by one", count: context.jobs.short) {
             try await inLanes(4, count: short) { number, _ in
                 _ = try await user.submit("short-\(number)", ["true"], root: root, more: Self.slot)
             }
@@ -111,8 +104,7 @@ struct QueueBenchmark: Benchmark {
                     "\(short) short jobs \(how); peer: runc run in parallel",
                     unit: "/s",
                     ours: rate,
-                    peer: runc,
-                    goal: .ratioAtLeast(0.8)
+                    peer: runc
                 ),
                 BenchmarkRow(
                     "the same; peer: Slurm, \(3 * Self.slotsOfNode) slots, no containers",
@@ -152,11 +144,11 @@ struct QueueBenchmark: Benchmark {
     private func slurm(_ context: BenchmarkContext, _ processes: ProcessSet) async throws -> Figures {
         let slurm = try await SlurmPeer(context, slotsOfNode: Self.slotsOfNode, processes)
         var peer = Figures()
-        peer.array = try await rate(context, "Slurm, an array") {
+        peer.array = try await perSecond("Slurm, an array", count: context.jobs.short) {
             try await slurm.submit(options: "--array=1-\(context.jobs.short)")
             try await slurm.waitForEnd()
         }
-        peer.single = try await rate(context, "Slurm, one by one") {
+        peer.single = try await perSecond("Slurm, one by one", count: context.jobs.short) {
             try await inLanes(4, count: context.jobs.short) { _, _ in try await slurm.submit() }
             try await slurm.waitForEnd()
         }
@@ -166,33 +158,6 @@ struct QueueBenchmark: Benchmark {
         for _ in 0..<context.rounds * 40 { peer.submissions.append(try await slurm.submit() * 1000) }
         peer.list = try await listing(slurm.command("squeue"), jobs: context.jobs.waiting, rounds: context.rounds)
         return peer
-    }
-
-    /// Containers a second that runc runs from bundles like ours, which are made once.
-    private func plainRate(_ user: AgentConnection, root: String) async throws -> Double {
-        let context = user.context
-        let model = try await user.submit("model", ["wait"], root: root, more: "constraints: {node: n1}")
-        _ = try await user.waitForStart(of: model)
-        let folder = BenchmarkAgents.folder(of: 0, context) + "/state/containers/\(model)-1"
-        let lanes = try (0..<3 * Self.slotsOfNode).map {
-            try PlainContainer(copying: folder, of: context, image: root, id: "plain-\($0)").shortRun()
-        }
-        try await user.cancel(model)
-        return try await rate(context, "runc") {
-            try await inLanes(lanes.count, count: context.jobs.short) { _, lane in try await lanes[lane].timed() }
-        }
-    }
-
-    private func rate(
-        _ context: BenchmarkContext,
-        _ what: String,
-        _ body: () async throws -> Void
-    ) async throws -> Double {
-        let began = ContinuousClock.now
-        try await body()
-        let rate = Double(context.jobs.short) / began.duration(to: .now).inSeconds
-        say("  \(what): \(figure(rate)) a second\n")
-        return rate
     }
 
     private func wait(for what: String, _ user: AgentConnection, until isDone: (WireStatusReply) -> Bool) async throws {

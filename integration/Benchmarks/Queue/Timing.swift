@@ -12,6 +12,31 @@ func inLanes(_ lanes: Int, count: Int, _ body: @escaping @Sendable (Int, Int) as
     }
 }
 
+/// The rate at which the body does `count` things.
+func perSecond(_ what: String, count: Int, _ body: () async throws -> Void) async throws -> Double {
+    let began = ContinuousClock.now
+    try await body()
+    let rate = Double(count) / began.duration(to: .now).inSeconds
+    say("  \(what): \(figure(rate)) a second\n")
+    return rate
+}
+
+extension AgentConnection {
+    /// Containers a second that runc runs from bundles like ours, which are made once.
+    func plainRate(root: String, lanes: Int, count: Int) async throws -> Double {
+        let model = try await submit("model", ["wait"], root: root, more: "constraints: {node: n1}")
+        _ = try await waitForStart(of: model)
+        let folder = BenchmarkAgents.folder(of: 0, context) + "/state/containers/\(model)-1"
+        let runs = try (0..<lanes).map {
+            try PlainContainer(copying: folder, of: context, image: root, id: "plain-\($0)").shortRun()
+        }
+        try await cancel(model)
+        return try await perSecond("runc", count: count) {
+            try await inLanes(lanes, count: count) { _, lane in try await runs[lane].timed() }
+        }
+    }
+}
+
 extension ProgramCommand {
     /// Runs it and reads all that it prints; the times are seconds from its start.
     @discardableResult
