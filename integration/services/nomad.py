@@ -134,4 +134,5 @@ def main(prefix: str = "", settings: str = "") -> None:
         measure(Path(prefix, "bin").resolve(), Path(folder), settings == "tuned")
 
 
-main(*sys.argv[1:])
+if __name__ == "__main__":
+    main(*sys.argv[1:])
