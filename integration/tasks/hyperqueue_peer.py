@@ -7,14 +7,13 @@ The first figure is with HyperQueue's default of two log files for each task, th
 import os
 import sys
 import time
-from pathlib import Path
 
 from hyperqueue import Job, LocalCluster
 
 
 def main(folder: str, program: str, count: str) -> None:
     os.chdir(folder)
-    with LocalCluster(server_dir=Path(folder, "server")) as cluster:
+    with LocalCluster(server_dir=folder) as cluster:
         for _ in range(3):
             cluster.start_worker()
         client = cluster.client()

@@ -76,7 +76,7 @@ def main(nomad: str, folder: str, program: str, starts: str, count: str) -> None
     def submit(name: str, argument: str = "true") -> None:
         job = JOB % (name, program, argument)
         command = [nomad, "job", "run", "-detach", "-"]
-        subprocess.run(command, input=job, env={}, stdout=subprocess.DEVNULL, text=True, check=True)
+        subprocess.run(command, input=job, env={}, capture_output=True, text=True, check=True)
 
     def allocations(name: str, status: str) -> list[dict[str, Any]]:
         return [one for one in ask(f"job/{name}/allocations") if one["ClientStatus"] == status]

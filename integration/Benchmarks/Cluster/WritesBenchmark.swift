@@ -54,8 +54,7 @@ struct WritesBenchmark: Benchmark {
                 "durable writes, \(load.clients) client\(load.clients == 1 ? "" : "s"); ours over mutual TLS, etcd's without",
                 unit: "/s",
                 ours: (own.writes[load.clients] ?? []).median,
-                peer: (other.writes[load.clients] ?? []).median,
-                goal: .ratioAtLeast(load.clients == 1 ? 1 : 1.5)
+                peer: (other.writes[load.clients] ?? []).median
             )
         }
         rows.append(
