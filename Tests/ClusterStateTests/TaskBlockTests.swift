@@ -5,7 +5,7 @@ import Testing
 
 struct TaskBlockTests {
     private var bench = Bench()
-    private let (array, time) = (Bench.id(1), Bench.at(1))
+    private let time = Bench.at(1)
 
     init() {
         for number in 1...3 { register(number) }

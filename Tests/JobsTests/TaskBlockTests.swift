@@ -37,7 +37,8 @@ struct TaskBlockTests {
         var chance = SeededGenerator(seed: seed)
         let (bench, atOnce) = (try await Bench.started { $0.capacity = 8 }, Int(seed % 3) + 1)
         let array = try await submit(to: bench, count: 120) {
-            ($0.array?.atOnce, $0.retries.limit, $0.retries.backoff) = (atOnce, 100, .zero)
+            $0.array?.atOnce = atOnce
+            ($0.retries.limit, $0.retries.backoff) = (100, .zero)
         }
         var (failures, ranAhead) = (0, 0)
         while let key = try await running(bench, of: array).randomElement(using: &chance) {

@@ -48,6 +48,7 @@ extension JobSpecification {
 
     /// Why its keys rule out checkpoints and migration; nil if they do not.
     package var checkpointObstacle: String? {
+        if reusesContainer { return "it shares its container with other tasks (`array.reuse`)" }
         if givenContainer?.devices != nil { return "the state of its `devices` cannot be saved" }
         return usesHostNetwork ? "its connections belong to the nodes (`hostNetwork`)" : nil
     }

@@ -148,16 +148,21 @@ extension JobTable {
     /// Stores a changed record and numbers its decisions.
     mutating func take(_ change: JobChange, into acceptance: inout Acceptance) {
         var change = change
-        change.alignInstance()
-        change.count(in: &usage)
         let id = change.record.id
         let old = records[id]
-        if change.usesVersion10Rules { giveNumber(to: &change.record, after: old) }
-        if let used = change.takeUsage(after: old) { acceptance.usage.append(used) }
+        account(for: &change, after: old, into: &acceptance)
         if old != change.record {
             acceptance.changed.append(id)
             records[id] = change.record
         }
+    }
+
+    /// Completes a transition without storing its record: its run time, usage and decisions.
+    mutating func account(for change: inout JobChange, after old: JobRecord?, into acceptance: inout Acceptance) {
+        change.alignInstance()
+        change.count(in: &usage)
+        if change.usesVersion10Rules { giveNumber(to: &change.record, after: old) }
+        if let used = change.takeUsage(after: old) { acceptance.usage.append(used) }
         for decision in change.decisions { acceptance.decisions.append(number(decision)) }
     }
 

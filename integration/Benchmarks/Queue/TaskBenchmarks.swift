@@ -49,14 +49,8 @@ struct TasksBenchmark: Benchmark {
         let (context, before) = (user.context, try await user.client.call(.clusterVoters).commitIndex)
         let rate = try await perSecond(name, count: context.taskCount) {
             let id = try await user.submit(name, ["true"], root: root, more: "array: \(keys)")
-            let ended = try await context.eventually(
-                "the array's end",
-                within: .seconds(3600),
-                every: .milliseconds(100)
-            ) {
-                let job = try await user.summary(id)
-                return job.endedUnixSeconds > 0 ? job : nil
-            }
+            try await user.waitForAllEnds()
+            let ended = try await user.summary(id)
             guard ended.counts.done == context.taskCount else { throw BenchmarkFailure("\(name): \(ended.message)") }
         }
         let entries = try await user.client.call(.clusterVoters).commitIndex - before
@@ -95,10 +89,7 @@ struct SingleJobsBenchmark: Benchmark {
         let commands = try (0..<count).map { try submission("short-\($0)", "true") }
         let rate = try await perSecond("single jobs", count: count) {
             try await inLanes(4, count: count) { number, _ in try await commands[number].timed() }
-            _ = try await context.eventually("the end of all jobs", within: .seconds(600), every: .milliseconds(100)) {
-                let status = try await agent.client.call(.status)
-                return status.jobsQueued + status.jobsRunning == 0 ? true : nil
-            }
+            try await agent.waitForAllEnds()
         }
         for number in 0..<count {
             let job = try await agent.summary("short-\(number)")
@@ -126,6 +117,15 @@ struct SingleJobsBenchmark: Benchmark {
                 goal: .ratioAtLeast(5)
             ),
         ]
+    }
+}
+
+extension JobDriver {
+    fileprivate func waitForAllEnds() async throws {
+        _ = try await context.eventually("the end of all jobs", within: .seconds(3600), every: .milliseconds(100)) {
+            let status = try await client.call(.status)
+            return status.jobsQueued + status.jobsRunning == 0 ? true : nil
+        }
     }
 }
 

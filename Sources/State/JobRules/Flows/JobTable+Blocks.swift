@@ -25,7 +25,7 @@ extension JobTable {
         let room = isFull ? 0 : limits.liveJobs / 2 - liveJobCount
         let followers = leasableTasks(of: array, limit: max(0, min(count, TaskBlock.followerLimit, share, room)))
         var acceptance = Acceptance()
-        for task in [first] + followers {
+        for task in followers.isEmpty ? [] : [first] + followers {
             var change = JobChange(task, at: time, in: cluster)
             let incarnation = task.id == id ? task.incarnation : task.nextIncarnation
             change.record.flow?.block = TaskBlock(first: id, node: node, leased: time, incarnation: incarnation)
@@ -35,11 +35,24 @@ extension JobTable {
             }
             take(change, into: &acceptance)
         }
-        // Before the consequences are drawn, which would take them for tasks without a record.
-        var change = JobChange(array, at: time, in: cluster)
-        for task in followers { change.record.follow(task) }
-        take(change, into: &acceptance)
+        mark(followers, in: array.id, at: time, in: cluster, into: &acceptance)
         return acceptance
+    }
+
+    /// Tells an array of many tasks in one change, which ``settle(_:at:in:)`` would do for each.
+    private mutating func mark(
+        _ tasks: [JobRecord],
+        in id: JobID,
+        at time: Timestamp,
+        in cluster: JobContext,
+        into acceptance: inout Acceptance
+    ) {
+        guard let array = records[id], !array.state.isFinal else { return }
+        var change = JobChange(array, at: time, in: cluster)
+        for task in tasks { change.record.follow(task) }
+        take(change, into: &acceptance)
+        // Also when no mark has changed: further tasks may now join the queue.
+        acceptance.changed.append(id)
     }
 
     /// The first waiting tasks of an array that no node has, by index.
@@ -61,6 +74,7 @@ extension JobTable {
     mutating func record(_ runs: [TaskRun], on node: NodeID, at time: Timestamp, in cluster: JobContext) -> Acceptance {
         var acceptance = Acceptance()
         var blocks: [TaskBlock] = []
+        var ended: [JobID: [JobRecord]] = [:]
         for run in runs {
             guard let task = records[run.job], let block = task.lease ?? task.heldBlock, block.node == node,
                 block.incarnation == run.incarnation
@@ -69,11 +83,22 @@ extension JobTable {
             var change = JobChange(task, at: min(run.started ?? run.end?.time ?? time, time), in: cluster)
             change.beginLeased()
             if run.started != nil { try? change.started(run.incarnation) }
-            take(change, into: &acceptance)
-            guard let end = run.end, let running = records[run.job] else { continue }
-            change = JobChange(running, at: min(end.time, time), in: cluster)
-            try? change.exited(run.incarnation, exit: end.exit, consumed: end.consumed, vcpus: nil)
-            take(change, into: &acceptance)
+            if let end = run.end {
+                // Storing a record is most of a short task's cost, so its start and its end are stored as one.
+                account(for: &change, after: task, into: &acceptance)
+                let running = change.record
+                change = JobChange(running, at: min(end.time, time), in: cluster)
+                try? change.exited(run.incarnation, exit: end.exit, consumed: end.consumed, vcpus: nil)
+                account(for: &change, after: running, into: &acceptance)
+                records[run.job] = change.record
+                acceptance.changed.append(run.job)
+                if let array = task.parent { ended[array, default: []].append(change.record) }
+            } else {
+                take(change, into: &acceptance)
+            }
+        }
+        for (array, tasks) in ended.sorted(by: { $0.key < $1.key }) {
+            mark(tasks, in: array, at: time, in: cluster, into: &acceptance)
         }
         // All of them before their arrays give the slots of `atOnce` to other tasks.
         for block in blocks { advance(block, at: time, in: cluster, into: &acceptance) }

@@ -51,9 +51,12 @@ extension JobTable {
         into acceptance: inout Acceptance
     ) {
         // Its array knows of a leased task since the lease.
-        guard child.lease == nil, let parent = child.parent.flatMap({ records[$0] }), !parent.state.isFinal else {
-            return
+        guard child.lease == nil, let parent = child.parent.flatMap({ records[$0] }) else { return }
+        if child.flow?.block != nil, child.state.isFinal, parent.hasMarkedEnd(of: child) {
+            let task = child.specification.name
+            return noteEnd(of: parent, task: task, for: &pending, at: time, in: cluster, into: &acceptance)
         }
+        guard !parent.state.isFinal else { return }
         if parent.hold != nil, child.hold == nil, child.state == .queued, child.stateSince == time, !child.onlyWaits {
             // It ran when its parent was held, and would now begin again.
             var change = JobChange(child, at: time, in: cluster)
@@ -176,6 +179,10 @@ extension JobTable {
 }
 
 extension JobRecord {
+    fileprivate func hasMarkedEnd(of task: JobRecord) -> Bool {
+        task.index.flatMap { try? position(ofTask: $0) }.flatMap { tasks?[$0].end } != nil
+    }
+
     mutating func follow(_ child: JobRecord) {
         firstStarted = firstStarted ?? child.firstStarted
         if let instance = child.instance, instance.version == service?.target, let ready = instance.firstReady,

@@ -10,7 +10,6 @@ extension JobRunner {
         var key: ContainerKey
         /// What the policy gave the block.
         var allocation: VCPUCount?
-        /// Only of a container that is reused; any other must pin its image for checkpoints.
         var image: PreparedImage?
     }
 
@@ -37,8 +36,7 @@ extension JobRunner {
         let (key, moment) = (plan.key, now())
         let allocation = blockRun?.allocation ?? runtimeStatus?.allocation ?? plan.allocation
         try? host.setAllocation(allocation, of: key)
-        let image = record.specification.reusesContainer ? plan.image : nil
-        blockRun = BlockRun(key: key, allocation: allocation, image: image)
+        blockRun = BlockRun(key: key, allocation: allocation, image: plan.image)
         if runtimeStatus == nil { runtimeStatus = JobRuntimeStatus() }
         let write = controller.taskReporter.add(TaskRun(job: job, incarnation: key.incarnation, started: moment))
         watch(key, allocation: allocation, cpuLimit: plan.cpuLimit, memoryLimit: plan.memoryLimit)

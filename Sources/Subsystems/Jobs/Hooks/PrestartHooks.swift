@@ -36,7 +36,7 @@ struct ImageHook: JobHook {
         guard record.specification.hasContainer else { return }
         plan.array = record.isTask ? record.parent : nil
         plan.image = runner.blockRun?.image
-        if plan.image == nil { plan.image = try await runner.host.image(for: plan) }
+        plan.image = try await runner.host.image(for: plan)
     }
 }
 

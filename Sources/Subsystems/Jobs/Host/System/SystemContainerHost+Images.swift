@@ -9,7 +9,10 @@ extension SystemContainerHost {
     /// Refuses a job that its security context forbids before anything is fetched.
     package func image(for plan: ContainerPlan) async throws -> PreparedImage? {
         try plan.securityContext?.check(plan.specification)
-        return try await prepareImage(plan)
+        guard let image = plan.image else { return try await prepareImage(plan) }
+        // It comes from the task before in the block. A task that can be checkpointed needs its own note.
+        if !plan.specification.reusesContainer { note(image.pin, of: plan.key.job, isStored: image.size > .zero) }
+        return image
     }
 
     /// The image of a checkpoint, which alone fits to it.
