@@ -26,7 +26,8 @@ struct TaskBlockTests {
         else { return [] }
         bench.apply(.job(.assign(job: first.id, node: node, reason: "It fits.", time: time)))
         bench.apply(.job(.begin(job: first.id, node: node, time: time)))
-        if bench.state.apply(.flow(.leaseTasks(after: first.id, count: count, node: node, time: time))).refusal != nil {
+        _ = bench.state.apply(.flow(.leaseTasks(after: first.id, count: count, node: node, time: time)))
+        if bench.state.count(of: .blockHolder(first.id)) == 0 {
             let next = Incarnation(rawValue: first.incarnation.rawValue + 1)
             bench.apply(
                 .job(.exited(job: first.id, incarnation: next, exit: .exited(code: 0), consumed: nil, time: time))

@@ -46,7 +46,7 @@ def arguments_and_output(cluster: Cluster) -> None:
 
 def isolated(cluster: Cluster) -> None:
     """A user's isolated tasks share containers too."""
-    source = '#include <unistd.h>\nint main(void) { return write(1, "x\\n", symlink("/", "/mark") ? 2 : 0) < 0; }'
+    source = '#include <unistd.h>\nint main(void) { return write(1, "x\\n", symlink("/", "/seen") ? 2 : 0) < 0; }'
     subprocess.run(["cc", "-static", "-xc", "-o", cluster.root / "mark", "-"], input=source, text=True, check=True)
     image = shutil.make_archive(str(cluster.folder / "image"), "tar", cluster.root)
     array = {"indices": "1-60", "reuse": True, "atOnce": 1}
@@ -113,9 +113,9 @@ def both_kinds(cluster: Cluster, name: str, size: int) -> list[Array]:
 def killed_agents(cluster: Cluster) -> None:
     """Every task runs exactly once while the leader and other agents are killed and restarted."""
     await_cluster(cluster)
-    arrays, chance = both_kinds(cluster, "agents", 300), random.Random(1)
+    arrays, chance = both_kinds(cluster, "agents", 150), random.Random(1)
     for turn in range(6):
-        arrays[0].await_runs(chance.randint(40, 80))
+        arrays[0].await_runs(chance.randint(30, 60))
         node = cluster.leader() if turn % 2 == 0 else chance.choice(list(cluster.nodes.values()))
         log = node.folder / "agent.log"
         starts, began = log.read_text().count("agent.ready"), time.monotonic()

@@ -3,7 +3,7 @@ import Raft
 /// When a log is worth a snapshot: it has grown by as much as the last one took, so that a large state costs no more
 /// for each entry than a small one; but not without bound.
 struct SnapshotPace {
-    /// Entries from one snapshot to the next, at least.
+    /// Entries from one snapshot to the next, unless they are long.
     private let interval: UInt64
     /// The last entry that the newest snapshot holds; later than that after a failure.
     private(set) var index: LogIndex
@@ -13,6 +13,8 @@ struct SnapshotPace {
     /// No snapshot is due before this entry.
     private var retry: LogIndex = 0
 
+    /// About what the default interval takes in entries of one command.
+    private static let longLog = 512 << 10
     private static let longestLog = 8 << 20
 
     init(interval: Int, after snapshot: Raft.Snapshot) {
@@ -26,7 +28,7 @@ struct SnapshotPace {
     func isDue(at applied: LogIndex, packedJobs: Int = 0, member: UInt64 = 0) -> Bool {
         let packed = packedJobs * (256 + Int(member % 251))
         // Entries with many commands or tasks take long to replay, so fewer of them suffice.
-        let entries = byteCount.since >= Self.longestLog ? interval / 8 : interval
+        let entries = byteCount.since >= Self.longLog ? max(interval / 32, min(interval, 32)) : interval
         return applied >= max(index + entries, retry)
             && byteCount.since >= max(min(byteCount.last, Self.longestLog), packed)
     }
