@@ -1,8 +1,11 @@
 """The start of members together with other features."""
 
 import json
+import socket
 import subprocess
 import tarfile
+import threading
+from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from pathlib import Path
 from typing import Any
 
@@ -55,16 +58,28 @@ def host_network(cluster: Cluster) -> None:
 
 
 def late_member(cluster: Cluster) -> None:
-    """No program starts while a member's agent is away, and the leader's restart loses no member's readiness."""
-    leader = cluster.leader()
+    """No program starts while one member lacks its file, also when the leader is killed meanwhile."""
+    leader, is_released = cluster.leader(), threading.Event()
     late = next(node for node in cluster.nodes.values() if node is not leader)
-    late.kill()
-    gang = Gang(cluster, "late", "sh", "-c", "touch /shared/began-$GODWIT_MEMBER")
+
+    class Handler(BaseHTTPRequestHandler):
+        def do_GET(self) -> None:
+            if self.client_address[0] == late.address:
+                is_released.wait()
+            self.wfile.write(b"HTTP/1.0 200 OK\r\nContent-Length: 1\r\n\r\na")
+
+    with socket.socket(type=socket.SOCK_DGRAM) as route:
+        route.connect((late.address, 7420))
+        server = ThreadingHTTPServer((route.getsockname()[0], 0), Handler)
+    threading.Thread(target=server.serve_forever, daemon=True).start()
+    files = [{"from": f"http://{server.server_address[0]}:{server.server_port}/input", "to": "/input"}]
+    gang = Gang(cluster, "late", "sh", "-c", "cp /input /shared/began-$GODWIT_MEMBER", files=files, exclusive=True)
     eventually("two ready members", lambda: expect("2 of 3" in (said := gang.summary()["message"]), said) or True)
     leader.kill()
-    expect(not list(shared(cluster).glob("began-*")), "a program has started early")
     leader.start()
-    late.start()
+    cluster.leader()
+    expect(not list(shared(cluster).glob("began-*")), "a program has started early")
+    is_released.set()
     gang.await_state("completed")
     expect(len(list(shared(cluster).glob("began-*"))) == 3, "a program has not run")
 

@@ -130,7 +130,7 @@ struct BundleBuilder {
                     + (networkPath.map { [.init(type: "network", path: $0)] } ?? []),
                 cgroupsPath: cgroupPath,
                 resources: resources(request, devices: devices, processLimit: processLimit),
-                devices: devices.nodes.isEmpty ? nil : devices.nodes,
+                devices: devices.nodes.isEmpty ? nil : devices.nodesToMake,
                 seccomp: SeccompProfile.standard.opened(for: granted),
                 maskedPaths: (Self.maskedFiles + MaskedFolders.all).sorted() + hidden,
                 readonlyPaths: Self.readonlyPaths

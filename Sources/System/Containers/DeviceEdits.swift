@@ -11,6 +11,11 @@ struct DeviceEdits {
     /// Groups that may open the device files, for users other than root.
     var groups: Set<UInt32> = []
 
+    /// Those of ``nodes`` that are not mounted.
+    var nodesToMake: [RuntimeSpecification.Device] {
+        nodes.filter { node in !mounts.contains { $0.destination == node.path } }
+    }
+
     /// Who drives a device, which decides what belongs to it.
     private enum Maker: String {
         case amd = "amd.com/gpu"
@@ -106,7 +111,12 @@ struct DeviceEdits {
     }
 
     private mutating func apply(_ edits: CDI.Edits, of maker: Maker?) throws {
-        for node in edits.deviceNodes { try add(node: node.path, of: node.hostPath ?? node.path, maker) }
+        for node in edits.deviceNodes {
+            try add(node: node.path, of: node.hostPath ?? node.path, maker)
+            guard maker == nil, let source = node.hostPath, source != node.path else { continue }
+            // In a user namespace runc makes no device files, and would mount the node's file of the same name.
+            mounts.append(.init(destination: node.path, type: "bind", source: source, options: ["bind", "nosuid"]))
+        }
         groups.formUnion(edits.additionalGids)
         for mount in edits.mounts {
             mounts.append(
