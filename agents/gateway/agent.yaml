@@ -306,6 +306,12 @@ limits:
   # Linux capabilities that any user's job may add on this node. Many of them let a container gain
   # root on the node. (list of names such as IPC_LOCK; default [])
   capabilities: []
+  # The devices of this node that any user's job may name in `devices`. Jobs share them. (list of
+  # CDI names or kinds such as example.com/infiniband; default [])
+  devices: []
+  # Whether isolated jobs may use this node's network with `hostNetwork`. They then reach all that
+  # the node does. (true or false; default false)
+  hostNetwork: false
   # Whether jobs with `checkpoint.portable`, which have no seccomp filter, may run on this node.
   # (true or false; default true)
   portableJobs: true

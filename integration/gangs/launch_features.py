@@ -5,6 +5,7 @@ import socket
 import subprocess
 import tarfile
 import threading
+import time
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from pathlib import Path
 from typing import Any
@@ -59,11 +60,12 @@ def host_network(cluster: Cluster) -> None:
 
 def late_member(cluster: Cluster) -> None:
     """No program starts while one member lacks its file, also when the leader is killed meanwhile."""
-    leader, is_released = cluster.leader(), threading.Event()
+    leader, is_released, callers = cluster.leader(), threading.Event(), set()
     late = next(node for node in cluster.nodes.values() if node is not leader)
 
     class Handler(BaseHTTPRequestHandler):
         def do_GET(self) -> None:
+            callers.add(self.client_address[0])
             if self.client_address[0] == late.address:
                 is_released.wait()
             self.wfile.write(b"HTTP/1.0 200 OK\r\nContent-Length: 1\r\n\r\na")
@@ -74,10 +76,12 @@ def late_member(cluster: Cluster) -> None:
     threading.Thread(target=server.serve_forever, daemon=True).start()
     files = [{"from": f"http://{server.server_address[0]}:{server.server_port}/input", "to": "/input"}]
     gang = Gang(cluster, "late", "sh", "-c", "cp /input /shared/began-$GODWIT_MEMBER", files=files, exclusive=True)
-    eventually("two ready members", lambda: expect("2 of 3" in (said := gang.summary()["message"]), said) or True)
+    eventually("the downloads of all nodes", lambda: len(callers) == 3)
     leader.kill()
     leader.start()
     cluster.leader()
+    # Time for the others to start, if they did not wait.
+    time.sleep(3)
     expect(not list(shared(cluster).glob("began-*")), "a program has started early")
     is_released.set()
     gang.await_state("completed")
@@ -102,6 +106,12 @@ def restart(cluster: Cluster) -> None:
         gang.result()
         gang.command("restart")
         expect_lines(gang.result(), f"member-{count - 1}")
+
+
+def scheduled(cluster: Cluster) -> None:
+    """A run of a schedule has a secret too."""
+    Gang(cluster, "often", "ssh", "member-1", "touch /shared/ran", nodes=2, launch="mpi", schedule={"when": "R1//PT1M"})
+    eventually("a run", (shared(cluster) / "ran").exists)
 
 
 def graceful_stop(cluster: Cluster) -> None:
@@ -185,6 +195,7 @@ def serve_and_ask(cluster: Cluster, name: str, **keys: Any) -> None:
 
 def allowed_access(cluster: Cluster) -> None:
     """Members go to the two nodes that allow a device and their network. /dev/zero stands in for the device."""
+    cluster.godwit("access", "enforce", "privacy")
     edits = {"deviceNodes": [{"path": "/dev/fabric0", "hostPath": "/dev/zero"}], "env": ["FABRIC=first"]}
     (folder := cluster.folder / "etc/cdi").mkdir(parents=True)
     kind, name = DEVICE.split("=")
@@ -205,4 +216,4 @@ def allowed_access(cluster: Cluster) -> None:
 
 
 CHECKS = [proofs, host_network, enable_network, allow_scripts, host_network, array_output, restart, graceful_stop, steps, other_scripts]
-CHECKS += [checkpointed_step, late_member, privacy, allowed_access]
+CHECKS += [scheduled, checkpointed_step, late_member, privacy, allowed_access]

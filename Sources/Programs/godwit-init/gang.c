@@ -56,6 +56,11 @@ void read_gang(char **environment) {
     if (!isWhole) fail(OWN_FAILURE, "godwit-init: " MEMBERS_FILE " is damaged");
 }
 
+int can_read_gang(void) {
+    enum { R_OK = 4 };
+    return call(faccessat, AT_FDCWD, MEMBERS_FILE, R_OK) == 0;
+}
+
 int find_member(const char *host) {
     for (int at = 0; at < gang.count; at++)
         if (is(host, gang.members[at].name) || is(host, gang.members[at].address)) return at;

@@ -17,6 +17,7 @@ extern struct gang gang;
 
 /* Reads the file that the agent has put into the container. Any other job is a gang of one. */
 void read_gang(char **environment);
+int can_read_gang(void);
 
 /* The member with this name or address; -1 if there is none. */
 int find_member(const char *host);

@@ -30,8 +30,9 @@ void run_ssh(char **arguments, char **environment) {
     const char *host = *word ?: "";
     for (const char *letter = host; *letter; letter++)
         if (*letter == '@') host = letter + 1;
-    read_gang(environment);
-    int member = find_member(host);
+    /* Another user than the job's cannot read the list of members, but may call other hosts. */
+    if (after("member-", host) || can_read_gang()) read_gang(environment);
+    int member = gang.count ? find_member(host) : -1;
     if (member < 0) {
         const char *real = find_program("ssh", environment, "/.godwit/gang/bin/ssh");
         if (real) fail_to_execute(real, call(execve, real, arguments, environment));
