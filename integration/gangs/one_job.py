@@ -5,7 +5,7 @@ import subprocess
 import time
 
 from cluster import Cluster
-from expectations import eventually, expect
+from expectations import expect
 from gang import Gang, document, enable_network, shared
 
 COUNTING = "i=0; until [ -e /shared/{} ]; do i=$((i+1)); echo $GODWIT_MEMBER $i; sleep 0.2; done; echo end"
@@ -82,12 +82,4 @@ def queue(cluster: Cluster) -> None:
     long.await_state("completed")
 
 
-def deadline(cluster: Cluster) -> None:
-    """A deadline is admitted by running time, and the job can be restarted."""
-    gang = Gang(cluster, "due", "true", objective={"runTime": "1m", "deadline": "5m"})
-    expect(gang.await_state("completed")["condition"] == "met", "the deadline was not met")
-    gang.command("restart")
-    eventually("the restart", lambda: gang.await_state("completed")["id"] != gang.id)
-
-
-CHECKS = [enable_network, commands, failure, queue, deadline]
+CHECKS = [enable_network, commands, failure, queue]

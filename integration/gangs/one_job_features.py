@@ -1,6 +1,9 @@
 """Jobs on several nodes together with arrays, schedules, workflows, privacy and lost agents."""
 
 import json
+import os
+import subprocess
+from pathlib import Path
 
 from cluster import Cluster
 from expectations import eventually, expect
@@ -28,6 +31,49 @@ def workflow(cluster: Cluster) -> None:
     ]
     cluster.godwit("job", "submit", "-", text=json.dumps({"workflow": "steps", "jobs": jobs}))
     cluster.godwit("job", "wait", "steps")
+
+
+def deadline(cluster: Cluster) -> None:
+    """A deadline is admitted by running time, and the job can be restarted."""
+    gang = Gang(cluster, "due", "true", objective={"runTime": "1m", "deadline": "5m"})
+    expect(gang.await_state("completed")["condition"] == "met", "the deadline was not met")
+    gang.command("restart")
+    eventually("the restart", lambda: gang.await_state("completed")["id"] != gang.id)
+
+
+def guarded_deadline(cluster: Cluster) -> None:
+    """Neither a resize, a reservation nor a later deadline takes what an admitted gang holds."""
+    gang = Gang(cluster, "kept", "sleep", 600, resources={"cpus": 3}, objective={"runTime": "10m", "deadline": "20m"})
+    expect(gang.await_state("running")["condition"] == "ontime", "it has no forecast")
+    single = {key: value for key, value in document(cluster, "beside", "sleep", 600).items() if key != "nodes"}
+    urgent = single | {"resources": {"cpus": 4}, "objective": {"cpuTime": "10m", "deadline": "5m"}}
+    expect("deadline" in refusal(cluster, "job", "submit", "-", text=json.dumps(urgent)), "no reason is given")
+    cluster.godwit("job", "submit", "-", text=json.dumps(single))
+    cluster.jobs.append("beside")
+    eventually("the start", lambda: cluster.ask("job", "show", "beside")["job"]["state"] == "running")
+    expect("held for others" in refusal(cluster, "job", "resize", "beside", "--cpus", 2), "no reason for the resize")
+    said = refusal(cluster, "queue", "reserve", "repair", "--node", "north2", "--for", "1h")
+    expect("'kept'" in said, said)
+
+
+def page(cluster: Cluster) -> None:
+    """The web page lists one job, with its members and their merged log."""
+    gang = Gang(cluster, "shown", "sh", "-c", "echo hello; exec sleep 600")
+    gang.await_state("running")
+    folder, member = Path("integration/web"), f"jobs/{gang.summary(1)['id']}"
+    views = ["jobs", "3 nodes", "jobs/shown", "shown[2]", "jobs/shown?tab=log", "[2] hello", member, "Part of"]
+    server = [cluster.programs / "godwit", "web", "--no-open", "--port", "0", "--pages", "agents/web"]
+    with subprocess.Popen(server, env=cluster.environment(), stdout=subprocess.PIPE, text=True) as process:
+        try:
+            link = next(iter(process.stdout or [])).strip()
+            command = [folder / "tools", "python", "-B", folder / "view_texts.py", link, *views]
+            variables = os.environ | {"PYTHONPATH": "integration/services"}
+            done = subprocess.run(command, env=variables, capture_output=True, text=True, check=False)
+        finally:
+            process.terminate()
+    expect(done.returncode == 0, done.stderr[-3000:])
+    texts = json.loads(done.stdout)
+    expect("shown[" not in texts["jobs"] and "Cancel job" not in texts[member], str(texts))
 
 
 def much_output(cluster: Cluster) -> None:
@@ -77,4 +123,5 @@ def privacy(cluster: Cluster) -> None:
         expect("no job" in done.stderr and not done.stdout, f"{name}: {done.stderr}")
 
 
-CHECKS = [enable_network, array_and_schedule, workflow, much_output, too_large, lost_leader, privacy]
+CHECKS = [enable_network, array_and_schedule, workflow, deadline, guarded_deadline, page]
+CHECKS += [much_output, too_large, lost_leader, privacy]

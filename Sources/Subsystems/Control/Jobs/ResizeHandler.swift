@@ -116,7 +116,10 @@ struct ResizeHandler: Sendable {
         let others = state.activeJobs.filter { $0.id != record.id && $0.state.mayHaveContainer && $0.node == holder }
         let pinned = record.pinnedAllocation ?? .zero
         if holder != nil, case .pin(let wanted) = resize.allocation, wanted > pinned, wanted <= vcpus.0 {
-            let held = others.compactMap(\.pinnedAllocation).reduce(VCPUCount.zero, +)
+            let held = others.compactMap { $0.isMember ? $0.heldAllocation : $0.pinnedAllocation }.reduce(
+                VCPUCount.zero,
+                +
+            )
             let viewer = state.visibility(for: .present)
             let holder = others.first { $0.pinnedAllocation != nil && viewer.includes($0) }?.specification.name
             guard held == .zero || wanted + held <= vcpus.0 else {

@@ -104,7 +104,7 @@ struct ShareHandler: Sendable {
             // One that waits may need any node that it is allowed on.
             let places =
                 job.state != .queued || job.assignment != nil
-                ? job.occupiedNodes
+                ? ([job] + state.members(of: job.id)).flatMap(\.occupiedNodes)
                 : new.nodes.filter {
                     state.node($0).flatMap { UnschedulableReason.constraint(of: job.specification, on: $0) } == nil
                 }
