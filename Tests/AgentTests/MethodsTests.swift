@@ -45,7 +45,7 @@ struct MethodsTests {
         .echo, .status, .nodeList, .nodeShow, .jobPlan, .jobList, .jobShow, .jobWatch, .jobExplain, .jobLogs, .jobGraph,
         .clusterMembers, .clusterVoters, .sharesShow, .clusterEvents, .revocationList, .authorityList, .checkpointList,
         .checkpointShow, .accessShow, .siteList, .siteShow, .siteTrace, .networkShow,
-        .siteRoutes, .siteLinks, .packetTrace, .jobSearch, .overview, .changes,
+        .siteRoutes, .siteLinks, .packetTrace, .jobSearch, .jobRows, .overview, .changes,
         .tokenCreate, .tokenList, .tokenRevoke, .userShow, .auditSearch, .usage,
     ]
     private static let forNewcomers: Set<WireMethod> = [.enrol, .sessionOpen, .loginOptions, .login]

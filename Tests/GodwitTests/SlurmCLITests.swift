@@ -123,7 +123,7 @@ struct SlurmCLITests {
     @Test func sbatchCarriesTheOptionsOfThisCluster() throws {
         let job = try convert(
             "-HQp fast --nice=5000 -d afterok:1,2_3,after:4 -C ssd&rack=4 -w n[1-2] --gres=gpu:a100:2 -b now+60",
-            script: "#!/bin/sh\n#SBATCH -p slow -A lab --qos=long\n"
+            script: "#!/bin/sh\n#SBATCH -p slow -A lab --qos=long -t 1 --signal=USR2@90\n"
         )
         #expect(job.startsHeld && job.notBefore == Timestamp(seconds: 1_700_000_060))
         #expect(
@@ -133,6 +133,7 @@ struct SlurmCLITests {
             job.after == [.init(job: "#1"), .init(job: "#2_3"), .init(job: "#4", on: .start)] && job.ifNever == .wait
         )
         #expect(job.constraints.labels.map(\.value) == ["4", "true"] && job.constraints.nodes.count == 2)
+        #expect(job.terms.warning?.grace == .seconds(30))
         #expect(job.resources.gpus == 2 && job.resources.gpuKind?.model == "a100")
     }
 

@@ -73,6 +73,24 @@ def several_nodes(cluster: Cluster) -> None:
     shell.expect("srun -N 2 printenv SLURM_NODEID | sort", "0\n1")
 
 
+def job_control(cluster: Cluster) -> None:
+    """A job is suspended, requeues itself under its number, and has a token again after a restart."""
+    shell = Shell(cluster)
+    job = shell.submit("--export=NONE", f"echo $SLURM_JOB_ID >>starts; {COMMAND_LOOP}")
+    expect_own_view(shell, job)
+    shell.expect(f"scontrol suspend {job}; squeue -h -j {job} -o %t; scontrol resume {job}", "S")
+    shell("echo 'scontrol requeue $SLURM_JOB_ID; sleep 600' >draft; mv draft order")
+    eventually("the second start", lambda: shell.expect("cat starts", f"{job}\n{job}"))
+    expect("Submitted" in shell(f"godwit cluster events --job {job}"), "the events are not found by number")
+    shell(f"godwit job cancel {job}; godwit job restart {job}")
+    cluster.jobs.append(str(int(job) + 1))
+    expect_own_view(shell, cluster.jobs[-1])
+    shell.expect("script -qec 'srun --pty sh -c \"[ -t 1 ] && touch terminal\"' log >said; ls terminal", "terminal")
+    shell("GODWIT_JOB_TOKEN=no srun squeue", status=1)
+    array = shell.submit("-a 0-1", "exit $SLURM_ARRAY_TASK_ID")
+    shell.await_state(shell.submit(f"-d afterok:{array}_0,afternotok:{array}"), "COMPLETED")
+
+
 def lost_leader(cluster: Cluster) -> None:
     """No submission fails or is doubled while the leader is killed; a new leader keeps begin times and deadlines."""
     shell = Shell(cluster)

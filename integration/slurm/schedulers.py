@@ -218,7 +218,7 @@ class Godwit(Scheduler):
         self.administer("job cancel skip")
 
     def administer(self, words: str) -> None:
-        environment = self.variables | {"GODWIT_IDENTITY": f"{self.folder}/admin.pem"}
+        environment = self.variables | {"GODWIT_IDENTITY": f"{self.folder}/admin.pem", "PATH": f"{self.folder}/bin"}
         command = [self.godwit, *words.split()]
         subprocess.run(command, env=environment, stdout=subprocess.DEVNULL, timeout=120, check=True)
 

@@ -63,7 +63,8 @@ SESSIONS = [
         r"""
         a=$(submit --wrap true); b=$(submit -c 2 -A lab --wrap 'exit 3'); c=$(submit --wrap 'kill -ABRT $$')
         recorded $a COMPLETED; recorded $b FAILED; recorded $c FAILED
-        sacct --name $NAME; sacct -Xbp -j $b; sacct -j 5; sacct -n -j $b.batch
+        # Slurm leaves out the jobs of the present second.
+        sleep 2; sacct -S now-1hour --name $NAME; sacct -Xbp -j $b; sacct -j 5; sacct -n -j $b.batch
         sacct -X --parsable2 --clusters all --noheader --format=JobIdRaw,State --starttime now-1hour \
             --endtime now --name $NAME
         sacct -o JobID,State,NodeList --parsable2 -j $a -j $b

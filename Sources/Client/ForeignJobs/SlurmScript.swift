@@ -299,10 +299,12 @@ struct SlurmScript {
         let (head, lead) = signal.value.cut(at: "@")
         let word = String(head.parts(between: ":").last?.uppercased().trimmingPrefix("SIG") ?? "")
         let name = ["1": "HUP", "2": "INT", "10": "USR1", "12": "USR2", "15": "TERM"][word] ?? word
-        guard let grace = wholeNumber(lead ?? "60") else {
+        guard var grace = wholeNumber(lead ?? "60") else {
             return signal.refuse("a signal and seconds, as in B:USR1@60")
         }
         guard limit > 0 else { return signal.remark(nil, "without --time it is never sent") }
+        // Slurm sends a signal that is due before the start at its next check, within 30 s.
+        if draft.submitter.sbatch != nil, grace >= limit { grace = limit - 30 }
         guard grace < limit, grace > 0,
             "TERM USR1 USR2 INT HUP QUIT ALRM URG XCPU".fields.contains(name)
         else {

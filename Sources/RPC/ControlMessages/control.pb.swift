@@ -749,6 +749,12 @@ package nonisolated struct WireNode: @unchecked Sendable {
     set {_uniqueStorage()._requestedGpus = newValue}
   }
 
+  /// also those that do not ask for it by name or role
+  package var takesJobs: Bool {
+    get {_storage._takesJobs}
+    set {_uniqueStorage()._takesJobs = newValue}
+  }
+
   /// whose jobs it takes as well
   package var ownerAccount: String {
     get {_storage._ownerAccount}
@@ -5127,7 +5133,7 @@ nonisolated extension WireJobDeparture: SwiftProtobuf.Message, SwiftProtobuf._Me
 
 nonisolated extension WireNode: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
   package static let protoMessageName: String = _protobuf_package + ".Node"
-  package static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}name\0\u{1}site\0\u{1}role\0\u{1}state\0\u{1}version\0\u{3}capacity_vcpus\0\u{3}allocated_vcpus\0\u{3}used_vcpus\0\u{3}memory_bytes\0\u{3}memory_used_bytes\0\u{1}gpus\0\u{1}capabilities\0\u{3}running_jobs\0\u{3}uptime_seconds\0\u{1}kernel\0\u{1}address\0\u{3}reported_unix_seconds\0\u{3}certificate_not_after_unix_seconds\0\u{1}processor\0\u{2}\u{15}owner\0\u{3}owner_account\0\u{2}\u{9}labels\0\u{4}P\u{1}requested_vcpus\0\u{3}requested_memory_bytes\0\u{3}requested_gpus\0")
+  package static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}name\0\u{1}site\0\u{1}role\0\u{1}state\0\u{1}version\0\u{3}capacity_vcpus\0\u{3}allocated_vcpus\0\u{3}used_vcpus\0\u{3}memory_bytes\0\u{3}memory_used_bytes\0\u{1}gpus\0\u{1}capabilities\0\u{3}running_jobs\0\u{3}uptime_seconds\0\u{1}kernel\0\u{1}address\0\u{3}reported_unix_seconds\0\u{3}certificate_not_after_unix_seconds\0\u{1}processor\0\u{2}\u{15}owner\0\u{3}owner_account\0\u{2}\u{9}labels\0\u{4}P\u{1}requested_vcpus\0\u{3}requested_memory_bytes\0\u{3}requested_gpus\0\u{3}takes_jobs\0")
 
   fileprivate class _StorageClass {
     var _name: String = String()
@@ -5154,6 +5160,7 @@ nonisolated extension WireNode: SwiftProtobuf.Message, SwiftProtobuf._MessageImp
     var _requestedVcpus: Double = 0
     var _requestedMemoryBytes: UInt64 = 0
     var _requestedGpus: UInt32 = 0
+    var _takesJobs: Bool = false
     var _ownerAccount: String = String()
 
       // This property is used as the initial default value for new instances of the type.
@@ -5189,6 +5196,7 @@ nonisolated extension WireNode: SwiftProtobuf.Message, SwiftProtobuf._MessageImp
       _requestedVcpus = source._requestedVcpus
       _requestedMemoryBytes = source._requestedMemoryBytes
       _requestedGpus = source._requestedGpus
+      _takesJobs = source._takesJobs
       _ownerAccount = source._ownerAccount
     }
   }
@@ -5233,6 +5241,7 @@ nonisolated extension WireNode: SwiftProtobuf.Message, SwiftProtobuf._MessageImp
         case 130: try { try decoder.decodeSingularDoubleField(value: &_storage._requestedVcpus) }()
         case 131: try { try decoder.decodeSingularUInt64Field(value: &_storage._requestedMemoryBytes) }()
         case 132: try { try decoder.decodeSingularUInt32Field(value: &_storage._requestedGpus) }()
+        case 133: try { try decoder.decodeSingularBoolField(value: &_storage._takesJobs) }()
         default: break
         }
       }
@@ -5320,6 +5329,9 @@ nonisolated extension WireNode: SwiftProtobuf.Message, SwiftProtobuf._MessageImp
       if _storage._requestedGpus != 0 {
         try visitor.visitSingularUInt32Field(value: _storage._requestedGpus, fieldNumber: 132)
       }
+      if _storage._takesJobs != false {
+        try visitor.visitSingularBoolField(value: _storage._takesJobs, fieldNumber: 133)
+      }
     }
     try unknownFields.traverse(visitor: &visitor)
   }
@@ -5353,6 +5365,7 @@ nonisolated extension WireNode: SwiftProtobuf.Message, SwiftProtobuf._MessageImp
         if _storage._requestedVcpus != rhs_storage._requestedVcpus {return false}
         if _storage._requestedMemoryBytes != rhs_storage._requestedMemoryBytes {return false}
         if _storage._requestedGpus != rhs_storage._requestedGpus {return false}
+        if _storage._takesJobs != rhs_storage._takesJobs {return false}
         if _storage._ownerAccount != rhs_storage._ownerAccount {return false}
         return true
       }

@@ -37,8 +37,7 @@ extension SlurmClient {
             throw SlurmError("Kill job error: Invalid job id specified; only a running job takes a signal")
         }
         return try await forEach(running) { job, connection in
-            let first = job.nodeCount > 1 ? "\(job.id)[0]" : job.id
-            let remote = try await RemoteCommand(program, in: first, through: connection)
+            let remote = try await RemoteCommand(program, in: job.id, through: connection)
             remote.feed(from: nil)
             guard try await remote.status(output: { _ in }, errors: { try context.diagnostics.send($0) }) == 0 else {
                 throw CommandFailure(.failure, "Kill job error on job id \(job.shownID)")

@@ -85,9 +85,7 @@ extension SlurmJob.State {
 
 extension SlurmCluster {
     init(nodes all: [WireNode], shares: WireSharesReply) {
-        let workers = all.filter {
-            $0.state != "left" && $0.capacityVcpus > 0 && ($0.role == "worker" || $0.runningJobs > 0)
-        }
+        let workers = all.filter { $0.state != "left" && $0.takesJobs }
         let queues = shares.queues.map { queue in
             let members = workers.filter { node in queue.labels.allSatisfy { node.labels[$0.key] == $0.value } }
             var partition = Partition(queue.name, nodes: members.map { Node($0) })

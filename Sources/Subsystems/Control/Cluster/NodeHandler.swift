@@ -118,6 +118,7 @@ struct NodeHandler: Sendable {
         wire.gpus = reading.devices.map(\.wire)
         wire.capabilities = node.capabilities.map(\.wire)
         wire.count(running: jobs)
+        wire.takesJobs = record?.takesJobs ?? true
         wire.uptimeSeconds = node.startedAt.duration(to: .now).inSeconds
         wire.kernel = node.kernel
         wire.labels = await replica.state.shares.labels(of: node.node).wire

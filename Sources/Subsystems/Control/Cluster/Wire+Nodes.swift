@@ -32,6 +32,7 @@ extension NodeRecord {
         wire.allocatedVcpus = jobs.reduce(0) { $0 + $1.allocation.rawValue }
         wire.memoryBytes = UInt64(max(0, memory.rawValue))
         wire.count(running: jobs)
+        wire.takesJobs = takesJobs
         if let facts, state == .active {
             wire.usedVcpus = facts.load.used.rawValue
             if facts.load.memoryTotal > .zero {
