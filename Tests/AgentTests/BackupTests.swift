@@ -83,7 +83,11 @@ struct BackupTests {
             try await ClusterBench.until { !restored.host.running.isEmpty }
             #expect(began.duration(to: bench.clock.now) >= bench.fencing.lossDelay)
             let container = try #require(restored.host.running.first.flatMap(restored.host.container))
-            #expect(container.plan.specification.environment.map(\.value) == [Self.value])
+            #expect(
+                container.plan.specification.environment.filter { $0.name != "GODWIT_JOB_NUMBER" }.map(\.value) == [
+                    Self.value
+                ]
+            )
             await restored.kill()
             try await store.close()
         }

@@ -88,7 +88,11 @@ struct SecretsTests {
             return state == .running || state == .failed
         }
         let key = try #require(agent.host.running.first { $0.job == job })
-        #expect(agent.host.container(key)?.plan.specification.environment.map(\.value) == ["", value])
+        #expect(
+            agent.host.container(key)?.plan.specification.environment.filter { $0.name != "GODWIT_JOB_NUMBER" }.map(
+                \.value
+            ) == ["", value]
+        )
     }
 
     private static func opens(_ job: JobID, _ agent: ClusterAgent) async -> Bool {

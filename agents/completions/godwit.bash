@@ -173,13 +173,13 @@ _godwit() {
     unset 'unparsed_words[0]'
     unparsed_words=("${unparsed_words[@]}")
     case "${subcommand}" in
-    job|run|service|function|secret|output|checkpoint|node|site|cluster|status|top|web|account|usage|audit|queue|scale|join|login|logout|token|context|user|invite|ca|access|network|forward|completions|help)
+    job|run|service|function|secret|output|checkpoint|node|site|cluster|status|top|web|account|usage|audit|queue|scale|join|login|logout|token|context|user|invite|ca|access|network|forward|slurm|completions|help)
         # Offer subcommand argument completions
         "_godwit_${subcommand}"
         ;;
     *)
         # Offer subcommand completions
-        COMPREPLY+=($(compgen -W 'job run service function secret output checkpoint node site cluster status top web account usage audit queue scale join login logout token context user invite ca access network forward completions help' -- "${cur}"))
+        COMPREPLY+=($(compgen -W 'job run service function secret output checkpoint node site cluster status top web account usage audit queue scale join login logout token context user invite ca access network forward slurm completions help' -- "${cur}"))
         ;;
     esac
 }
@@ -7348,6 +7348,45 @@ _godwit_forward() {
         ;;
     '--color')
         __godwit_add_completions -W 'auto'$'\n''always'$'\n''never'
+        return
+        ;;
+    esac
+}
+
+_godwit_slurm() {
+    repeating_flags=()
+    non_repeating_flags=(--version -h --help)
+    repeating_options=()
+    non_repeating_options=()
+    __godwit_offer_flags_options 0
+
+    # Offer subcommand / subcommand argument completions
+    local -r subcommand="${unparsed_words[0]}"
+    unset 'unparsed_words[0]'
+    unparsed_words=("${unparsed_words[@]}")
+    case "${subcommand}" in
+    install)
+        # Offer subcommand argument completions
+        "_godwit_slurm_${subcommand}"
+        ;;
+    *)
+        # Offer subcommand completions
+        COMPREPLY+=($(compgen -W 'install' -- "${cur}"))
+        ;;
+    esac
+}
+
+_godwit_slurm_install() {
+    repeating_flags=()
+    non_repeating_flags=(--version -h --help)
+    repeating_options=()
+    non_repeating_options=()
+    __godwit_offer_flags_options 1
+
+    # Offer positional completions
+    case "${positional_number}" in
+    1)
+        __godwit_add_completions -d
         return
         ;;
     esac

@@ -500,6 +500,12 @@ function __godwit_parse_tokens -S
             end
         case 'forward'
             __godwit_parse_subcommand 2 'node=' 'agent=+' 'identity=' 'timeout=' 'o/output=' 'color=' 'raw' 'version' 'h/help'
+        case 'slurm'
+            __godwit_parse_subcommand 0 'version' 'h/help'
+            switch $unparsed_tokens[1]
+            case 'install'
+                __godwit_parse_subcommand 1 'version' 'h/help'
+            end
         case 'completions'
             __godwit_parse_subcommand 1 'agent=+' 'identity=' 'timeout=' 'o/output=' 'color=' 'raw' 'version' 'h/help'
         case 'help'
@@ -588,6 +594,7 @@ complete -c 'godwit' -n '__godwit_should_offer_completions_for_positional "godwi
 complete -c 'godwit' -n '__godwit_should_offer_completions_for_positional "godwit" -eq 1' -fa 'access' -d 'Control privacy, the paths and images that jobs may use, and which nodes may vote.'
 complete -c 'godwit' -n '__godwit_should_offer_completions_for_positional "godwit" -eq 1' -fa 'network' -d 'Manage the overlay network that connects containers across nodes and sites.'
 complete -c 'godwit' -n '__godwit_should_offer_completions_for_positional "godwit" -eq 1' -fa 'forward' -d 'Forward a local TCP port to a port of a job, until interrupted.'
+complete -c 'godwit' -n '__godwit_should_offer_completions_for_positional "godwit" -eq 1' -fa 'slurm' -d 'Use the cluster with Slurm\'s commands.'
 complete -c 'godwit' -n '__godwit_should_offer_completions_for_positional "godwit" -eq 1' -fa 'completions' -d 'Print a shell completion script for commands, job names and node names.'
 complete -c 'godwit' -n '__godwit_should_offer_completions_for_positional "godwit" -eq 1' -fa 'help' -d 'Show subcommand help information.'
 complete -c 'godwit' -n '__godwit_should_offer_completions_for_flags_or_options "godwit job" version' -l 'version' -d 'Show the version.'
@@ -1654,7 +1661,7 @@ complete -c 'godwit' -n '__godwit_should_offer_completions_for_flags_or_options 
 complete -c 'godwit' -n '__godwit_should_offer_completions_for_flags_or_options "godwit cluster events" limit n' -s 'n' -l 'limit' -d 'Start with this many recent events.' -rfka ''
 complete -c 'godwit' -n '__godwit_should_offer_completions_for_flags_or_options "godwit cluster events" node' -l 'node' -d 'Only events about this node.' -rfka '(godwit completions nodes 2>/dev/null)'
 complete -c 'godwit' -n '__godwit_should_offer_completions_for_flags_or_options "godwit cluster events" user' -l 'user' -d 'Only requests of this user.' -rfka ''
-complete -c 'godwit' -n '__godwit_should_offer_completions_for_flags_or_options "godwit cluster events" job' -l 'job' -d 'Only requests about jobs with this name or id.' -rfka ''
+complete -c 'godwit' -n '__godwit_should_offer_completions_for_flags_or_options "godwit cluster events" job' -l 'job' -d 'Only requests about jobs with this name, number or id.' -rfka ''
 complete -c 'godwit' -n '__godwit_should_offer_completions_for_flags_or_options "godwit cluster events" since' -l 'since' -d 'Only events since this time: 2h (ago), 2026-11-21, or 2026-11-21T09:00.' -rfka ''
 complete -c 'godwit' -n '__godwit_should_offer_completions_for_flags_or_options "godwit cluster events" until' -l 'until' -d 'Only events up to this time.' -rfka ''
 complete -c 'godwit' -n '__godwit_should_offer_completions_for_flags_or_options "godwit cluster events"' -l 'agent' -d 'Connect to this agent; may be repeated, and the first that answers is used. Default: GODWIT_AGENT, then the lines of ~/.config/godwit/agent, then 127.0.0.1:7420.' -rfka ''
@@ -2643,6 +2650,12 @@ complete -c 'godwit' -n '__godwit_should_offer_completions_for_flags_or_options 
 complete -c 'godwit' -n '__godwit_should_offer_completions_for_flags_or_options "godwit forward" raw' -l 'raw' -d 'Pass control characters in logs, names and messages to the terminal.'
 complete -c 'godwit' -n '__godwit_should_offer_completions_for_flags_or_options "godwit forward" version' -l 'version' -d 'Show the version.'
 complete -c 'godwit' -n '__godwit_should_offer_completions_for_flags_or_options "godwit forward" h help' -s 'h' -l 'help' -d 'Show help information.'
+complete -c 'godwit' -n '__godwit_should_offer_completions_for_flags_or_options "godwit slurm" version' -l 'version' -d 'Show the version.'
+complete -c 'godwit' -n '__godwit_should_offer_completions_for_flags_or_options "godwit slurm" h help' -s 'h' -l 'help' -d 'Show help information.'
+complete -c 'godwit' -n '__godwit_should_offer_completions_for_positional "godwit slurm" -eq 1' -fa 'install' -d 'Link sbatch, squeue, sacct, scancel, sinfo, srun, scontrol and sacctmgr into a folder.'
+complete -c 'godwit' -n '__godwit_should_offer_completions_for_positional "godwit slurm install" -eq 1' -fa '(__godwit_complete_directories)'
+complete -c 'godwit' -n '__godwit_should_offer_completions_for_flags_or_options "godwit slurm install" version' -l 'version' -d 'Show the version.'
+complete -c 'godwit' -n '__godwit_should_offer_completions_for_flags_or_options "godwit slurm install" h help' -s 'h' -l 'help' -d 'Show help information.'
 complete -c 'godwit' -n '__godwit_should_offer_completions_for_positional "godwit completions" -eq 1' -fka 'bash zsh fish'
 complete -c 'godwit' -n '__godwit_should_offer_completions_for_flags_or_options "godwit completions"' -l 'agent' -d 'Connect to this agent; may be repeated, and the first that answers is used. Default: GODWIT_AGENT, then the lines of ~/.config/godwit/agent, then 127.0.0.1:7420.' -rfka ''
 complete -c 'godwit' -n '__godwit_should_offer_completions_for_flags_or_options "godwit completions" identity' -l 'identity' -d 'Certificate, key and CA in one PEM file. Default: GODWIT_IDENTITY, then ~/.config/godwit/identity.pem.' -rF

@@ -118,7 +118,7 @@ def accounts_and_nodes(cluster: Cluster) -> None:
     cluster.godwit("node", "label", "north2", "ssd=true")
     cluster.godwit("node", "cordon", "north3")
     eventually("the states", lambda: shell.expect("sinfo -h -o '%t %N'", "idle north[1-2]\ndrain north3"))
-    cluster.godwit("node", "uncordon", "north3")
+    cluster.godwit("node", "undrain", "north3")
     job = shell.submit("-A lab -C ssd --mem=20", "exec tail /dev/zero")
     shell.await_state(job, "OUT_OF_MEMORY")
     shell.expect(f"sacct -nXP -o account,nodelist -j {job}", "lab|north2")
@@ -139,4 +139,4 @@ def disabled_user(cluster: Cluster) -> None:
     eventually("the refusal", lambda: shell.inside("squeue").startswith("squeue: error:"))
 
 
-CHECKS = [in_an_image, moves, moves_with_address, several_nodes, lost_leader, accounts_and_nodes, moves_without_privacy, disabled_user]
+CHECKS = [in_an_image, moves, moves_with_address, several_nodes, job_control, lost_leader, accounts_and_nodes, moves_without_privacy, disabled_user]
