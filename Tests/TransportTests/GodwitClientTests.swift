@@ -73,18 +73,17 @@ struct GodwitClientTests {
             call.reply(WireJobSubmitReply.with { $0.id = "a1" })
         } body: { connect in
             let client = try await connect()
-            // The default output file has a random job number in its name, and a note names that file.
-            let text = "#!/bin/sh\n#SBATCH -J fit -o fit.out\n#SBATCH --nodes=2\necho $WORD\n"
+            let text = "#!/bin/sh\n#SBATCH -J fit -o fit.out\n#SBATCH --hold\necho $WORD\n"
             let script = JobDocument(text, folder: "/home/ada")
             let ada = JobSubmitter(name: "ada", uid: 1234, gid: 99, environment: ["WORD": "from-ada"])
             var options = JobConversionOptions(image: "alpine")
             let refused = await refusal { _ = try await client.submit(script, from: ada, converting: options) }
             #expect(refused?.code == .conflict && refused?.wasNotBegun == true)
-            #expect(refused?.notes.filter { $0.difference == "nodes" }.map(\.line) == [3])
+            #expect(refused?.notes.filter { $0.difference == "start" }.map(\.line) == [3])
             options.accepted = ["node"]
             let misspelled = await refusal { _ = try await client.submit(script, from: ada, converting: options) }
             #expect(misspelled?.code == .invalid)
-            options.accepted = ["nodes"]
+            options.accepted = ["start"]
             let job = try await client.submit(script, from: ada, converting: options)
             #expect(job.id == "a1" && job.forecast.notes == refused?.notes)
         }

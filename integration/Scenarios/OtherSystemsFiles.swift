@@ -138,15 +138,15 @@ struct OtherSystemsFiles: Scenario {
 
         try FileSystem.replace(
             folder + "/program.sbatch",
-            with: "#!/bin/sh\n#SBATCH -N 2 -o program.out\necho \"$1\"\n"
+            with: "#!/bin/sh\n#SBATCH -H -o program.out\necho \"$1\"\n"
         )
         let script = try JobDocument(file: folder + "/program.sbatch")
-        let options = JobConversionOptions(image: folder + "/root", arguments: ["converted"], accepted: ["nodes"])
+        let options = JobConversionOptions(image: folder + "/root", arguments: ["converted"], accepted: ["start"])
         var submitter = JobSubmitter.current
         submitter.folder = folder
         let converted = try await client.submit(script, from: submitter, converting: options)
         let notes = converted.forecast.notes
-        try expect(notes.contains { $0.difference == "nodes" }, "the conversion has noted \(notes)")
+        try expect(notes.contains { $0.difference == "start" }, "the conversion has noted \(notes)")
         _ = try await output(of: converted)
         let written = try FileSystem.readText(folder + "/program.out")
         try expect(written.contains("converted"), "the program's script has written '\(written)'")
