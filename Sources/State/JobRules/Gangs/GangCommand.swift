@@ -67,6 +67,7 @@ extension JobTable {
     /// Nothing follows for the gang then. Tending all members at each such step would take quadratic time.
     func awaitsOtherMembers(_ job: JobRecord) -> Bool {
         guard let member = job.member, let gang = job.parent.flatMap(self.job) else { return false }
+        if job.catalog.contains(where: { $0.state == .damaged }) { return false }
         let count = gang.specification.memberCount
         let others = (1..<count).lazy.map { self.job(gang.id.child((member.number + $0) % count)) }
         switch (gang.state, job.state) {
