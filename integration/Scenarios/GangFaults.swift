@@ -3,6 +3,8 @@ struct GangFaults: GangScenario {
     static let name = "GangFaults"
     static let promise = "an MPI program gives its undisturbed result after a killed member, a failed dump and a drain"
     static let module = "faults"
+    /// It loses no node, and a short lease would expire on a busy machine.
+    static let settings = GangManyFaults.settings.filter { !$0.hasPrefix("cluster.partitionTimeout") }
 }
 
 /// All kinds of faults, at random moments.
@@ -20,5 +22,6 @@ struct GangCheckpoints: GangScenario {
     static let promise =
         "a gang's checkpoints are whole despite killed agents and a shutdown, and a drain stops it for less than 2 s"
     static let module = "checkpoints"
+    static let needsWholeMachine = true
     static let isLong = true
 }

@@ -61,7 +61,7 @@ def commands(cluster: Cluster) -> None:
 
 
 def killed_agents(cluster: Cluster) -> None:
-    """An agent that is killed at any step of a stopping checkpoint costs no work, and the request is carried out."""
+    """An agent that is killed at any step of a stopping checkpoint neither loses the job nor leaves it locked."""
     await_health(cluster)
     ring = Ring(cluster, "crash", checkpoint=ON_REQUEST)
     with ring.explaining(), ThreadPoolExecutor() as pool:
@@ -167,14 +167,16 @@ def standstill(cluster: Cluster) -> None:
     times = []
     with ring.explaining():
         ring.await_progress()
-        for turn in range(9):
+        for turn in range(int(os.environ.get("GODWIT_FAULTS", "9"))):
             since = len(ring.trace())
             drain(ring, turn % MEMBERS)
             ring.await_progress()
             times.append(ring.standstill(since))
+            events = cluster.ask("job", "show", ring.reference(turn % MEMBERS))["recentDecisions"]
+            frozen = [event["sentence"] for event in events if "downtimeSeconds" in str(event)][-1]
+            note(f"the job stood still for {times[-1]:.2f} s. {frozen}")
         ring.expect_no_repeat(1)
         ring.finish()
-    note(f"it stood still for {', '.join(f'{one:.2f}' for one in times)} s, with steps of 0.05 s")
     expect_in_time("the median standstill", statistics.median(times), 2)
 
 
