@@ -85,6 +85,7 @@ extension GangSimulation {
     private mutating func checkStart(of gang: JobRecord) {
         let begun = state.members(of: gang.id).filter { $0.state.mayHaveContainer || $0.member?.end?.isSuccess == true }
         check(begun.count == gang.specification.memberCount, "in part: \(gang.id) starts with \(begun.count) members")
+        check(begun.allSatisfy { $0.member?.isReady == true }, "in part: not all members of \(gang.id) are ready")
         let attempts = nodes.values.flatMap { node in gang.memberIDs.compactMap { node.containers[$0] } }
         check(attempts.allSatisfy { $0 == gang.incarnation }, "mixed: \(gang.id) has members of two attempts")
         let places = Set(begun.compactMap(\.node))

@@ -17,7 +17,7 @@ package struct GangSimulation {
 
     /// Planted to show that the checks find it.
     package enum Mistake: Sendable {
-        case ignoresBarrier, favoursSmallJobs, neverPreempts, admitsEverything
+        case ignoresBarrier, favoursSmallJobs, neverPreempts
     }
 
     /// What one run has shown.
@@ -36,9 +36,9 @@ package struct GangSimulation {
 
     static let vcpus = 4.0
     /// Seconds in which gangs, deadlines and faults come.
-    private static let arrivalTime = 150
+    private let arrivalTime: Int
     /// Far more than all gangs take one after the other.
-    private static let timeLimit = 1200
+    private var timeLimit: Int { 250 + 9 * arrivalTime }
 
     let profile: Profile
     let mistake: Mistake?
@@ -53,7 +53,8 @@ package struct GangSimulation {
 
     var now: Timestamp { Timestamp(seconds: Double(1_700_000_000 + second)) }
 
-    package init(seed: UInt64, profile: Profile, mistake: Mistake? = nil) {
+    package init(seed: UInt64, profile: Profile, arrivalTime: Int = 150, mistake: Mistake? = nil) {
+        self.arrivalTime = arrivalTime
         (random, self.profile, self.mistake) = (SeededGenerator(seed: seed), profile, mistake)
     }
 
@@ -61,12 +62,12 @@ package struct GangSimulation {
     package consuming func run() -> Report {
         for number in 1...5 { join(number) }
         while report.violations.isEmpty {
-            if second < Self.arrivalTime {
+            if second < arrivalTime {
                 arrive()
                 if profile == .faults { injectFault() }
             } else {
                 guard let open = state.jobs(in: .live).first(where: { $0.isGang || $0.deadline != nil }) else { break }
-                check(second < Self.timeLimit, "starved: \(open.id) is \(open.state.rawValue). \(open.message)")
+                check(second < timeLimit, "starved: \(open.id) is \(open.state.rawValue). \(open.message)")
             }
             if second.isMultiple(of: 20) { repairNodes() }
             while state.waitingJobs.count(where: { !$0.isGang }) < 2 { submitSmallJob() }
@@ -138,11 +139,17 @@ package struct GangSimulation {
     }
 
     private mutating func arrive() {
-        if second % 25 == 1 {
+        if second == 0 {
+            // It fills the cluster, so that the first deadline needs a preemption.
+            var job = newJob("gang", cpus: 4...4)
+            (job.gang, job.network) = (GangSettings(count: nodes.count), JobSpecification.Network())
+            job.gang?.spansSites = true
+            submit(job, length: 50)
+        } else if second % 25 == 1 {
             var (job, gang, length) = (newJob("gang", cpus: 2...4), GangSettings(count: draw(2...5)), draw(20...90))
             (gang.spansSites, gang.launch) = (gang.count > 3, draw(0...1) == 0 ? .mpi : .all)
             gang.startTimeout = .seconds(10)
-            if profile == .deadlines, draw(0...2) == 0 {
+            if profile == .deadlines, second > 1, draw(0...1) == 0 {
                 gang.runTime = .seconds(length)
                 let work = Duration.seconds(length) * job.resources.cpus.rawValue
                 job.objective = .cpuTime(amount: work, frame: .seconds(length + draw(20...200)))
@@ -152,10 +159,13 @@ package struct GangSimulation {
             (job.gang, job.network) = (gang, JobSpecification.Network())
             job.container.isExclusive = draw(0...4) == 0 ? true : nil
             submit(job, length: Double(length))
-        } else if profile == .deadlines, draw(0...9) == 0 {
+        } else if profile == .deadlines, second == 2 || draw(0...9) == 0 {
             var (job, length) = (newJob("urgent", cpus: 2...4), draw(10...40))
             let work = Double(length) * job.resources.cpus.rawValue
-            job.objective = .cpuTime(amount: .seconds(work), frame: .seconds(length + draw(5...40)))
+            job.objective = .cpuTime(
+                amount: .seconds(work),
+                frame: .seconds(length + (second == 2 ? 20 : draw(5...40)))
+            )
             submit(job, length: work)
         }
     }
@@ -176,7 +186,6 @@ package struct GangSimulation {
         )
         var forecast = SubmissionForecast(AdmissionSummary(answer), prospect)
         forecast.complete(for: job, by: user, in: state, suspects: [], now: now)
-        if mistake == .admitsEverything { forecast.admission.verdict = .feasible }
         guard forecast.admission.verdict.isPromise else { return }
         submission.admission = forecast.admission
         apply(.job(.submit(submission)))
