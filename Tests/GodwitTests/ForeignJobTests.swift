@@ -54,7 +54,7 @@ struct ForeignJobTests {
         Case(slurm("-t 10 --signal=USR1"), "GODWIT_STEP_SIGNAL: \"10\"", "!differs"),
         Case(slurm("-t 1 --signal=USR1@90"), "line 2: differs (signal)"),
         Case(slurm("-N2 -d afterok:1 --new 1 -p gpu"), "(dependency)", "(unknown): --new 1", "note: -p gpu"),
-        Case(slurm("-n 4", "srun ./a"), "!differs", "!nodes:", "cpus: 4"),
+        Case(slurm("-n 4", "srun sh -c 'echo $SLURM_STEPID'"), "!differs", "!nodes:", "cpus: 4"),
         Case(
             slurm("-N3 -n7 -c2 -G6 --mem-per-cpu=1G"),
             "count: 3",

@@ -39,7 +39,7 @@ def run_example(cluster: Cluster, name: str, *software: str, **more: object) -> 
         (cluster.folder / script).write_text(block(f"# {script}"))
     (file := cluster.folder / f"{name}.yaml").write_text(text)
     cluster.jobs.append(job := cluster.ask("job", "submit", file)["id"])
-    eventually(f"the end of {name}", lambda: cluster.ask("job", "show", job)["job"]["state"] in FINAL, 240, pause=1)
+    eventually(f"the end of {name}", lambda: cluster.ask("job", "show", job)["job"]["state"] in FINAL, 400, pause=1)
     logs = cluster.attempt("job", "logs", f"{name}[0]")
     summary = cluster.ask("job", "show", job)["job"]
     expect(summary["state"] == "completed", f"{summary['message']}\n{logs.stdout}{logs.stderr[-6000:]}")

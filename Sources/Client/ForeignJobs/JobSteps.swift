@@ -11,6 +11,12 @@ struct JobSteps {
         threads-per-core= ntasks-per-core= ntasks-per-socket= p:partition= A:account= jobid=
         """.fields
 
+    /// The variables that only the tasks of a step have.
+    static let variables = """
+        SLURM_STEP_ID SLURM_STEPID SLURM_STEP_NUM_TASKS SLURM_STEP_NUM_NODES SLURM_STEP_TASKS_PER_NODE \
+        SLURM_STEP_NODELIST SLURM_LAUNCH_NODE_IPADDR SLURM_SRUN_COMM_HOST
+        """.fields
+
     /// Answers `scontrol show hostnames` in any image, and leaves all else to the next `scontrol` in `PATH`.
     private static let scontrol = """
         #!/bin/sh

@@ -46,7 +46,9 @@ struct ScriptSurvey {
             for name in variableNames(in: text)
             where draft.variable(name) == nil && !script.lateVariables.contains(name) {
                 let isOfScheduler = name.hasPrefix("SLURM") || name.hasPrefix("PBS_")
-                if isOfScheduler, !assigned.contains(name), !SlurmScript.setOnRequest.contains(name) {
+                if isOfScheduler, !assigned.contains(name),
+                    !(SlurmScript.setOnRequest + JobSteps.variables).contains(name)
+                {
                     say(line, "$" + name, .variables, "this variable is not set here")
                 } else if name.contains("SCRATCH") || ["WORK", "PROJECT"].contains(name), !assigned.contains(name) {
                     say(line, "$" + name, .paths, "this folder of the other cluster is not set here")
