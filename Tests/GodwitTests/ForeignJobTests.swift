@@ -103,7 +103,7 @@ struct ForeignJobTests {
             "atTimeLimit: true",
             "!requireCpus"
         ),
-        Case(slurm("-c 2 -a 1-2 -o /tmp/%a-%j"), "requireCpus: true", "/tmp/$GODWIT_TASK_INDEX-*"),
+        Case(slurm("-c 2 -a 1-2 -o /tmp/%a-%j"), "requireCpus: true", "/tmp/$GODWIT_TASK_INDEX-$GODWIT_JOB_NUMBER"),
         Case(slurm("-J a", "echo $((COLOUR + 1))"), "COLOUR: red"),
         Case(slurm("-J b"), "only the environment variables that the script names are printed", "!COLOUR"),
         Case(slurm("-o /no/such/folder/a"), "/no/such/folder: the job fails unless"),

@@ -26,7 +26,7 @@ struct SlurmScript {
         Omission("time-min", nil, "the job always gets its whole time"),
         Omission("comment quiet verbose profile", nil, Reason.bookkeeping),
         Omission("parsable", nil, "it is left out; --output json gives the job's ID"),
-        Omission("kill-on-invalid-dep no-kill", nil, "the job has one node and waits for no other job"),
+        Omission("kill-on-invalid-dep no-kill", nil, "a lost node or failed dependency stops the job"),
         Omission("oversubscribe overcommit", nil, "the job gets what it asks for, beside other jobs"),
         Omission(
             """
