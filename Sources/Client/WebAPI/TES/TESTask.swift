@@ -122,7 +122,7 @@ extension TESTask {
             guard !context.codingPath.isEmpty else {
                 throw APIError(
                     .badRequest,
-                    "the body must be a task: one JSON object, with whole numbers for `cpu_cores`"
+                    "the body is not one JSON object; check its syntax, and that `cpu_cores` is a whole number"
                 )
             }
             throw APIError(
