@@ -107,7 +107,7 @@ struct LogArchiveTests {
                     return count
                 }
                 guard look == 1 else { return [] }
-                try? archive.keep(logs, of: key)
+                _ = try? archive.keep(logs, of: key)
                 return [(incarnation: key.incarnation, folder: logs)]
             },
             isOver: { true },

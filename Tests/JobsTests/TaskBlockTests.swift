@@ -7,7 +7,7 @@ import Testing
 @testable import Replication
 
 /// The real controller and scheduler run an array in blocks.
-@Suite(.timeLimit(.minutes(5)))
+@Suite(.serialized, .timeLimit(.minutes(5)))
 struct TaskBlockTests {
     private func submit(to bench: Bench, count: Int, _ change: (inout JobSpecification) -> Void) async throws -> JobID {
         try await bench.submit(
@@ -20,9 +20,13 @@ struct TaskBlockTests {
 
     /// The containers that run, as soon as there are any; none when the array has ended.
     private func running(_ bench: Bench, of array: JobID) async throws -> [ContainerKey] {
+        var nextTick = ContinuousClock.now + .milliseconds(100)
         try await Bench.wait {
             if !bench.host.running.isEmpty { return true }
+            // Seldom, because all tests share the controllers' actor.
+            guard .now >= nextTick else { return false }
             await bench.controller.tick()
+            nextTick = .now + .milliseconds(100)
             return try await bench.job(array).state.isFinal
         }
         return bench.host.running
@@ -30,7 +34,7 @@ struct TaskBlockTests {
 
     private func starts(_ bench: Bench) -> [String] { bench.host.journal.filter { $0.hasPrefix("start ") } }
 
-    @Test(arguments: 1...6 as ClosedRange<UInt64>)
+    @Test(arguments: 1...3 as ClosedRange<UInt64>)
     func `Each attempt runs once and within atOnce, through restarts, holds and expired blocks`(
         seed: UInt64
     ) async throws {

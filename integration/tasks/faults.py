@@ -118,14 +118,14 @@ def killed_agents(cluster: Cluster) -> None:
         arrays[0].await_runs(chance.randint(30, 60))
         node = cluster.leader() if turn % 2 == 0 else chance.choice(list(cluster.nodes.values()))
         log = node.folder / "agent.log"
-        starts, began = log.read_text().count("agent.ready"), time.monotonic()
+        starts = log.read_text().count("agent.ready")
         node.kill()
         node.start()
         eventually("its start", lambda log=log, starts=starts: log.read_text().count("agent.ready") > starts)
-        if time.monotonic() - began > 15:
-            raise Late("the node may have been declared lost")
     for array in arrays:
         again = array.await_end()
+        if again and any(" node.lost " in log.read_text() for log in cluster.folder.glob("*/agent.log")):
+            raise Late("a node restarted so slowly that it was declared lost")
         expect(not again, f"tasks {again} of {array.name} ran twice")
     await_no_containers(cluster)
 
