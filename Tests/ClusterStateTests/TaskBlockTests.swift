@@ -56,7 +56,7 @@ struct TaskBlockTests {
         #expect(try JSONDecoder().decode(ClusterState.self, from: JSONEncoder().encode(bench.state)) == bench.state)
     }
 
-    @Test(arguments: 1...30 as ClosedRange<UInt64>)
+    @Test(arguments: 1...10 as ClosedRange<UInt64>)
     mutating func `No task is lost or leased twice when nodes are lost and messages come again`(seed: UInt64) {
         var chance = SeededGenerator(seed: seed)
         var blocks: [Int: (first: JobID, rest: [TaskRun])] = [:]

@@ -4,10 +4,10 @@ internal import LinuxSystem
 
 /// The agent's way to the shim of a container that runs one task after another.
 ///
-/// A request is one write to the named pipe `task-requests`: the line `TASK CPU-NANOSECONDS LENGTH`, and that many bytes
-/// for godwit-init. The shim appends `began TASK TIME CPU-NANOSECONDS .` and `ended TASK TIME WAIT-STATUS .` (`shutdown`
-/// while the machine shuts down) to `task-journal`, and writes the end to the named pipe `task-results` too. The dot
-/// shows that a line is whole.
+/// A request is one write to the named pipe `task-requests`: the line `TASK CPU-NANOSECONDS LENGTH`, and that many
+/// bytes for godwit-init. The shim appends `began TASK TIME CPU-NANOSECONDS .` and `ended TASK TIME WAIT-STATUS .`
+/// (`shutdown` while the machine shuts down) to `task-journal`, and writes the end to the named pipe `task-results`
+/// too. The dot shows that a line is whole.
 package struct TaskChannel: Sendable {
     /// What the journal says of one task.
     package struct Entry: Sendable {

@@ -6,8 +6,8 @@ import Logging
 import ResourceSamples
 import Synchronization
 
-// Tasks as processes in containers that stay. While a task runs, its key names that container, so limits, pauses, alarms
-// and the lease work as for any job. Whatever kills the container ends that one task.
+// Tasks as processes in containers that stay. While a task runs, its key names that container, so limits, pauses,
+// alarms and the lease work as for any job. Whatever kills the container ends that one task.
 extension SystemContainerHost {
     private static let indexVariable = "GODWIT_TASK_INDEX"
 
