@@ -22,7 +22,7 @@ struct SlurmCLITests {
             ($0.job.id, $0.job.number, $0.job.state, $0.job.user) = ("id\(number)", number, state, "ada")
         }
         change(&row)
-        return SlurmJob(row, now: Self.clock.now)
+        return SlurmJob(row, now: Self.clock.callTime)
     }
 
     private var jobs: [SlurmJob] {

@@ -139,4 +139,14 @@ def disabled_user(cluster: Cluster) -> None:
     eventually("the refusal", lambda: shell.inside("squeue").startswith("squeue: error:"))
 
 
-CHECKS = [in_an_image, moves, moves_with_address, several_nodes, job_control, lost_leader, accounts_and_nodes, moves_without_privacy, disabled_user]
+CHECKS = [
+    in_an_image,
+    moves,
+    moves_with_address,
+    several_nodes,
+    job_control,
+    lost_leader,
+    accounts_and_nodes,
+    moves_without_privacy,
+    disabled_user,
+]

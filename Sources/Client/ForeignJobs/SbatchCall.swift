@@ -29,6 +29,7 @@ package struct SbatchCall: Sendable {
     package var path = ""
     /// Makes the job's name in Godwit unique.
     package var suffix = ""
+    /// Those of `srun` are not files.
     package var streams = Streams.files
     /// The user's live jobs of the same name, for `--dependency=singleton`.
     package var namesakes: [String] = []

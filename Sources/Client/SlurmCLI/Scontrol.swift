@@ -5,7 +5,7 @@ package struct Scontrol {
     /// What it is asked to do.
     package enum Action {
         /// The answer needs no cluster.
-        case print([String])
+        case text([String])
         case ping
         case showJobs(SlurmSelection)
         /// None means all.
@@ -40,6 +40,7 @@ package struct Scontrol {
         ] + SlurmArguments.help(table)
     }
 
+    /// What the command line asks for.
     package let action: Action
     let clock: SlurmClock
     let isOneLiner: Bool
@@ -78,16 +79,16 @@ package struct Scontrol {
         switch entities.first(where: { !entity.isEmpty && $0.hasPrefix(entity) }) {
         case "jobs", "jobid":
             var selection = try SlurmSelection(jobs: list)
-            selection.endedSince = list.isEmpty ? caller.clock.now - Squeue.endedSeconds : 0
+            selection.endedSince = list.isEmpty ? caller.clock.callTime - Squeue.endedSeconds : 0
             return .showJobs(selection)
         case "nodes": return .showNodes(try HostList.names(list))
         case "partitions": return .showPartitions(list.commaSeparated)
-        case "configuration": return .print(configuration(caller))
+        case "configuration": return .text(configuration(caller))
         case "hostnames":
-            return .print(try HostList.names(list.isEmpty ? caller.environment("SLURM_JOB_NODELIST") : list))
-        case "hostlist": return .print([HostList.compress(try HostList.names(list))])
+            return .text(try HostList.names(list.isEmpty ? caller.environment("SLURM_JOB_NODELIST") : list))
+        case "hostlist": return .text([HostList.compress(try HostList.names(list))])
         case "hostlistsorted":
-            return .print([HostList.compress(try HostList.names(list).sorted { sortKey($0) < sortKey($1) })])
+            return .text([HostList.compress(try HostList.names(list).sorted { sortKey($0) < sortKey($1) })])
         default: throw SlurmError("invalid entity: \(entity) for keyword: show; --help lists the commands")
         }
     }
@@ -121,7 +122,7 @@ package struct Scontrol {
             "ClusterName": caller.cluster, "KillWait": "30 sec", "MaxArraySize": "\(TaskIndices.countLimit)",
             "MinJobAge": "\(Squeue.endedSeconds) sec", "SLURM_VERSION": SlurmCluster.version,
         ]
-        return ["Configuration data as of \(caller.clock.text(caller.clock.now))"]
+        return ["Configuration data as of \(caller.clock.text(caller.clock.callTime))"]
             + settings.map { "\(cell($0.key, width: 23)) = \($0.value)" }
     }
 }

@@ -3,12 +3,12 @@ import JobModel
 /// Reads and writes times in the user's zone; all are whole seconds since 1970.
 package struct SlurmClock: Sendable {
     /// The time of the call.
-    package let now: Int
+    package let callTime: Int
     private let offset: @Sendable (Int) -> Int
 
     /// `offset` gives the zone's seconds east of Greenwich at a moment.
     package init(now: Int, offset: @escaping @Sendable (Int) -> Int) {
-        self.now = now
+        callTime = now
         self.offset = offset
     }
 
@@ -25,18 +25,18 @@ package struct SlurmClock: Sendable {
 
     /// The present time as ctime(3) writes it.
     var heading: String {
-        let days = Int64((now + offset(now)) / Self.day)
+        let days = Int64((callTime + offset(callTime)) / Self.day)
         let date = CivilDate(daysSinceEpoch: days)
         let weekday = "SunMonTueWedThuFriSat".dropFirst(3 * Int(CivilDate.weekday(ofDay: days))).prefix(3)
         let month = "JanFebMarAprMayJunJulAugSepOctNovDec".dropFirst(3 * Int(date.month - 1)).prefix(3)
-        return "\(weekday) \(month) \(twoDigits(Int(date.day))) \(text(now).suffix(8)) \(date.year)"
+        return "\(weekday) \(month) \(twoDigits(Int(date.day))) \(text(callTime).suffix(8)) \(date.year)"
     }
 
     /// Reads a time as `--begin` takes it; a time of day alone is its next occurrence, or its last with `isPast`.
     package func moment(_ text: String, isPast: Bool = false) -> Int? {
         let text = text.lowercased()
         if text.hasPrefix("now") { return relative(text.dropFirst(3)) }
-        let local = now + offset(now)
+        let local = callTime + offset(callTime)
         let today = local - local % Self.day
         var reading = ["today": today, "tomorrow": today + Self.day][text] ?? date(text, isPast: isPast)
         if reading == nil, let time = Self.timeOfDay(text) {
@@ -47,13 +47,13 @@ package struct SlurmClock: Sendable {
     }
 
     private func relative(_ text: Substring) -> Int? {
-        guard let sign = text.first else { return now }
+        guard let sign = text.first else { return callTime }
         let digits = text.dropFirst().prefix(while: \.isNumber)
         let name = String(text.dropFirst(digits.count + 1))
         guard "+-".contains(sign), let count = Int32(digits),
             let unit = name.isEmpty ? 1 : Self.units[name] ?? Self.units[name + "s"]
         else { return nil }
-        let time = now + (sign == "+" ? 1 : -1) * Int(count) * unit
+        let time = callTime + (sign == "+" ? 1 : -1) * Int(count) * unit
         return (0..<7_000_000_000).contains(time) ? time : nil
     }
 
@@ -68,7 +68,7 @@ package struct SlurmClock: Sendable {
         let digits = written.filter { !"/.".contains($0) }
         guard [4, 6].contains(digits.count), let time = Self.timeOfDay(clock ?? "0:00") else { return nil }
         let (monthAndDay, present) = (
-            "-\(digits.prefix(2))-\(digits.dropFirst(2).prefix(2))", self.text(now).prefix(10)
+            "-\(digits.prefix(2))-\(digits.dropFirst(2).prefix(2))", self.text(callTime).prefix(10)
         )
         let (today, year) = (String(present.dropFirst(4)), Int(present.prefix(4)) ?? 0)
         let nearest = isPast ? (monthAndDay > today ? year - 1 : year) : monthAndDay < today ? year + 1 : year

@@ -11,6 +11,8 @@ package struct SlurmJob: Sendable, Equatable {
         /// Whether the job has ended.
         package var isFinal: Bool { ![.pending, .running, .suspended, .completing].contains(self) }
 
+        var isFailure: Bool { isFinal && self != .completed && self != .cancelled }
+
         var code: String {
             switch self {
             case .pending: "PD"
@@ -48,6 +50,7 @@ package struct SlurmJob: Sendable, Equatable {
     package var (partition, account, reservation) = ("", "", "")
     /// Empty where they are not known.
     package var (comment, command, folder, output, error) = ("", "", "", "", "")
+    /// What it is doing, or how it has ended.
     package var state = State.pending
     /// Why it waits or has failed, as one of Slurm's words.
     package var reason = "None"
@@ -110,7 +113,7 @@ extension SlurmJob {
     var memoryText: String { SlurmCLI.memoryText(mebibytes) }
     var expectedEnd: Int? { end ?? start.flatMap { start in timeLimit.map { start + $0 } } }
     /// Slurm's are positive, and 0 for a held job.
-    var shownPriority: Int { reason.hasPrefix("JobHeld") ? 0 : priority + 1001 }
+    var shownPriority: Int { ["JobHeldUser", "JobHeldAdmin"].contains(reason) ? 0 : priority + 1001 }
     var order: (Int, Int) { (array?.number ?? number, array.map { $0.isGroup ? .max : $0.indices[0] } ?? 0) }
 
     var resources: [String] {

@@ -6,6 +6,7 @@ package struct SlurmCaller: Sendable {
     package let user: String
     /// The login name and the UID, which programs pass to `--user`.
     let aliases: [String]
+    /// In the user's time zone.
     package let clock: SlurmClock
     let cluster: String
     let environment: @Sendable (String) -> String?

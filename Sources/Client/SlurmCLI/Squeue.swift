@@ -35,7 +35,7 @@ package struct Squeue {
         let usual = SlurmJob.State.allCases.filter { arguments.has("start") ? $0 == .pending : !$0.isFinal }
         let states = selection.states ?? Set(usual)
         selection.states = states
-        if states.contains(where: \.isFinal) { selection.endedSince = caller.clock.now - Self.endedSeconds }
+        if states.contains(where: \.isFinal) { selection.endedSince = caller.clock.callTime - Self.endedSeconds }
         if !selection.specifiers.isEmpty { selection.endedSince = 0 }
     }
 
@@ -84,7 +84,7 @@ package struct Squeue {
             Field("Q", "prioritylong", "PRIORITY") { "\($0.shownPriority)" },
             Field("r", "reason", "REASON", \.reason),
             Field("R", "reasonlist", "NODELIST(REASON)") { job in
-                job.state == .pending || job.reason != "None" ? "(\(job.reason))" : job.nodeList
+                job.state == .pending || job.state.isFailure ? "(\(job.reason))" : job.nodeList
             },
             Field("S", "starttime", "START_TIME") { clock.text($0.start, or: "N/A") },
             Field("t", "statecompact", "ST", \.state.code),

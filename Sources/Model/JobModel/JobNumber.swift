@@ -2,7 +2,9 @@
 ///
 /// A job may also have digits as its name. With `#` in front, only the number is meant.
 package struct JobNumber: Sendable, Hashable, CustomStringConvertible {
+    /// Of the job, or of the array.
     package let value: Int
+    /// Of the task.
     package let index: Int?
     /// Whether the text cannot be a name or the beginning of an ID.
     package let isUnambiguous: Bool

@@ -8,9 +8,11 @@ package import Transport
 package struct CallerCredentials: Sendable {
     /// What a credential passes on to the keys that are made with it.
     package struct Grant: Sendable {
+        /// When the credential itself ends.
         package let expires: Timestamp
         /// See `UserKey.grantLimit`.
         package let limit: Timestamp?
+        /// What ends those keys when it is revoked.
         package let origins: [UserKey.Origin]
         /// Whether it is the token of a job.
         package var isOfJob = false

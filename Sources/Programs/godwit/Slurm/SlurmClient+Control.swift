@@ -48,7 +48,7 @@ extension SlurmClient {
     func scontrol(_ words: [String]) async throws -> ExitStatus {
         let command = try Scontrol(words, caller: caller)
         switch command.action {
-        case .print(let lines): return try print(lines)
+        case .text(let lines): return try print(lines)
         case .showJobs(let selection): return try print(command.lines(await jobs(selection), selection))
         case .showNodes(let names): return try print(command.lines(nodes: names, of: await cluster()))
         case .showPartitions(let names): return try print(command.lines(partitions: names, of: await cluster()))

@@ -138,7 +138,7 @@ extension SlurmClient {
             }
         }
         if plan.admission.verdict == .infeasible { throw SlurmError("allocation failure: \(plan.admission.reason)") }
-        let start = caller.clock.text(max(caller.clock.now, Int(whole: plan.estimate.startUnixSeconds)))
+        let start = caller.clock.text(max(caller.clock.callTime, Int(whole: plan.estimate.startUnixSeconds)))
         context.diagnostics.write(
             "sbatch: Job 0 to start at \(start)\(plan.node.isEmpty ? "" : " on nodes " + plan.node)\n"
         )

@@ -68,7 +68,7 @@ struct SlurmClient: Sendable {
         return try await connected { connection in
             var jobs: [SlurmJob] = []
             try await connection.stream(.jobRows, request) {
-                jobs += $0.rows.map { SlurmJob($0, now: caller.clock.now) }
+                jobs += $0.rows.map { SlurmJob($0, now: caller.clock.callTime) }
             }
             return jobs
         }
