@@ -56,7 +56,7 @@ extension Scheduler {
         return nil
     }
 
-    /// Gives each member the best slot that is left, minding what the queue does not know: disks, addresses, checkpoints.
+    /// Gives each member the best free slot, minding what the queue does not know: disks, addresses, checkpoints.
     private func match(_ members: [PlacementCandidate], to slots: [Int], beside booked: [Pass.Booked]) -> [NodeID]? {
         var (views, free, nodes) = (roster.views, slots, [NodeID]())
         // Admitted deadlines of gangs were rehearsed with the queue's own order of nodes.

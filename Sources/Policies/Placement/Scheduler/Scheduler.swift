@@ -99,7 +99,7 @@ package struct Scheduler: Sendable {
         if accounts.count > 1 { for (account, number) in accounts { readUsage(of: account, number) } }
     }
 
-    /// Whether the line counts the vCPUs that deadlines and services need, since an array or a gang plans with the rest.
+    /// Whether the line counts the vCPUs that deadlines and services need, since arrays and gangs plan with the rest.
     var promisesHoldCPUs: Bool { !promisedArrays.isEmpty || !waitingGangs.isEmpty }
 
     mutating func readRunningPromises() {

@@ -20,6 +20,7 @@ package struct MemberStatus: Sendable, Codable, Equatable {
 /// An address and a free TCP port of a member's node.
 package struct MemberListener: Sendable, Codable, Equatable {
     package let address: IPv4Address
+    /// A TCP port.
     package let port: UInt16
 
     package init(address: IPv4Address, port: UInt16) { (self.address, self.port) = (address, port) }
