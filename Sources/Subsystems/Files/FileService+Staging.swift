@@ -78,6 +78,7 @@ extension FileService {
         }
     }
 
+    /// Copies the matches in `folder` to their destinations.
     package func stageOut(
         _ matches: [OutputPlan.Match],
         from folder: String,
