@@ -85,6 +85,20 @@ struct GangCheckpointTests {
         #expect(bench.gang.message.contains("Member 1 on node n2: It failed."))
     }
 
+    @Test func aRestoreThatTimesOutNamesTheLateMemberAndKeepsTheCheckpoint() {
+        var bench = GangCheckpointBench()
+        bench.preempt()
+        bench.settle()
+        for _ in 1...30 {
+            bench.place()
+            for number in [0, 1, 2, 0, 1] { bench.step(number) }
+            bench.apply(.gang(.expireStart(job: bench.gang.id, attempt: bench.gang.incarnation, time: bench.now)))
+            bench.settle()
+        }
+        #expect(bench.gang.state == .queued && bench.resumptions == [1, 1, 1])
+        #expect(bench.gang.message.contains("Member 2 on node n3"))
+    }
+
     @Test func retriesRollBackFurtherEachTime() {
         var bench = GangCheckpointBench { $0.retries.limit = 3 }
         for _ in 1...2 { bench.checkpoint() }

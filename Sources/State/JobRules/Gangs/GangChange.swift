@@ -70,8 +70,11 @@ struct GangChange {
 
     mutating func expireStart(of attempt: Incarnation) throws(Refusal) {
         try gang.require(attempt)
+        func isUnready(_ member: JobRecord) -> Bool {
+            member.state == .restoring ? member.barrier == nil : member.member?.isReady != true
+        }
         let late =
-            members.firstIndex { $0.record.member?.isReady != true }
+            members.firstIndex { isUnready($0.record) }
             ?? members.firstIndex { $0.record.isPlaced && $0.record.incarnationStarted == nil }
         guard isStarting, let late else { throw Refusal(.stale, "Job \(gang.record.id) is not starting.") }
         let reason =
@@ -80,6 +83,9 @@ struct GangChange {
         members[late].record.node = members[late].record.assignedNode
         let end = MemberEnd(exit: .notStarted(reason: reason), time: time, wasStopped: false)
         members[late].record.flow?.member?.end = end
+        guard gang.record.state == .restoring else { return }
+        // Failed starts end the job after a while, which would delete its checkpoints.
+        members[late].record.restoreObstacle = RestoreObstacle(reason: reason, tries: 1, code: .restoreBlocked)
     }
 
     /// Gives the gang the totals of its members.
