@@ -28,7 +28,7 @@ struct SlurmCLITests {
     private var jobs: [SlurmJob] {
         [
             job(1, "running") { $0.labels = ["slurm.name": "a\n2 R"] }, job(2, "running") { $0.job.user = "bo" },
-            job(4, "running") { ($0.arrayNumber, $0.indices) = (3, "0") },
+            job(4, "running") { ($0.arrayNumber, $0.indices, $0.job.queue) = (3, "0", "fast") },
             job(3, "queued") { ($0.arrayNumber, $0.indices, $0.isGroup) = (3, "1-9", true) },
         ]
     }
@@ -76,7 +76,7 @@ struct SlurmCLITests {
 
     @Test(arguments: [
         ("--me", "#3 #1"), ("-t R", "id1 id4"), ("-t PD", "id3[1-9]"), ("-u bo", "#2"), ("3", "#3"),
-        ("3_[0,2-3],3_9", "id3[2-3,9] id4"), ("3_77", ""), ("4", "id4"),
+        ("3_[0,2-3],3_9", "id3[2-3,9] id4"), ("3_77", ""), ("4", "id4"), ("-p fast", "id4"), ("-p fast 3", "id4"),
     ])
     func scancelTakesExactlyWhatIsNamed(line: String, expected: String) throws {
         let targets = try Scancel(words(line), caller: caller).targets(among: jobs)

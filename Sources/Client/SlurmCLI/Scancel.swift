@@ -53,7 +53,8 @@ package struct Scancel {
     package func targets(among found: [SlurmJob]) -> [[String]] {
         var (rounds, seen) = ([[String](), []], Set<String>())
         let jobs = selection.select(found)
-        let splitsArrays = arguments.has("state") || arguments.has("nodelist")
+        // The tasks of one array can differ in these.
+        let splitsArrays = ["state", "nodelist", "partition", "account", "reservation"].contains(where: arguments.has)
         for job in jobs.filter({ $0.state == .pending }) + jobs {
             let isNamedWhole = selection.specifiers["\(job.order.0)"]?.contains { $0.indices == nil } == true
             let reference =

@@ -92,7 +92,9 @@ struct JobRowsHandler: Sendable {
     private func sendTasks(of array: JobRecord, _ listing: Listing) async throws {
         guard let tasks = array.tasks, let indices = array.specification.array?.indices else { return }
         let children = Array(listing.state.jobs(in: .children(of: array.id)))
-        let apart = children.filter { !$0.onlyWaits || $0.hold != array.hold }
+        let apart = children.filter {
+            !$0.onlyWaits || $0.hold != array.hold || $0.specification.terms != array.specification.terms
+        }
         try await send(apart, listing)
         let listed = Set(apart.compactMap { $0.index.flatMap(indices.position(of:)) })
         var (waiting, ended) = (RangeSet<Int>(), [JobRecord]())
