@@ -133,9 +133,12 @@ extension SlurmScript {
         script.set("GODWIT_PROGRAM", to: call.program)
         if !call.identity.isEmpty {
             script.set("GODWIT_AGENT", to: call.agents)
-            script.set("GODWIT_IDENTITY", to: call.identity)
+            // Not in GODWIT_IDENTITY: a `godwit` that the script did not start would print it as a missing path.
+            script.set("GODWIT_JOB_KEY", to: call.identity)
             // The key leaves the environment, which scripts often print.
-            script.preparations += ["godwit_key=$(mktemp)", #"printf %s "$GODWIT_IDENTITY" >"$godwit_key""#]
+            script.preparations += [
+                "godwit_key=$(mktemp)", #"printf %s "$GODWIT_JOB_KEY" >"$godwit_key""#, "unset GODWIT_JOB_KEY",
+            ]
             script.setLate("GODWIT_IDENTITY", to: #""$godwit_key""#)
         }
         let search =
