@@ -56,6 +56,14 @@ struct TaskBlockTests {
         #expect(try JSONDecoder().decode(ClusterState.self, from: JSONEncoder().encode(bench.state)) == bench.state)
     }
 
+    @Test mutating func `A task that ended before a drain and is reported after it does not run again`() {
+        let runs = lease(2, on: Bench.node, at: time)
+        bench.apply(.node(.drain(node: Bench.node, restartsJobs: true, by: Bench.user, time: Bench.at(3))))
+        bench.apply(.flow(.reportTasks(runs, node: Bench.node, time: Bench.at(4))))
+        let states = runs.compactMap { bench.state.job($0.job)?.state }
+        #expect(states == [.completed, .completed, .completed])
+    }
+
     @Test(arguments: 1...10 as ClosedRange<UInt64>)
     mutating func `No task is lost or leased twice when nodes are lost and messages come again`(seed: UInt64) {
         var chance = SeededGenerator(seed: seed)

@@ -238,10 +238,9 @@ extension JobChange {
         // Versions before 7 left the request of a drain behind when it broke a restore off; a real one has the job in
         // `stopping`.
         if keepsWaitingRestores, record.state != .stopping, case .move = record.request { record.request = nil }
-        // It had ended before the drain, and its output was still being stored.
-        if record.specification.files.hasOutput, case .move(_, let requested, _) = record.request, time < requested {
-            record.request = nil
-        }
+        // It had ended before the drain, and the report waited for its output or for the batch of its block.
+        let isReportedLate = record.specification.files.hasOutput || record.heldBlock != nil
+        if isReportedLate, case .move(_, let requested, _) = record.request, time < requested { record.request = nil }
         checkObjective()
         if record.instance?.retirement != nil { return finish(.instanceStopped) }
         switch record.request {
