@@ -98,7 +98,8 @@ extension AgentProgram {
         }
         let folder = SystemContainerHost.containersConfiguration(configuration).containersFolder
         let orphans = ((try? slice.names()) ?? []).filter { name in
-            ContainerID(rawValue: name).parts != nil && !FileSystem.exists("\(folder)/\(name)")
+            let id = ContainerID(rawValue: name)
+            return (id.parts != nil || id.isReused) && !FileSystem.exists("\(folder)/\(name)")
                 && (try? slice.cgroup(name).processes())?.isEmpty == false
         }
         guard let first = orphans.first else { return }
