@@ -115,7 +115,10 @@ def killed_agents(cluster: Cluster) -> None:
     await_cluster(cluster)
     arrays, chance = both_kinds(cluster, "agents", 150), random.Random(1)
     for turn in range(6):
-        arrays[0].await_runs(chance.randint(30, 60))
+        # The other nodes go on during a restart, so the arrays may have too few tasks left.
+        if len(arrays[-2].runs()) > arrays[-2].count - 100:
+            arrays += both_kinds(cluster, f"agents{turn}", 100)
+        arrays[-2].await_runs(chance.randint(30, 60))
         node = cluster.leader() if turn % 2 == 0 else chance.choice(list(cluster.nodes.values()))
         log = node.folder / "agent.log"
         starts = log.read_text().count("agent.ready")
