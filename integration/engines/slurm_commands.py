@@ -104,9 +104,10 @@ def numbers(cluster: Cluster) -> None:
 def refusals(cluster: Cluster) -> None:
     """What cannot be carried out is refused, and the jobs of others are neither shown nor cancelled."""
     shell = Shell(cluster)
-    for option in ["--exclude=a", "--dependency=aftercorr:1", "--ntasks-per-gpu=2", "--begin=soon"]:
+    for option in ["--exclude=a", "--dependency=aftercorr:1", "--ntasks-per-gpu=2", "--begin=soon", "--exclusive=user"]:
         said = shell(f"sbatch {option} --wrap true", status=1)
         expect(option in said, said)
+    expect("requires an argument" in shell("sbatch --wrap", status=1), "an empty --wrap was not refused")
     cluster.submit("other", "serve", hold=True)
     number = cluster.ask("job", "show", "other")["job"]["number"]
     shell.expect(f"scancel {number}; squeue -h; sacct -an -j {number}", "")

@@ -217,6 +217,7 @@ struct SlurmScript {
     private func readExclusive(cpus: Int) {
         guard let option = options["exclusive"] else { return }
         guard option.value.isEmpty else {
+            guard draft.submitter.sbatch == nil else { return option.refuse("no value, which takes whole nodes") }
             return option.remark(nil, "the job gets what it asks for, beside other jobs")
         }
         draft.set("exclusive", .bare("true", at: option.place))

@@ -40,6 +40,7 @@ extension SlurmClient {
         var script = Script(call: SbatchCall(options: options.flatMap(\.words), clock: caller.clock))
         if let line = script.call.values(for: [], environment: { _ in nil })["wrap"] {
             guard rest.isEmpty else { throw SlurmError("Script arguments not permitted with --wrap option") }
+            guard options.last?.words != ["--wrap"] else { throw SlurmError("option '--wrap' requires an argument") }
             script.bytes = Array("#!/bin/sh\n# This script was created by sbatch --wrap.\n\n\(line)\n".utf8)
             script.call.defaultName = "wrap"
         } else if let file = rest.first {
