@@ -130,6 +130,9 @@ def failed_dump(ring: Ring, member: int) -> None:
     done = ring.cluster.attempt("job", "checkpoint", ring.name, "--stop")
     mark.unlink()
     expect(done.returncode and f"Member {member}" in " ".join(done.stderr.split()), done.stdout + done.stderr)
+    # Until a checkpoint works again, no deadline is admitted that needs the gang's preemption.
+    ring.await_progress()
+    eventually("a good checkpoint", lambda: ring.cluster.attempt("job", "checkpoint", ring.name).returncode == 0, 60, 0.5)
 
 
 ROLLBACKS = (killed_member, rebooted_node, killed_node)
