@@ -83,6 +83,8 @@ struct RemedyTests {
         // "godwitd 1.0.0" is a program and its version; a command that is filled in whole is tried where its words
         // stand.
         if words.first?.first?.isNumber == true || words.first?.allSatisfy({ $0 == "x" }) == true { return nil }
+        // Slurm's commands have a parser of their own.
+        if program == "godwit", SlurmProgram(words) != nil { return nil }
         var command: any ParsableCommand.Type = program == "godwit" ? Godwit.self : Godwitd.self
         if program == "godwit" { words = Program.hoistingGlobalOptions(words) }
         while let word = words.first,
