@@ -225,7 +225,7 @@ def life_of_a_job(cluster: Cluster) -> None:
         await_state(api, "long", "cancelled")
         expect(api.request("POST", "cluster/backup").body.startswith(b"godwit backup"), "that is no backup")
 
-        script = b"#!/show\n#SBATCH --nodes=2\n"
+        script = b"#!/show\n#SBATCH --constraint=ssd\n"
         refusal = api.ask("POST", f"plan?image={cluster.root}/", script, status=422)
         expect(refusal["code"] == "conversionDiffers" and refusal["remarks"], f"no difference is named: {refusal}")
 
