@@ -19,6 +19,7 @@ struct EndpointTests {
         .portConnect: "forwards TCP connections; exec uses it",
         .login: "is called when a provider redirects to /login/callback",
         .loginOptions: "is called for /login",
+        .jobRows: "serves Slurm's commands",
     ]
 
     @Test func `Every method of users has a route, or a reason`() {
