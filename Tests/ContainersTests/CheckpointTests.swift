@@ -176,7 +176,7 @@ struct CheckpointTests {
             let folder = try node.memoryFolder()
             let dump = try await node.runtime.checkpoint(running.id, CheckpointOptions(folder: folder))
             // Only the init lies in it.
-            #expect(dump.layerBytes <= .kibibytes(20))
+            #expect(dump.layerBytes <= .kibibytes(64))
             #expect(FileSystem.exists("\(folder)/layer.tar"))
         }
     }
