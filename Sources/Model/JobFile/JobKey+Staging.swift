@@ -84,7 +84,8 @@ extension JobSpecificationParser {
     fileprivate mutating func checkStageOut(_ root: DocumentMapping) {
         guard let node = root["stageOut"] else { return }
         // Several containers would overwrite each other's files.
-        for key in ["output", "array", "schedule", "nodes", "service", "function", "batchScript"] where root[key] != nil {
+        for key in ["output", "array", "schedule", "nodes", "service", "function", "batchScript"] where root[key] != nil
+        {
             reader.report(node.place, "stageOut", "it cannot be combined with `\(key)`; use `output` instead")
         }
     }
