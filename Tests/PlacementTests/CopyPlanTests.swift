@@ -371,6 +371,20 @@ struct DrainPlanTests {
         )
     }
 
+    @Test("a gang stops for a drain only if another site can take all its members", arguments: [1, 2])
+    func gang(nodesInSouth: Int) {
+        var bench = Bench()
+        for number in 1...2 { bench.node(number) }
+        bench.gang(1, of: 2) { $0.resources.memory = .gibibytes(5) }
+        bench.runGang(1)
+        for number in 1...nodesInSouth { bench.node(2 + number) { $0.site = SiteID(rawValue: "south") } }
+        Self.key(&bench)
+        bench.apply(.node(.drain(node: Bench.node(1), restartsJobs: false, by: Bench.user, time: Bench.at(5))))
+        for command in DrainPlan().commands(bench.state, now: Bench.at(6)) { bench.apply(command) }
+        let expected: JobState = nodesInSouth == 2 ? .checkpointing : .running
+        #expect(bench.state.job(Bench.id(1))?.state == expected)
+    }
+
     @Test("jobs leave a drained node a few at a time, as long as another node can take them")
     func few() {
         var bench = Bench()

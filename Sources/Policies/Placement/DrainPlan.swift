@@ -34,12 +34,31 @@ package struct DrainPlan: Sendable {
                 let views = nodes ?? NodeView.all(of: state, suspects: suspects, now: now)
                 nodes = views
                 if state.knowsMigrations, migration.movesLive(job, among: views, now: now) { continue }
-                guard Placement.choose(PlacementCandidate(job, now: now).leaving(record), among: views).node != nil
-                else { continue }
+                let candidate = PlacementCandidate(job, now: now).leaving(record)
+                guard Self.canResume(candidate, from: record.site, among: views) else { continue }
                 commands.append(.migration(.moveAway(job: job.id, time: now)))
                 room -= 1
             }
         }
         return commands
+    }
+
+    /// A member stops its whole gang, so another site counts only if it can take all members.
+    private static func canResume(_ job: PlacementCandidate, from site: SiteID, among nodes: [NodeView]) -> Bool {
+        guard let gang = job.specification.gang, !gang.spansSites else {
+            return Placement.choose(job, among: nodes).node != nil
+        }
+        var slots: [SiteID: Int] = [:]
+        for var node in nodes {
+            while UnschedulableReason.first(to: job, on: node) == nil,
+                node.pinned + job.specification.resources.cpus.rawValue <= node.record.vcpus.rawValue + 1e-9
+            {
+                slots[node.record.site, default: 0] += 1
+                if node.record.site == site || slots[node.record.site] == gang.count { return true }
+                guard job.specification.membersMayShareNodes else { break }
+                node.add(job)
+            }
+        }
+        return false
     }
 }
