@@ -26,7 +26,7 @@ let scenarios: [any Scenario.Type] = [
     AuditAndUsage.self, RecordBenchmark.self, TriggerFolders.self, TriggerServers.self,
     BackupAndRestore.self, LogsAcrossRestart.self, GatewayInterfaces.self,
     GangLaunches.self, GangFeatures.self, GangExamples.self, GangLaunchBenchmark.self,
-    GangIsOneJob.self, GangCombinations.self,
+    GangIsOneJob.self, GangCombinations.self, GangSites.self, GangAutoscaling.self,
     GangFaults.self, GangManyFaults.self, GangCheckpoints.self,
     SmallTasks.self, SmallTaskFaults.self,
     FunctionFolders.self, FunctionsOfOSCAR.self, FunctionBurst.self,
