@@ -92,6 +92,20 @@ extension FlowTests {
         #expect(bench.job.activeToken == nil)
     }
 
+    @Test(arguments: [
+        (UserKey.Origin(serial: "1f"), false), (UserKey.Origin(serial: "2f"), true),
+        (UserKey.Origin.token(id: "gone"), false),
+    ])
+    mutating func aRevocationBeforeTheSubmissionEndsTheToken(origin: UserKey.Origin, isKept: Bool) throws {
+        let revocation = Revocation(.certificate(serial: "1f", issuer: "ab"), by: Bench.user, time: time)
+        bench.apply(.trust(.revoke(revocation)))
+        var job = try submission("a") { $0.array = .init(indices: .init(count: 9)) }
+        job.token = UserKey(hash: "", kind: .token, user: Bench.user, role: .submit, created: time, expires: time)
+        job.token?.origins = [origin]
+        submit(job)
+        for name in ["a", "a[0]", "a[8]"] { #expect(try (self[name].token != nil) == isKept) }
+    }
+
     @Test(arguments: [("ada--pc", true), ("bo--pc", false)])
     mutating func theNodeOfAnotherUserEndsTheTokenOfAllTasks(node: String, isKept: Bool) throws {
         var job = try submission("a") { $0.array = .init(indices: .init(count: 9)) }

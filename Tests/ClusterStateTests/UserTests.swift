@@ -195,6 +195,21 @@ struct UserTests {
         )
     }
 
+    @Test(arguments: [true, false])
+    mutating func `The token of a job does not return with its owner's access`(isDisabled: Bool) {
+        let (id, time) = (Bench.id(1), Bench.at(2))
+        logIn()
+        var job = Submission(id: id, specification: Bench.specification("a"), submitter: Self.bo, time: time)
+        job.token = UserKey(hash: "", kind: .token, user: Self.bo, role: .submit, created: time, expires: time)
+        bench.apply(.job(.submit(job)))
+        logIn(at: 2)
+        #expect(bench.state.job(id)?.token != nil)
+        if isDisabled { disable(true) } else { logIn(groups: [], at: 3) }
+        disable(false)
+        #expect(logIn(at: 4) != nil)
+        #expect(bench.state.job(id)?.token == nil)
+    }
+
     @Test mutating func `A revocation ends the keys that go back to it`() {
         let ofCertificate = token(of: Bench.user) { $0.origins = [UserKey.Origin(serial: "01f")] }
         let parent = token(of: Bench.user)

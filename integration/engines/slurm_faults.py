@@ -74,7 +74,7 @@ def several_nodes(cluster: Cluster) -> None:
 
 
 def job_control(cluster: Cluster) -> None:
-    """A job is suspended, requeues itself under its number, and has a token again after a restart."""
+    """A job is suspended, requeues itself under its number, and has a new key after a restart."""
     shell = Shell(cluster)
     job = shell.submit("--export=NONE", f"echo $SLURM_JOB_ID >>starts; {COMMAND_LOOP}")
     expect_own_view(shell, job)
@@ -82,9 +82,12 @@ def job_control(cluster: Cluster) -> None:
     shell("echo 'scontrol requeue $SLURM_JOB_ID; sleep 600' >draft; mv draft order")
     eventually("the second start", lambda: shell.expect("cat starts", f"{job}\n{job}"))
     expect("Submitted" in shell(f"godwit cluster events --job {job}"), "the events are not found by number")
+    read_key = '{ read -r _; read -r key; echo "$key"; } <"$GODWIT_IDENTITY"'
+    old_key = shell.inside(read_key)
     shell(f"godwit job cancel {job}; godwit job restart {job}")
     cluster.jobs.append(str(int(job) + 1))
     expect_own_view(shell, cluster.jobs[-1])
+    expect(shell.inside(read_key) != old_key, "the restarted job has the old key")
     shell.expect("script -qec 'srun --pty sh -c \"[ -t 1 ] && touch terminal\"' log >said; ls terminal", "terminal")
     shell("GODWIT_JOB_TOKEN=no srun squeue", status=1)
     array = shell.submit("-a 0-1", "exit $SLURM_ARRAY_TASK_ID")

@@ -7,6 +7,11 @@ extension ClusterState {
         var changed = self
         var acceptance = Acceptance()
         try changed.carryOut(command, into: &acceptance)
+        // One pass over the jobs, however many users have lost their access.
+        let table = changed.users
+        if table.records != users.records || table.providers != users.providers {
+            changed.endKeys(into: &acceptance) { table[$0.user].map(table.hasAccess) == false }
+        }
         self = changed
         return acceptance
     }
@@ -42,7 +47,6 @@ extension ClusterState {
             }
         case .disableUser(let name, let isDisabled, let user, let time):
             guard try set(name, isDisabled: isDisabled, by: user) else { return }
-            if isDisabled { endKeys(into: &acceptance) { $0.user == name } }
             note("User \(name) is \(isDisabled ? "disabled" : "enabled").", by: user, at: time)
             try reconcile(name, by: user, at: time, into: &acceptance)
         case .finishSetup(let name, let result, let time):
@@ -64,6 +68,21 @@ extension ClusterState {
             case .identity(let uri): endKeys(into: &acceptance) { uri.hasSuffix("/user/\($0.user)") }
             }
         default: break
+        }
+    }
+
+    /// Ends the token of a new job if a revocation was committed after an agent had checked the submitter.
+    mutating func endTokenIfRevoked(into acceptance: inout Acceptance) {
+        guard let id = acceptance.submitted, let token = job(id)?.token, isRevoked(token) else { return }
+        endKeys(into: &acceptance) { $0 == token }
+    }
+
+    private func isRevoked(_ token: UserKey) -> Bool {
+        if let record = users[token.user], !users.hasAccess(record) { return true }
+        for case .token(let id) in token.origins where users.current(id) == nil { return true }
+        return revocations.contains { revocation in
+            guard case .certificate(let serial, _) = revocation.subject else { return false }
+            return token.origins.contains(UserKey.Origin(serial: serial))
         }
     }
 

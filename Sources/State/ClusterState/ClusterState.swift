@@ -65,6 +65,7 @@ package struct ClusterState: Sendable, Equatable {
                 if version < 10 { auditLog.removeReasons(after: lastEntry) }
             }
             if case .attributed = command { return .accepted(acceptance) }
+            endTokenIfRevoked(into: &acceptance)
             chargeMirroredJob(after: command, acceptance)
             if version >= 9, let time = command.time {
                 jobTable.settle(&acceptance, at: time, in: context, tendsGangs: !command.isMeasurement)

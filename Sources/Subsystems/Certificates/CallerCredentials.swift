@@ -72,3 +72,13 @@ package struct CallerCredentials: Sendable {
         return key
     }
 }
+
+extension JobSpecification {
+    /// Puts a new key for the job's token where `sbatch` puts the first one, and returns its hash.
+    package mutating func replaceJobKey(for owner: PeerIdentity, trusting authorities: [Certificate]) throws -> String {
+        let (name, key) = ("GODWIT_JOB_KEY", try TokenKey.random())
+        let text = try key.bundle(as: owner, trusting: authorities).pem
+        environment = environment.filter { $0.name != name } + [EnvironmentVariable(name: name, value: text)]
+        return key.hash
+    }
+}

@@ -1,3 +1,4 @@
+import Certificates
 import ClusterState
 import ControlMessages
 import JobModel
@@ -226,7 +227,11 @@ struct RestartHandler: Sendable {
         let isOwn = record.submitter == restart.call.user
         let admitted = try await checks.admit(job, .restart(of: record.submitter, checksShares: isOwn), restart.call)
         (result.specification, result.account) = (admitted.job, admitted.account ?? record.account)
-        if isOwn { result.token = try await checks.token(hash: record.token?.hash ?? "", restart.call) }
+        if isOwn, record.token != nil, let authorities = checks.callers?.authorities {
+            // The old key must stay invalid: it may be known to the holder of a credential that was revoked since.
+            let hash = try result.specification.replaceJobKey(for: restart.call.peer, trusting: authorities)
+            result.token = try await checks.token(hash: hash, restart.call)
+        }
         result.flow?.variables = record.flow?.variables
         // A job stays in its workflow; a run that is repeated no longer counts for its schedule.
         if let parent = record.parent, try await replica.job(parent)?.flow?.turns == nil {
