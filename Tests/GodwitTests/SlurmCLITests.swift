@@ -90,6 +90,20 @@ struct SlurmCLITests {
         #expect(throws: SlurmError.self) { try Scancel(words, caller: caller) }
     }
 
+    @Test func tasksWithoutNumbersAreNamedAsTheyAreShown() throws {
+        let id = "abcdefghjkmn"
+        let tasks = [
+            job(0, "running") { ($0.job.id, $0.indices) = (id + "-000000", "0") },
+            job(0, "running") { ($0.job.id, $0.indices) = (id + "-000001r2", "1") },
+            job(0, "queued") { ($0.job.id, $0.indices, $0.isGroup) = (id, "2-9", true) },
+        ]
+        #expect(tasks[2].shownID == id + "_[2-9]")
+        for task in tasks {
+            let targets = try Scancel([task.shownID], caller: caller).targets(among: tasks)
+            #expect(Array(targets.joined()) == [task.reference])
+        }
+    }
+
     @Test func randomCommandLinesDoNotTrap() {
         var random = SeededGenerator(seed: 1)
         let options = words("-o -O -j -S -w -t -n --units -- show hostlist job update")

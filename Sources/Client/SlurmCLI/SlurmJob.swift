@@ -96,8 +96,10 @@ package struct SlurmJob: Sendable, Equatable {
 extension SlurmJob {
     /// As `12`, `12_3` or `12_[4-9]`.
     package var shownID: String {
-        guard let array, number > 0 else { return rawID }
-        return array.isGroup ? "\(array.number)_[\(array.text)]" : "\(array.number)_\(array.text)"
+        guard let array, number > 0 || array.isGroup || !id.contains("-") else { return rawID }
+        // Waiting tasks have the ID of their array, which alone would name the running ones too.
+        let whole = number > 0 ? "\(array.number)" : id
+        return array.isGroup ? "\(whole)_[\(array.text)]" : "\(whole)_\(array.text)"
     }
 
     /// What Godwit's methods call exactly these jobs.

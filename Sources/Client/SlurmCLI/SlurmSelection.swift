@@ -44,7 +44,9 @@ struct JobSpecifier: Sendable {
         let list = tasks.flatMap { $0 == "*" ? nil : $0.filter { !"[]".contains($0) }.halves(at: "%").head }
         (self.job, self.step) = (JobNumber(job)?.description ?? job, step)
         indices = list.flatMap { try? TaskIndices(text: $0) }
-        guard JobNumber(job) != nil || job.count == 12 && isLabel(job), (indices == nil) == (list == nil) else {
+        // The ID of a task or of a schedule's run is that of its parent, a dash and an index.
+        let isID = job.halves(at: "-").head.count == 12 && isLabel(job)
+        guard JobNumber(job) != nil || isID, (indices == nil) == (list == nil) else {
             throw SlurmError("Invalid job id \(text)")
         }
     }
@@ -114,7 +116,7 @@ package struct SlurmSelection: Sendable {
     }
 
     func specifiers(of job: SlurmJob) -> [JobSpecifier] {
-        Set([job.id.halves(at: "-").head, job.rawID, "\(job.order.0)"]).flatMap { specifiers[$0] ?? [] }
+        Set([job.id.halves(at: "-").head, job.id, job.rawID, "\(job.order.0)"]).flatMap { specifiers[$0] ?? [] }
     }
 
     /// The selected jobs in the order of their numbers; waiting tasks are narrowed to those that are named.
