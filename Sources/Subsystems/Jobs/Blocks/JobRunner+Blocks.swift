@@ -36,7 +36,7 @@ extension JobRunner {
         let (key, moment) = (plan.key, now())
         let allocation = blockRun?.allocation ?? runtimeStatus?.allocation ?? plan.allocation
         try? host.setAllocation(allocation, of: key)
-        blockRun = BlockRun(key: key, allocation: allocation, image: plan.image)
+        blockRun?.allocation = allocation
         if runtimeStatus == nil { runtimeStatus = JobRuntimeStatus() }
         let write = controller.taskReporter.add(TaskRun(job: job, incarnation: key.incarnation, started: moment))
         watch(key, allocation: allocation, cpuLimit: plan.cpuLimit, memoryLimit: plan.memoryLimit)

@@ -37,6 +37,7 @@ struct ImageHook: JobHook {
         plan.array = record.isTask ? record.parent : nil
         plan.image = runner.blockRun?.image
         plan.image = try await runner.host.image(for: plan)
+        runner.blockRun?.image = plan.image
     }
 }
 
