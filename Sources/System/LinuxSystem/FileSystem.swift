@@ -207,10 +207,10 @@ package enum FileSystem {
         }
     }
 
-    /// Renames within one file system and waits until the new name would survive a power failure.
-    package static func move(_ path: String, to target: String) throws(SystemError) {
+    /// Renames within one file system; `durably` waits until the new name would survive a power failure.
+    package static func move(_ path: String, to target: String, durably: Bool = true) throws(SystemError) {
         _ = try retrying("rename to \(target)", path) { unsafe rename(path, target) }
-        try synchronizeFolder(of: target)
+        if durably { try synchronizeFolder(of: target) }
     }
 
     // MARK: Asking

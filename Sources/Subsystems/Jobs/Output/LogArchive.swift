@@ -22,7 +22,8 @@ struct LogArchive: Sendable {
         try FileSystem.createFolder(jobFolder, mode: 0o700)
         let target = "\(jobFolder)/\(key.incarnation)"
         try FileSystem.removeAll(target)
-        try FileSystem.move(logs, to: target)
+        // The lines are not forced to disk either, and all jobs of the node would wait.
+        try FileSystem.move(logs, to: target, durably: false)
         let kept = incarnations(of: key.job)
         for old in kept.dropLast(incarnationLimit) { try FileSystem.removeAll("\(jobFolder)/\(old)") }
         return true
