@@ -17,7 +17,9 @@ package struct Rare<Value: Sendable>: Sendable {
 
 extension Rare: Equatable where Value: Equatable {
     @usableFromInline
-    package static func == (left: Self, right: Self) -> Bool { left.wrappedValue == right.wrappedValue }
+    package static func == (left: Self, right: Self) -> Bool {
+        left.boxed?.box === right.boxed?.box || left.wrappedValue == right.wrappedValue
+    }
 }
 
 extension Rare: Codable where Value: Codable {

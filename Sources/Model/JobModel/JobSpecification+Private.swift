@@ -6,6 +6,8 @@ extension JobSpecification {
     /// Setting them keeps their number and order, so they can be taken out and put back.
     package var privateParts: [String] {
         get {
+            // This is read whenever a record is stored.
+            guard hasFiles || notify != nil || givenExtraKeys != nil else { return [] }
             let ofFiles =
                 (files.inputs ?? []).compactMap(\.privatePart) + (files.stageOut ?? []).compactMap(\.privatePart)
             return ofFiles

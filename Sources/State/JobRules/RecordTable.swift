@@ -5,9 +5,15 @@ struct RecordTable: Sendable, Equatable {
     /// A record is large; the indexes share it, and one that has not changed is known by its reference.
     fileprivate final class Box: Sendable {
         let record: JobRecord
+        // Kept, since they are needed again when the record is replaced.
+        let places: [(group: JobGroup, mark: JobMark)]
+        let textByteCount: Int
         let listByteCount: Int
 
-        init(_ record: JobRecord) { (self.record, listByteCount) = (record, record.listByteCount) }
+        init(_ record: JobRecord) {
+            (self.record, places) = (record, record.places)
+            (textByteCount, listByteCount) = (record.textByteCount, record.listByteCount)
+        }
     }
 
     /// Of the jobs of one name the live one comes first, then the newest.
@@ -56,7 +62,7 @@ struct RecordTable: Sendable, Equatable {
             names.move(id, from: old.map { NameKey($0.record) }, to: newValue.map(NameKey.init))
             submissions.move(id, from: old?.record.submissionKey, to: newValue?.submissionKey)
             numbers.move(id, from: old?.record.indexedNumber, to: newValue?.indexedNumber)
-            textByteCount += (newValue?.textByteCount ?? 0) - (old?.record.textByteCount ?? 0)
+            textByteCount += (box?.textByteCount ?? 0) - (old?.textByteCount ?? 0)
             listByteCount += (box?.listByteCount ?? 0) - (old?.listByteCount ?? 0)
             // Users see a gang as one job.
             if let old, !old.record.isMember { stateCounts[old.record.state, default: 0] -= 1 }
@@ -65,8 +71,8 @@ struct RecordTable: Sendable, Equatable {
     }
 
     private mutating func regroup(from old: Box?, to new: Box?) {
-        let places = new?.record.places ?? []
-        for place in old?.record.places ?? [] where !places.contains(where: { $0 == place }) {
+        let places = new?.places ?? []
+        for place in old?.places ?? [] where !places.contains(where: { $0 == place }) {
             groups.update(place.group) { members in
                 members?[place.mark] = nil
                 if members?.isEmpty == true { members = nil }

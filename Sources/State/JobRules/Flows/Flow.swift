@@ -16,11 +16,11 @@ package struct Flow: Sendable, Codable, Equatable {
     /// One for each of the specification's `after`.
     package var awaited: [Awaited]?
     /// Of an array.
-    package var tasks: TaskTable?
+    @Rare package var tasks: TaskTable?
     /// Of a task that is or was in a block; version 10.
-    package var block: TaskBlock?
+    @Rare package var block: TaskBlock?
     /// Of a schedule.
-    package var turns: Turns?
+    @Rare package var turns: Turns?
     /// Of a workflow, each behind those that it waits for.
     package var steps: [WorkflowStep]?
     /// Of a scheduled workflow: the jobs that each run gets copies of, each behind those that it waits for.
@@ -30,15 +30,15 @@ package struct Flow: Sendable, Codable, Equatable {
     /// Set when it did not run because the condition of a dependency did not hold.
     var isSkipped: Bool?
     /// Of a service.
-    package var service: ServiceStatus?
+    @Rare package var service: ServiceStatus?
     /// Of an instance of a service.
-    package var instance: InstanceStatus?
+    @Rare package var instance: InstanceStatus?
     /// Of a function.
-    package var function: FunctionStatus?
+    @Rare package var function: FunctionStatus?
     /// Of a call of a function.
-    package var call: CallStatus?
+    @Rare package var call: CallStatus?
     /// Of a member of a gang.
-    package var member: MemberStatus?
+    @Rare package var member: MemberStatus?
     /// Of a gang: where its members run or last ran, sorted.
     package var memberNodes: [NodeID]?
 
