@@ -1,6 +1,7 @@
 import Checkpointing
 import JobModel
 import ClusterState
+import Replication
 import Testing
 
 @testable import AgentTestSupport
@@ -41,6 +42,35 @@ struct NodeControllerPostCopyTests {
         let metrics = bench.registry.render()
         #expect(metrics.contains("godwit_restores_lazy_total 1.0\n"))
         #expect(metrics.contains("godwit_restore_memory_seconds_count 1"))
+        await bench.stop()
+    }
+
+    @Test func aMemberThatLacksMemoryReachesTheBarrierAndIsDumpedLater() async throws {
+        let bench = try await Bench.started()
+        bench.images.beLazy()
+        let id = try await bench.running(
+            Bench.specification { ($0.gang, $0.resources.cpus) = (GangSettings(count: 1), 0.5) }
+        )
+        let member = try #require(await bench.replica.state.members(of: id).first).id
+        let request = Command.checkpoint(
+            .requestCheckpoint(job: id, stops: false, by: Bench.user, time: bench.time.now)
+        )
+        try await bench.propose(request)
+        try await bench.until(id, "it has a checkpoint") { $0.newestGoodCheckpoint != nil }
+        await bench.quiet()
+        try await bench.propose(
+            .checkpoint(.requestRestore(job: id, generation: nil, by: Bench.user, time: bench.time.now))
+        )
+        try await bench.until(id, "it is restored") { $0.state == .running && $0.incarnation.rawValue == 2 }
+        await bench.quiet()
+        bench.host.forgetJournal()
+        try await bench.propose(request)
+        let second = CheckpointGeneration(rawValue: 2)
+        try await bench.until(member, "it has locked") { $0.state == .checkpointing && $0.barrier == .open }
+        await bench.controller.reconcile([member])
+        #expect(!bench.host.journal.contains { $0.hasPrefix("prepareCheckpoint") })
+        bench.host.endArrival(of: bench.key(member, 2), .complete)
+        try await bench.until(id, "the checkpoint is whole") { $0.newestGoodCheckpoint?.generation == second }
         await bench.stop()
     }
 

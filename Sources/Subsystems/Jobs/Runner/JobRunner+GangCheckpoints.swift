@@ -12,10 +12,9 @@ extension JobRunner {
     ///
     /// It does not wait for one of the node's checkpoint slots, because all other members would stand still meanwhile.
     func checkpointMember(_ record: JobRecord, _ key: ContainerKey) {
-        guard let open = record.openCheckpoint, record.checkpoint(open.generation) == nil, isRunning, postCopy == nil
-        else { return }
+        guard let open = record.openCheckpoint, record.checkpoint(open.generation) == nil, isRunning else { return }
         operate(.checkpoint) { [self] in
-            if await lockWithGang(open.generation, key) {
+            if await lockWithGang(open.generation, key), await waitForMemory(open.generation, key) {
                 await take(open, of: record, key)
                 if open.stops, await isStoppedWithGang(open.generation) { return }
             }
@@ -45,6 +44,19 @@ extension JobRunner {
         let isLate = ContinuousClock.now >= deadline
         let reason = isLate ? await latecomers() : "it was interrupted before the dump"
         await checkpointFailed(generation, reason, isInterrupted: !isLate)
+        return false
+    }
+
+    /// Waits for the end of a post-copy, as CRIU cannot dump missing pages; false if the checkpoint is given up.
+    ///
+    /// The network is locked already, so the other members are dumped meanwhile and do not time out.
+    private func waitForMemory(_ generation: CheckpointGeneration, _ key: ContainerKey) async -> Bool {
+        guard postCopy != nil else { return true }
+        // The end of a post-copy reconciles the job, which repeats the test.
+        let record = await waitForRecord { postCopy == nil || $0.openCheckpoint?.generation != generation }
+        if let record { return record.openCheckpoint?.generation == generation }
+        try? await host.network?.unlockNetwork(key)
+        await checkpointFailed(generation, "it was interrupted before the dump", isInterrupted: true)
         return false
     }
 
