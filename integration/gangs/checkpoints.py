@@ -13,7 +13,7 @@ from pathlib import Path
 from cluster import Cluster, is_running
 from expectations import eventually, expect, expect_in_time, note
 from faults import await_health, drain, first_process, killed_member, node_of, restart
-from gang import Gang, enable_network
+from gang import Gang, enable_network, shared
 from ring import MEMBERS, Ring, expect_undisturbed_results
 
 ON_REQUEST = {"interval": "6h"}
@@ -58,6 +58,33 @@ def commands(cluster: Cluster) -> None:
         cluster.godwit("checkpoint", "rm", "whole", 1)
         expect(generations(cluster, "whole[2]") == [("whole[2]", 2)], "a part is left")
         ring.finish()
+
+
+def in_array(cluster: Cluster) -> None:
+    """One gang of an array is suspended and restored with its memory, and the other is left alone."""
+    script = """
+        read token </proc/sys/kernel/random/uuid
+        record() { echo $token >>/shared/token$GODWIT_TASK_INDEX$GODWIT_MEMBER; }
+        record; until [ -e /shared/swept ]; do sleep 0.2; done; record
+    """
+    array = Gang(cluster, "sweep", "sh", "-c", script, nodes=2, array=2, checkpoint=ON_REQUEST)
+
+    def tokens() -> list[list[str]]:
+        return [file.read_text().split() for file in sorted(shared(cluster).glob("token[01][01]"))]
+
+    def states() -> list[str]:
+        return [array.summary(task)["state"] for task in (0, 1)]
+
+    eventually("both gangs", lambda: states() == ["running", "running"] and sum(map(len, tokens())) == 4, 90)
+    before = tokens()
+    cluster.godwit("job", "checkpoint", "sweep[1]", "--stop")
+    expect(states() == ["running", "suspended"], str(states()))
+    listed = [one for one in generations(cluster) if one[0].startswith("sweep")]
+    expect(listed == [("sweep[1]", 1)], str(listed))
+    cluster.godwit("job", "restore", "sweep[1]")
+    (shared(cluster) / "swept").touch()
+    expect(array.await_state("completed")["counts"] == {"done": 2}, "members count as tasks")
+    expect(tokens() == [first * 2 for first in before], f"the members wrote {tokens()} after {before}")
 
 
 def killed_agents(cluster: Cluster) -> None:
@@ -208,4 +235,5 @@ def isolated(cluster: Cluster) -> None:
     expect(numbers == list(range(1, len(numbers) + 1)), str(numbers))
 
 
-CHECKS = (enable_network, commands, killed_agents, shutdown, frozen_member, during_launch, standstill, isolated)
+CHECKS = [enable_network, commands, in_array, killed_agents, shutdown, frozen_member]
+CHECKS += [during_launch, standstill, isolated]

@@ -6,7 +6,7 @@ import signal
 
 from expectations import eventually, expect
 from machine import Machine, build_sif, expect_sif_runs, find_apptainer, start_alone
-from rootless_node import COUNTER, Client, make_image, processes
+from rootless_node import COUNTER, Client, expect_reuse, make_image, processes
 from world import World
 
 # Apptainer accepts a setuid starter only below the prefix that it was built for. That exists in this namespace alone.
@@ -116,6 +116,11 @@ def control(world: World) -> None:
     expect("typed" in said, f"`run -i` gave {said!r}")
 
 
+def reuse(_: World) -> None:
+    """Tasks that share a container have their own exit code, memory limit and time limit."""
+    expect_reuse(NODE[0])
+
+
 def limits(world: World) -> None:
     """CPU time is counted, and only the job's own memory counts against its limit."""
     job = NODE[0].start("busy", "while :; do :; done", resources={"memory": "8MiB"})
@@ -127,4 +132,4 @@ def limits(world: World) -> None:
     eventually("the removal of the containers' roots", lambda: not list(left.glob("*/layer")), 90)
 
 
-CHECKS = [containers, files, failed_start, control, limits]
+CHECKS = [containers, files, failed_start, control, reuse, limits]

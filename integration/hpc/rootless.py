@@ -9,7 +9,7 @@ import time
 from pathlib import Path
 
 from expectations import eventually, expect, expect_in_time, note
-from rootless_node import COUNTER, Client, make_image, processes, set_subordinate_ids
+from rootless_node import COUNTER, Client, expect_reuse, make_image, processes, set_subordinate_ids
 from world import USER, World
 
 SPIN = "while :; do :; done"
@@ -158,6 +158,11 @@ def memory(world: World) -> None:
     expect("memory" in job.do("explain"), f"the history does not name memory: {job.do('explain')}")
 
 
+def reuse(world: World) -> None:
+    """Tasks that share a container have their own exit code, memory limit and time limit."""
+    expect_reuse(client(world))
+
+
 def adoption(world: World) -> None:
     """The next agent takes over a running and a paused job, and can enter, resume and stop them."""
     running, paused = (client(world).start(name, COUNTER) for name in ("running", "paused"))
@@ -219,6 +224,7 @@ CHECKS = [
     cpu_time,
     deadline,
     memory,
+    reuse,
     adoption,
     subordinate_ids,
     no_namespaces,

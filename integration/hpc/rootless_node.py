@@ -99,6 +99,21 @@ class Job:
         expect(lines == [f"{token} {n + 1}" for n in range(len(lines))], f"the count is not continuous: {lines}")
 
 
+def expect_reuse(client: Client) -> None:
+    """Runs an array with `reuse`, in which each task prints the indices of those that have run in its container."""
+    script = "i=$GODWIT_TASK_INDEX; echo $i >>/tmp/tasks; cat /tmp/tasks; case $i in 1) exit 3;; "
+    script += "3) { head -c 200000000 /dev/zero; sleep 60; } | tail;; 5) sleep 600;; esac"
+    array = {"indices": "0-7", "reuse": True, "atOnce": 1}
+    job = client.start("tasks", script, array=array, resources={"memory": "32MiB"}, retries={"limit": 0}, timeLimit="8s")
+    counts = job.ended("failed")["counts"]
+    expect(counts.get("done") == 5, f"the tasks ended as {counts}")
+    tasks = [Job(client, f"tasks[{index}]") for index in range(8)]
+    for index, words in {1: "code 3", 3: "memory", 5: "time limit"}.items():
+        message = tasks[index].summary()["message"]
+        expect(words in message, f"task {index}: {message}")
+    expect(any(len(task.lines()) > 1 for task in tasks), "no container was reused")
+
+
 def join(world: World, name: str, port: int, *settings: str) -> Daemon:
     """Starts a member of the cluster of `home` as the ordinary account, in that node's network."""
     folder = world.user_home / name

@@ -5,6 +5,7 @@ import shlex
 
 from check import Setting
 from expectations import each, eventually, expect, expect_equal
+from job import SLICE
 from node import ROOTFS
 
 # The agent takes up to a minute for its checkpoints. A program that holds a shutdown up would add systemd's 90 s.
@@ -18,6 +19,29 @@ def limits(setting: Setting) -> None:
     job.expect_counting()
     job.expect_limits()
     job.expect_accounting()
+
+
+def reuse(setting: Setting) -> None:
+    """Tasks that share a container have their own exit code, memory limit and time limit, and leave no cgroup."""
+    node = setting.cluster()
+    job = setting.submit(
+        "tasks",
+        "task",
+        array={"indices": "0-11", "reuse": True, "atOnce": 1},
+        resources={"cpus": 0.5, "memory": "32MiB"},
+        checkpoint={"recovery": "restart"},
+        retries={"limit": 0},
+        timeLimit="20s",
+    )
+    # The command line would take the CPU from the agent, and an idle container is kept for only a second.
+    eventually(lambda: node.run("pgrep --full '^/bin/sleep 9999'"), 180)
+    expect_equal("the number of completed tasks", job.expect_ended("failed", 240)["counts"].get("done"), 9)
+    for index, words in {1: "code 3", 3: "memory", 5: "time limit"}.items():
+        message = node.ask(f"job show '{job.name}[{index}]'")["job"]["message"]
+        expect(words in message, f"task {index}: {message}")
+    logs = (node.run(f"godwit job logs '{job.name}[{index}]'").split() for index in range(1, 12))
+    expect(any(len(tasks) > 1 for tasks in logs), "no container was reused")
+    eventually(lambda: expect_equal("what is left", node.run(f"compgen -G '{SLICE}/*.reused' || true"), ""), 30)
 
 
 def deadline(setting: Setting) -> None:

@@ -32,6 +32,7 @@ ON_BOTH_RELEASES = (
     package_checks.install,
     package_checks.web,
     job_checks.limits,
+    job_checks.reuse,
     job_checks.deadline,
     job_checks.restore,
     job_checks.unix_user,

@@ -57,7 +57,8 @@ def reach(setting: Setting) -> None:
 def gang(setting: Setting) -> None:
     """A job on two machines is checkpointed, rolled back, suspended and restored, and keeps its TCP connection."""
     setting.cluster().run("godwit network enable")
-    job = setting.submit("gang", "stream", nodes=2)
+    # Otherwise both members could go to the machine whose network is ready first.
+    job = setting.submit("gang", "stream", nodes=2, exclusive=True)
 
     def received() -> list[str]:
         processes = job.processes()
