@@ -136,7 +136,10 @@ struct PeersRoutingTests {
     // MARK: A leader that hangs
 
     @Test func `A submission to a leader that hangs is made at the next one, once`() async throws {
-        try await Self.withLeader { bench, agents in
+        // The old leader holds the call for longer than the wait for a new one may last.
+        try await PeersBench.with(["a", "b", "c"], leaderTimeout: .zero) { bench, agents in
+            agents[0].routing.lead(.here)
+            agents[1].routing.lead(.at(agents[0].node))
             let began = Promised<String>()
             agents[0].local.answer { call in
                 began.give(try call.decode(WireJobSubmitRequest.self).idempotencyKey)
@@ -150,8 +153,8 @@ struct PeersRoutingTests {
             async let reply = Self.submit(user, "")
             let key = try await began.value()
             #expect(!key.isEmpty, "by which the cluster knows it again")
-            agents[1].routing.lead(.at(agents[2].node))
             agents[2].routing.lead(.here)
+            agents[1].routing.lead(.at(agents[2].node))
             #expect(try await reply.name == key)
             await user.close()
         }

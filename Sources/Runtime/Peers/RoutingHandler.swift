@@ -200,7 +200,8 @@ package struct RoutingHandler: RPCHandler {
         elseHere: Bool,
         asLeader: ((DeclaredCall) async throws -> Void)? = nil
     ) async throws {
-        let leaderDeadline = ContinuousClock.now + leaderTimeout
+        // Counted from the first refusal, or a slow old leader would use up the time for the election.
+        var leaderDeadline: ContinuousClock.Instant?
         // The same request each time, so that a submission is known again.
         lazy var repeatable = call.method.repeated(call.rpc.request)
         while true {
@@ -245,7 +246,8 @@ package struct RoutingHandler: RPCHandler {
                 if arrival != .fromCaller { throw refusal }
             }
             if elseHere { return try await answer(call) }
-            guard ContinuousClock.now < leaderDeadline else { throw refusal }
+            if let leaderDeadline, ContinuousClock.now >= leaderDeadline { throw refusal }
+            leaderDeadline = leaderDeadline ?? ContinuousClock.now + leaderTimeout
             // An election takes tens of milliseconds, and this is the only place that waits for one.
             try await Task.sleep(for: .milliseconds(10))
         }
