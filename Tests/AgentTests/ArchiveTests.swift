@@ -59,6 +59,18 @@ struct ArchiveTests {
         }
     }
 
+    @Test func `Port forwarding does not take an archived job's name for the beginning of an ID`() async throws {
+        try await ClusterBench.with(["a"]) { _, agents in
+            let bench = Bench()
+            bench.time.advance(PeersBench.now - bench.time.now)
+            let other = bench.submission(JobID(rawValue: "j2aaaaaaaaaa"), Bench.specification("other"))
+            try await agents[0].replica.propose(commands(count: 6, bench) + [other, .job(.archive)])
+            let request = WirePortOpenRequest.with { ($0.job, $0.port) = ("j2", 80) }
+            let refusal = await failure { _ = try await agents[0].ask(.portOpen, request) }
+            #expect(refusal?.message.contains("job 'j2' does not run") == true, "\(refusal as Any)")
+        }
+    }
+
     @Test func `Output and story stay until the archive's bounds say otherwise`() async throws {
         let bench = try await Bench.started()
         try await bench.replica.propose(commands(count: 6, bench) + [.job(.archive)])

@@ -36,7 +36,7 @@ final class PortService: Sendable {
 
     func open(_ request: WirePortOpenRequest, _ call: RPCCall) async throws -> WirePortOpenReply {
         let (act, state) = (try presentAct(), await replica.state)
-        let job = request.job.isEmpty ? nil : state.container(of: try state.resolve(request.job, for: .present))
+        let job = request.job.isEmpty ? nil : state.container(of: try await replica.resolve(request.job))
         var wanted = WirePortPassRequest()
         (wanted.jobID, wanted.address, wanted.port) = (job?.id.rawValue ?? "", request.address, request.port)
         _ = try PortTarget(wanted)
