@@ -113,10 +113,11 @@ private struct ClusterStory {
                         var acknowledged: [Promised] = []
                         for number in 1...4 {
                             let (name, ends) = ("first-\(agent.name)-\(number)", number == 4)
-                            let id = try await client.submit(
-                                try document(name, seconds: ends ? 25 : 100_000),
-                                folder: "/"
-                            )
+                            let text = try document(name, seconds: ends ? 25 : 100_000)
+                            // Voters are being added, and a busy machine then causes elections.
+                            let id = try await run.eventually("an acknowledgement of \(name)", every: pause) {
+                                try await client.submit(text, folder: "/", key: "key-\(name)")
+                            }
                             acknowledged.append(Promised(id: id, name: name, ends: ends))
                         }
                         return acknowledged
@@ -191,7 +192,7 @@ private struct ClusterStory {
         _ = try await run.eventually("a status that both do not answer", within: .seconds(5), every: pause) {
             let silent = try await observer.ask { try await $0.call(.status) }.health.suspectNodes
             if gone.allSatisfy(silent.contains) { return true }
-            throw Broken("only \(silent) are said not to")
+            throw NotYet("only \(silent) are said not to")
         }
         chapter("\(observer.name) says that both do not answer")
         _ = try await run.eventually(

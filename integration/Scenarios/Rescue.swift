@@ -43,7 +43,7 @@ struct DeadlinesAreSaved: Scenario {
         func chapter(_ text: String) { run.note("[\(began.duration(to: .now).text)] \(text)") }
         try await cluster.start()
         let (crowded, room, third) = (cluster.agents[0], cluster.agents[1], cluster.agents[2])
-        for agent in [crowded, room] { try shrink(agent) }
+        for agent in cluster.agents { try shrink(agent) }
 
         let patient = try await submitPatient(run, cluster, root: root, on: third)
         for agent in [room, third] { try await cluster.done("node cordon \(agent.name)", asking: crowded) }

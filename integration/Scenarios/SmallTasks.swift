@@ -7,6 +7,8 @@ struct SmallTasks: ServiceScenario {
     static let folder = "tasks"
     static let module = "arrays"
     static let nodes = ["north3"]
+    /// Tasks share log entries only when several end within 200 ms.
+    static let needsWholeMachine = true
 }
 
 /// Agents, the leader and a whole node are killed while they hold blocks of tasks.

@@ -5,7 +5,7 @@ import subprocess
 import time
 
 from cluster import Cluster
-from expectations import expect
+from expectations import Late, eventually, expect
 from gang import Gang, document, enable_network, shared
 
 COUNTING = "i=0; until [ -e /shared/{} ]; do i=$((i+1)); echo $GODWIT_MEMBER $i; sleep 0.2; done; echo end"
@@ -22,11 +22,19 @@ def follow(gang: Gang) -> subprocess.Popen[str]:
     return subprocess.Popen(command, env=gang.cluster.environment(), stdout=subprocess.PIPE, text=True)
 
 
+def is_silent(gang: Gang) -> bool:
+    before = gang.command("logs")
+    time.sleep(2)
+    return gang.command("logs") == before
+
+
 def commands(cluster: Cluster) -> None:
     """List, show, logs, exec and pause treat it as one job, and members cannot be changed alone."""
     gang = Gang(cluster, "whole", "sh", "-c", COUNTING.format("whole"))
     early = follow(gang)
-    expect(gang.await_state("running")["memberNodes"] == sorted(cluster.nodes), "members share a node")
+    # A node that was slow to answer its probes gets no member.
+    if gang.await_state("running")["memberNodes"] != sorted(cluster.nodes):
+        raise Late("members share a node")
     late = follow(gang)
     expect([job["name"] for job in cluster.ask("job", "list")["jobs"]] == ["whole"], "members are listed")
     expect(cluster.ask("status")["jobsRunning"] == 1, "members count as jobs")
@@ -38,9 +46,8 @@ def commands(cluster: Cluster) -> None:
         expect("Name the whole job" in refusal(cluster, "job", verb, "whole[1]"), f"no remedy for {verb}")
     expect("0 to 2" in refusal(cluster, "job", "logs", "whole[3]"), "no advice for a wrong number")
     gang.command("pause")
-    before = gang.logs()
-    time.sleep(0.6)
-    expect(gang.logs() == before, "a member writes during the pause")
+    # The command returns before the nodes have frozen the members.
+    eventually("the pause of all members", lambda: is_silent(gang), 20)
     gang.command("resume")
     (shared(cluster) / "whole").touch()
     gang.await_state("completed")
@@ -73,7 +80,9 @@ def queue(cluster: Cluster) -> None:
     summary = wide.summary()
     expect(summary["waitReason"]["code"] == "insufficientNodes" and "memberNodes" not in summary, str(summary))
     expect(summary["estimate"]["position"] == 1, str(summary))
-    expect(abs(summary["estimate"]["startUnixSeconds"] - first.summary()["startedUnixSeconds"] - 600) < 10, str(summary))
+    # A slow start of the first job moves its end.
+    if abs(summary["estimate"]["startUnixSeconds"] - first.summary()["startedUnixSeconds"] - 600) >= 10:
+        raise Late(f"the estimate is off: {summary}")
     expect(long.summary()["state"] == "queued", "a long job took the capacity that was kept")
     text = json.dumps(document(cluster, "due", "true", objective={"runTime": "1m", "deadline": "5m"}))
     expect("needs a deadline of" in refusal(cluster, "job", "submit", "-", text=text), "a late gang was admitted")

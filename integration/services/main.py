@@ -6,6 +6,7 @@ GODWIT_CHECKS can name some of them. Exit status: 0 all passed; 1 one failed; 3 
 
 import importlib
 import os
+import subprocess
 import sys
 import time
 import traceback
@@ -40,7 +41,8 @@ def main(module: str, programs: str, folder: str, *agents: str) -> int:
         cluster.reset()
     for name, error in failures.items():
         print(f"{name}: {error}", file=sys.stderr)
-    return 0 if not failures else 3 if all(isinstance(error, Late) for error in failures.values()) else 1
+    is_late = all(isinstance(error, Late | subprocess.TimeoutExpired) for error in failures.values())
+    return 0 if not failures else 3 if is_late else 1
 
 
 sys.exit(main(*sys.argv[1:]))

@@ -123,7 +123,7 @@ def private(cluster: Cluster) -> None:
         for name, value in api.headers.items():
             Client(api.url, {name: value}).ask("GET", "status", status=401)
         api.ask("GET", "status", status=421, Host="other.example")
-        api.ask("POST", "jobs/x/cancel", status=403, Origin="http://127.0.0.1:1")
+        api.ask("POST", "jobs/no-such-job/cancel", status=403, Origin="http://127.0.0.1:1")
         api.ask("GET", "status", status=403, Sec_Fetch_Site="same-site")
         api.ask("POST", "nodes/north1/cordon", status=403)
         api.ask("DELETE", "session")
@@ -163,10 +163,11 @@ def bad_input(cluster: Cluster) -> None:
         eventually("the token's arrival", lambda: api.ask("GET", "status"))
         expect("states" in api.ask("GET", "jobs?state=failed", status=400)["detail"], "the filters are not named")
         api.ask("GET", "jobs?pageSize=-1", status=400)
-        api.ask("POST", "jobs/x/cancel", {"grace": 1}, status=400)
+        api.ask("POST", "jobs/no-such-job/cancel", {"grace": 1}, status=400)
         api.ask("PUT", "jobs", status=405)
-        for verb, path in ("GET", "jobs/x"), ("GET", "jobs/x/log"), ("POST", "jobs/x/hold"):
-            api.ask(verb, path, status=404)
+        # No ID begins with this name.
+        for verb, path in ("GET", ""), ("GET", "/log"), ("POST", "/hold"):
+            api.ask(verb, f"jobs/no-such-job{path}", status=404)
         problem = api.ask("POST", "plan", b"name: a\nimage: b\ncomand: [c]\n", status=422)
         expect(any(found.get("line") == 3 for found in problem["problems"]), f"the line is missing: {problem}")
         api.ask("POST", "plan", status=413, Content_Length=str(2 << 20))
