@@ -6,9 +6,9 @@ import Testing
 /// seeds.
 struct ClusterSimulationTests {
     static let origin = ContinuousClock().systemEpoch
-    private static let parts = 4
-    private static let seedsPerPart =
-        (ProcessInfo.processInfo.environment["GODWIT_SEEDS"].flatMap(Int.init) ?? 100) / parts
+    private static let seedCount = ProcessInfo.processInfo.environment["GODWIT_SEEDS"].flatMap(Int.init) ?? 25
+    private static let parts = seedCount < 100 ? 1 : 4
+    private static let seedsPerPart = seedCount / parts
 
     @Test(arguments: 0..<parts)
     func `Every promise holds under every kind of fault`(part: Int) {

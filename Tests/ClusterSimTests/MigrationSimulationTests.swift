@@ -7,7 +7,7 @@ struct MigrationSimulationTests {
     private static let origin = ContinuousClock().systemEpoch
     /// Seeds of one run; more with `GODWIT_SEEDS`.
     private static let seeds =
-        UInt64(ProcessInfo.processInfo.environment["GODWIT_SEEDS"].flatMap { Int($0) } ?? 300)
+        max(300, ProcessInfo.processInfo.environment["GODWIT_SEEDS"].flatMap { UInt64($0) } ?? 0)
     /// No mistake may need more seeds than this.
     private static let seedLimit: UInt64 = 2000
     /// Where to begin: the seeds before are known to miss the mistake.

@@ -191,10 +191,11 @@ final class ScenarioRun: Sendable {
         every pause: Duration = .milliseconds(50),
         _ ask: () async throws -> Value?
     ) async throws -> Value {
-        let end = ContinuousClock.now + limit
+        let began = ContinuousClock.now
         var last = "nothing was answered"
         var (wasKnown, isUnknown) = (false, false)
-        while ContinuousClock.now < end {
+        while ContinuousClock.now < began + limit {
+            let asked = ContinuousClock.now
             do {
                 if let value = try await ask() { return value }
                 (wasKnown, isUnknown) = (true, false)
@@ -202,7 +203,9 @@ final class ScenarioRun: Sendable {
                 last = "\(error)"
                 isUnknown = (error as? RPCFailure)?.code == .notFound
             }
-            try await Task.sleep(for: pause)
+            // A costly question is asked less often, which makes a wait at most a tenth longer.
+            let backoff = min(asked.duration(to: .now) * 9, began.duration(to: .now) / 10, .seconds(1))
+            try await Task.sleep(for: max(pause, min(backoff, (limit - began.duration(to: .now)) / 2)))
         }
         let story = "\(what) did not happen within \(limit.text) (\(last))"
         if wasKnown, isUnknown { throw Broken(story) }

@@ -120,6 +120,7 @@ struct DeadlineAcrossSites: SitesScenario {
         "between two sites that nobody can dial, checkpoints are copied and a job moves to keep its deadline"
     static let nodes = ["north1", "south1", "south3", "west2", "west3"]
     static let settings = ["qos.capacity=\(DeadlinesAreSaved.capacity)"]
+    static let isLong = true
 
     func tell(_ sites: ThreeSites) async throws {
         let (rescue, root) = (DeadlinesAreSaved(), try await sites.run.makeRoot())

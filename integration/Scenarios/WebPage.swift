@@ -11,10 +11,19 @@ extension BrowserScenario {
 struct WebPage: BrowserScenario {
     static let name = "WebPage"
     static let promise =
-        "the page submits, watches, migrates and cancels, outlasts the leader, works in ten tabs, shows markup as "
+        "the page submits, watches, migrates and cancels, outlasts the leader, works in three tabs, shows markup as "
         + "text, and ends with its token"
     static let module = "page_use"
     static let nodes = ["north1", "north2", "north3"]
+}
+
+/// More tabs than the browser has connections.
+struct WebTabs: BrowserScenario {
+    static let name = "WebTabs"
+    static let promise = "the page works in ten tabs"
+    static let module = "page_tabs"
+    static let nodes = ["north3"]
+    static let isLong = true
 }
 
 /// Every view of the page, on a busy cluster of two sites.

@@ -27,15 +27,18 @@ def expect_in_time(what: str, seconds: float, limit: float) -> None:
 
 def eventually(what: str, attempt: Callable[[], T], seconds: float = 40, pause: float = 0.2) -> T:
     """Repeats `attempt` until it returns something true and does not fail."""
-    end = time.monotonic() + seconds
+    began = time.monotonic()
+    end = began + seconds
     last: object = None
-    while time.monotonic() < end:
+    while (asked := time.monotonic()) < end:
         try:
             if last := attempt():
                 return last
         except Failure as failure:
             last = failure
-        time.sleep(pause)
+        # A costly attempt is repeated less often, which makes a wait at most a tenth longer.
+        now = time.monotonic()
+        time.sleep(max(pause, min(9 * (now - asked), (now - began) / 10, 5 * pause, (end - now) / 2)))
     raise Late(f"{what} did not happen within {seconds:g} s; last: {last}")
 
 

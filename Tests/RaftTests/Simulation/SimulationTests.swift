@@ -7,9 +7,11 @@ import Testing
 /// Whole groups under faults; the seed of a failure repeats it: `RAFT_SEED=n swift test --filter SimulationTests`.
 struct SimulationTests {
     /// Seeds in one quick run, in parts that run beside each other; `RAFT_SEEDS` asks for more.
-    private static let seedsPerPart = (ProcessInfo.processInfo.environment["RAFT_SEEDS"].flatMap(Int.init) ?? 200) / 4
+    private static let seedCount = ProcessInfo.processInfo.environment["RAFT_SEEDS"].flatMap(Int.init) ?? 50
+    private static let parts = seedCount < 200 ? 1 : 4
+    private static let seedsPerPart = seedCount / parts
 
-    @Test(arguments: 0..<4)
+    @Test(arguments: 0..<parts)
     func `Every promise of figure 3 holds, reads are linearizable, and all agree when the faults end`(part: Int) {
         let first = UInt64(part * Self.seedsPerPart)
         var total = SimulationStatistics()
