@@ -77,6 +77,13 @@ struct NodeControllerRoomTests {
         await bench.stop()
     }
 
+    @Test func aJobWithAnAddressWaitsForANetworkThatWasJustEnabled() async throws {
+        let bench = try await Bench.started()
+        try await bench.propose(.network(.setNetwork(NetworkSettings(), by: Bench.user, time: bench.time.now)))
+        #expect(await bench.controller.impossibility(Self.own("own")) == nil)
+        await bench.stop()
+    }
+
     @Test func aJobWaitsForRoomOnTheDiskAndStartsWhenThereIs() async throws {
         let free = Mutex(ByteCount.mebibytes(1))
         let disk = StateDisk(folder: "/state") { _ in free.withLock { $0 } }

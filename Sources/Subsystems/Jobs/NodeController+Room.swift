@@ -206,8 +206,8 @@ extension NodeController {
         }
         if let network = specification.network {
             guard let offered = settings.network ?? state.network.offer(of: node) else {
-                // Its owner asked for no address, and the node gets its own a moment after `network enable`.
-                if specification.isIsolated, state.network.settings != nil { return nil }
+                // The node gets its bridge a moment after `network enable`.
+                if state.network.settings != nil { return nil }
                 return
                     "it asks for an address of its own, and the node has no bridge for that; run `godwit network enable`, "
                     + "or set network.bridge and network.subnet"
