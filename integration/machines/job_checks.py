@@ -57,7 +57,9 @@ def deadline(setting: Setting) -> None:
     expect_equal("the deadline", summary.get("condition"), "met")
     expect(summary["endedUnixSeconds"] <= summary["deadlineUnixSeconds"], f"the job ended late: {summary}")
     used, told = int(job.command("logs").removeprefix("used ")) / 100, summary["consumedCpuSeconds"]
-    expect(used - 0.5 <= told <= used + 3, f"the job used {used} s of CPU time, and the agent counted {told} s")
+    # The last steps of runc count too, and take seconds on a slow emulated processor.
+    start = max(3, (summary["startedUnixSeconds"] - summary["submittedUnixSeconds"]) / 2)
+    expect(used - 0.5 <= told <= used + start, f"the job used {used} s of CPU time, and the agent counted {told} s")
 
 
 def restore(setting: Setting) -> None:
