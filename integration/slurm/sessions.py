@@ -84,7 +84,8 @@ SESSIONS = [
         reach ${j}_1 RUNNING; waits $j JobArrayTaskLimit
         squeue -j $j -o '%i %F %K %t %R'; squeue -hr -j $j -o %i
         scancel ${j}_3 "${j}_[5-6]"; squeue -hr -j $j -o %i
-        touch go; recorded ${j}_4 COMPLETED; sacct -nXPb -j ${j}_1,${j}_2,${j}_4 | sort; ls
+        touch go; for task in 1 2 4; do recorded ${j}_$task COMPLETED; done
+        sacct -nXPb -j ${j}_1,${j}_2,${j}_4 | sort; ls
         """,
     ),
     Session(
