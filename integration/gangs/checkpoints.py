@@ -151,6 +151,9 @@ def frozen_member(cluster: Cluster) -> None:
     ring = Ring(cluster, "fenced", checkpoint=ON_REQUEST)
     with ring.explaining():
         ring.await_progress()
+        # A node that has just returned may not have been ready for a member.
+        if node_of(ring, 2) is node_of(ring, 0):
+            ring.command("migrate", member=2)
         ring.command("checkpoint")
         ring.await_copies()
         node, home, (old,) = node_of(ring, 2), node_of(ring, 0), first_process(ring, 2)
