@@ -48,7 +48,8 @@ exec sleep infinity
 
 # The registry is on no machine, since nodes do not connect to their own addresses for a user's job.
 SERVE = """
-ip link add lan up type bridge
+# Without an address of its own, a bridge may take that of a new port, and the others then cannot reach it.
+ip link add lan address 02:00:00:00:00:fe up type bridge
 ip address add 192.0.2.254/24 dev lan
 python3 "$1/../workloads/registry.py" . 192.0.2.254 >registry.log 2>&1 &
 until [[ -e address ]]; do kill -0 $!; sleep 0.05; done
