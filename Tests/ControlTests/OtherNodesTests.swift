@@ -9,6 +9,7 @@ import Transport
 
 @testable import AgentTestSupport
 @testable import Control
+@testable import JobRules
 @testable import Jobs
 @testable import Replication
 
@@ -159,5 +160,21 @@ struct OtherNodesTests {
         story[1].reason = Reason(.nodeLost, node: nodes[1])
         let coded = JobPlaces(of: record, story: story, among: nodes)
         #expect(coded.nodes == [nodes[0], nodes[1]] && coded.lost == [nodes[1]])
+    }
+
+    @Test func aJobThatMigratesToANewMachineOfAnOldNameIsFollowedThere() throws {
+        let (machine, keeper) = (NodeID(rawValue: "burst-1"), NodeID(rawValue: "n1"))
+        var machines = MachineTable()
+        var removal = MachineDecision(revision: machines.revision, time: Timestamp(seconds: 20))
+        removal.keepers = [OutputKeeper(machine: machine, keeper: keeper, until: removal.time)]
+        try machines.take(removal)
+        var state = ClusterState()
+        _ = state.apply(Bench().submission(JobID(rawValue: "j")))
+        var record = try #require(state.jobs.first)
+        (record.node, record.incarnationStarted) = (machine, Timestamp(seconds: 10))
+        var arrival = Decision(time: Timestamp(seconds: 30), job: record.id, kind: .migrated, sentence: "Migrated.")
+        arrival.reason = Reason(.migrationResumed, node: machine, names: ["source": "burst-2"])
+        let places = JobPlaces(of: record, story: [arrival], among: [machine, keeper], machines: machines)
+        #expect(places.stays.map(\.node) == [machine])
     }
 }

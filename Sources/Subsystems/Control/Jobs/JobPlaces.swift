@@ -46,7 +46,9 @@ struct JobPlaces: Equatable {
         }
         if let last = record.node {
             let moment = record.ended ?? story.last?.time ?? record.submitted
-            let place = machines.keeper(of: last, since: record.incarnationStarted ?? moment) ?? last
+            // A migration keeps the start time, and may lead to a new machine with the name of an earlier one.
+            let arrival = story.last { $0.kind == .migrated && $0.reason?.node == last }?.time ?? .epoch
+            let place = machines.keeper(of: last, since: max(record.incarnationStarted ?? moment, arrival)) ?? last
             add(place, since: moment)
             certain.insert(place)
         }
