@@ -9,6 +9,10 @@ struct GangSimulationTests {
         #expect(report.violations == [] && report.attempts > report.gangs, "\(report)")
     }
 
+    @Test func `Deadlines that wait for the same exclusive job hold`() {
+        #expect(GangSimulation(seed: 48, profile: .deadlines).run().violations == [])
+    }
+
     @Test(arguments: [
         (GangSimulation.Mistake.ignoresBarrier, GangSimulation.Profile.faults, "in part"),
         (.favoursSmallJobs, .faults, "starved"), (.neverPreempts, .deadlines, "late"),

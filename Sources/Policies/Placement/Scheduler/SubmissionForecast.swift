@@ -133,6 +133,12 @@ package struct SubmissionForecast: Sendable {
         {
             (admission.verdict, addendum) = (.infeasible, " It is not known when a node will be free for it.")
         }
+        // The node's verdict shares the CPU from now on, but an exclusive job leaves none until its end.
+        if admission.verdict.isPromise, reason.reason.code == .nodeExclusive, !prospect.rivals.isEmpty {
+            admission.verdict = .infeasible
+            addendum = " Another admitted deadline waits for that node; try again when that job runs."
+            return
+        }
         guard !isLate, let deadline = admission.deadline, let end = prospect.end else { return }
         // Other jobs may make way, and then nobody knows when it ends.
         if end <= deadline || prospect.isBound { admission.predictedEnd = end }
