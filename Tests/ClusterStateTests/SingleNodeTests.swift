@@ -19,18 +19,18 @@ struct SingleNodeTests {
     }
 
     @Test(arguments: [false, true])
-    func `The last release can join until a command needs the new version`(isNeeded: Bool) {
+    func `An earlier release can join until a command needs the new version`(isNeeded: Bool) {
         var state = ClusterState()
         #expect(state.apply(register("knot", member: 1, speaks: state.versionToRegister)).refusal == nil)
-        #expect(state.version == StateVersion.previous && state.objection(to: .flow(.raiseVersion)) == nil)
+        #expect(state.version == StateVersion.initial && state.objection(to: .flow(.raiseVersion)) == nil)
         if isNeeded { #expect(state.apply(.flow(.raiseVersion)).refusal == nil) }
-        #expect((state.apply(register("ruff", member: 2, speaks: StateVersion.previous)).refusal != nil) == isNeeded)
-        #expect(state.versionToRegister == StateVersion.newest)
+        #expect((state.apply(register("ruff", member: 2, speaks: StateVersion.initial)).refusal != nil) == isNeeded)
+        #expect(state.versionToRegister == (isNeeded ? 10 : StateVersion.newest))
         #expect((state.objection(to: .flow(.raiseVersion)) == nil) == isNeeded)
     }
 
-    @Test(arguments: [StateVersion.previous, StateVersion.newest])
-    func `A new cluster stays private unless the last release joins it`(speaks: Int) throws {
+    @Test(arguments: [StateVersion.initial, StateVersion.newest])
+    func `A new cluster stays private unless a release without privacy joins it`(speaks: Int) throws {
         func state(startsPrivate: Bool?) -> ClusterState {
             var state = ClusterState()
             _ = state.apply(
@@ -41,8 +41,8 @@ struct SingleNodeTests {
             #expect(state.apply(register("ruff", member: 2, speaks: speaks)).refusal == nil)
             return state
         }
-        // The last release ignores the field, and must reach the same state.
-        #expect((state(startsPrivate: true) == state(startsPrivate: nil)) == (speaks == StateVersion.previous))
+        // 0.4.0 ignores the field, and must reach the same state.
+        #expect((state(startsPrivate: true) == state(startsPrivate: nil)) == (speaks == StateVersion.initial))
     }
 
     @Test(arguments: [false, true])

@@ -2,4 +2,4 @@
 ///
 /// It must change whenever the version of the state does. Agents of 0.1.0 register anew only when this text differs
 /// from their record, so one that was taken back would go on counting as upgraded.
-package let productVersion = "0.5.0"
+package let productVersion = "0.6.0"

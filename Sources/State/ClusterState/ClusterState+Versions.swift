@@ -16,12 +16,12 @@ extension ClusterState {
     /// Whether the version rises with the first command that needs it, as a single node has nobody to wait for.
     ///
     /// Earlier releases did so only without any record, and their logs must give the same state.
-    var setsOwnVersion: Bool { nodes.isEmpty || isSingleNode && version >= StateVersion.previous }
+    var setsOwnVersion: Bool { nodes.isEmpty || isSingleNode && version >= StateVersion.initial }
 
     /// The version that a node of this release registers with.
     ///
-    /// A registration raises the cluster's version, so a single node holds back: the last release can still join it.
-    package var versionToRegister: Int { isSingleNode ? max(version, StateVersion.previous) : Self.newestVersion }
+    /// A registration raises the cluster's version, so a single node holds back: earlier releases can still join it.
+    package var versionToRegister: Int { isSingleNode ? max(version, StateVersion.initial) : Self.newestVersion }
 
     func upgradeNeeded(to needed: Int) -> Refusal {
         let older = members.filter { $0.state.isLive && $0.speaks < needed }

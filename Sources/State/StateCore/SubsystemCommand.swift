@@ -3,9 +3,9 @@ package import ClusterModel
 /// The versions of commands and stored state.
 package enum StateVersion {
     /// The newest that this program knows.
-    package static let newest = 10
-    /// That of the last release, whose agents can still join a single node.
-    package static let previous = 9
+    package static let newest = 11
+    /// What a single node starts with, so that agents from 0.4.0 on can join it until it uses something newer.
+    package static let initial = 9
     /// What every node of a cluster knows: before it, a cluster had one node.
     package static let oldest = 2
 }
