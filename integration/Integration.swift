@@ -32,7 +32,7 @@ let scenarios: [any Scenario.Type] = [
     SmallTasks.self, SmallTaskFaults.self,
     DatasetAccess.self, DatasetProvenance.self, LineageBenchmark.self,
     GPULimitsAndHealth.self, GPUSharing.self, GPUWorkloads.self, GPUCheckpoints.self, GPUMigrationCrashes.self,
-    Volumes.self, WebData.self,
+    Volumes.self, WebData.self, RecoveredFiles.self, RecoveredPrograms.self, TrackingBenchmark.self,
     FunctionFolders.self, FunctionsOfOSCAR.self, FunctionBurst.self, DatasetContent.self, DatasetBenchmark.self,
     FunctionRestarts.self, FunctionSites.self, FunctionAutoscaling.self,
     Workspaces.self, WorkspacePrograms.self, WorkspaceBenchmark.self,

@@ -1,0 +1,10 @@
+# The workers are connected by TCP on the loopback interface.
+workers <- parallel::makeCluster(2)
+for (i in 1:40) {
+    medians <- parallel::parSapply(workers, 2 * i + 0:1, function(seed) {
+        set.seed(seed)
+        median(rnorm(50000))
+    })
+    cat(i, medians, "\n", file = "medians.txt", append = TRUE)
+}
+parallel::stopCluster(workers)
