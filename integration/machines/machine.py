@@ -148,6 +148,12 @@ class Machine:
             self._pull_plug()
             self.boot()
 
+    def cut_power(self) -> None:
+        """Loses what is only in the page cache, and boots again."""
+        self.disconnect()
+        self._pull_plug()
+        self.boot()
+
     def discard(self) -> None:
         self.disconnect()
         self._pull_plug()

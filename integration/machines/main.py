@@ -16,6 +16,7 @@ import traceback
 from pathlib import Path
 
 import cluster_checks
+import file_checks
 import gpu_checks
 import job_checks
 import network_checks
@@ -37,6 +38,7 @@ ON_BOTH_RELEASES = (
     job_checks.deadline,
     job_checks.restore,
     job_checks.unix_user,
+    file_checks.files_after_kill,
     job_checks.isolated,
     job_checks.data,
     gpu_checks.gpu,
@@ -56,7 +58,8 @@ NETWORK = (
 )
 # On each machine they run in this order.
 CHECKS = [
-    *(Check("debian12", (3,), body) for body in (*ON_BOTH_RELEASES, package_checks.purge, package_checks.upgrade)),
+    *(Check("debian12", (3,), body) for body in (*ON_BOTH_RELEASES, file_checks.files_after_power_cut)),
+    *(Check("debian12", (3,), body) for body in (package_checks.purge, package_checks.upgrade)),
     *(Check("debian13", (1,), body) for body in (*ON_BOTH_RELEASES, job_checks.apparmor)),
     Check("debian13", (2,), package_checks.upgrade),
     *(Check("cluster", (1, 2), body) for body in CLUSTER),
