@@ -1,4 +1,4 @@
-/// A scenario of `integration/programs`. The first node is the only voter, so the second one can be lost.
+/// A scenario of `integration/programs`; the first node is the only voter, so the second one can be lost.
 protocol ProgramScenario: ServiceScenario {}
 
 extension ProgramScenario {
