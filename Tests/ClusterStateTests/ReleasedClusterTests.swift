@@ -1,0 +1,62 @@
+import ClusterState
+import Foundation
+import JobModel
+import Testing
+
+/// The whole log and the last snapshot of a two-node cluster of 0.4.0 (format 9), and of one of 0.5.0 (format 10).
+///
+/// Both come from the released agent's `state.sqlite` and never change. The commands for logins, links, invitations,
+/// VPN clients, a site's network and a machine class were appended to the log on disk, and the agent applied them.
+struct ReleasedClusterTests {
+    /// Keys of messages, which a release may reword.
+    private static let messageKeys: Set = ["message", "what"]
+
+    private static func bytes(_ name: String) throws -> Data {
+        try Data(contentsOf: URL(filePath: #filePath).deletingLastPathComponent().appending(path: "Stored/\(name)"))
+    }
+
+    static func snapshot(_ format: Int) throws -> ClusterState {
+        try JSONDecoder().decode(ClusterState.self, from: bytes("state-\(format).json"))
+    }
+
+    /// Every value with its path, so that a failure names the field.
+    private static func fields(_ json: Data, masking masked: Set<String> = []) throws -> Set<String> {
+        func leaves(_ value: Any, _ path: String) -> [String] {
+            if let object = value as? [String: Any], !object.isEmpty {
+                return object.flatMap { leaves(masked.contains($0.key) ? "" : $0.value, "\(path).\($0.key)") }
+            }
+            if let array = value as? [Any], !array.isEmpty {
+                return array.enumerated().flatMap { leaves($0.element, "\(path)[\($0.offset)]") }
+            }
+            return ["\(path) = \(value)"]
+        }
+        return Set(leaves(try JSONSerialization.jsonObject(with: json), ""))
+    }
+
+    private static func differences(_ value: some Encodable, _ json: Data, masking: Set<String> = []) throws -> [String]
+    {
+        let written = try fields(JSONEncoder().encode(value), masking: masking)
+        return try written.symmetricDifference(fields(json, masking: masking)).sorted()
+    }
+
+    @Test(arguments: [9, 10])
+    func `A released snapshot keeps every field`(format: Int) throws {
+        let state = try Self.snapshot(format)
+        let differences = try Self.differences(state, Self.bytes("state-\(format).json"))
+        #expect(differences == [])
+        #expect(state.version == format && state.access.isClosed(.privacy) == (format == 10))
+    }
+
+    @Test(arguments: [9, 10])
+    func `A released log gives the released snapshot`(format: Int) throws {
+        var state = ClusterState()
+        var differences: [String] = []
+        for line in try Self.bytes("cluster-\(format).jsonl").split(separator: UInt8(ascii: "\n")) {
+            let command = try JSONDecoder().decode(Command.self, from: line)
+            differences += try Self.differences(command, Data(line))
+            _ = state.apply(command)
+        }
+        differences += try Self.differences(state, Self.bytes("state-\(format).json"), masking: Self.messageKeys)
+        #expect(differences == [])
+    }
+}
