@@ -114,6 +114,7 @@ let layers: [[Target]] = [
             systemLibrary("CYAML", pkgConfig: "yaml-0.1", debian: "libyaml-dev"),
             .systemLibrary(name: "CPOSIX"),
             module("CLinux"),
+            module("CFanotify"),
             module("CNVML"),
             module("CCUDA"),
             module("CCurl"),
@@ -131,11 +132,12 @@ let layers: [[Target]] = [
             module("YAML", ["CYAML"]),
             module("Storage", ["StateCore", "CLZ4", "CSQLite"]),
             module("Tunnels", ["Overlay", "LinuxSystem", "Digests"]),
+            module("FileJournal", ["ResourceSamples", "CLinux", "CFanotify", "LinuxSystem"]),
             module(
                 "Containers",
                 [
                     "JobModel", "ResourceSamples", "AccessRules", "Checkpointing", "CLinux", "LinuxSystem", "YAML",
-                    "Tunnels",
+                    "Tunnels", "FileJournal",
                 ]
             ),
             module("ImageStore", ["Checkpointing", "COpenSSL", "CLZ4", "LinuxSystem", "Digests"]),
@@ -198,7 +200,7 @@ let layers: [[Target]] = [
                 "Jobs",
                 [
                     "ResourceSamples", "QoS", "Checkpointing", "Queueing", "Placement", "Storage", "Tunnels",
-                    "Containers", "ImageStore", "BatchSystem", "GPU", "Copies",
+                    "FileJournal", "Containers", "ImageStore", "BatchSystem", "GPU", "Copies",
                 ]
             ),
             module("Cluster", ["Placement", "Storage", "Gossip", "Secrets", "Jobs"]),
@@ -287,7 +289,7 @@ let layers: [[Target]] = [
     layer(
         "Programs",
         [
-            program("godwitd", ["ClusterModel", "AgentConfiguration", "Agent", argumentParser]),
+            program("godwitd", ["ClusterModel", "AgentConfiguration", "FileJournal", "Agent", argumentParser]),
             program(
                 "godwit",
                 [
@@ -340,7 +342,7 @@ let layers: [[Target]] = [
                 "Benchmarks", "workloads", "LateTasks", "ThreadSanitizer", "late-tasks", "library", "providers",
                 "login", "machines", "monitoring", "services", "sites", "slurm", "test", "traces", "tutorials",
                 "datasets", "engines", "functions", "gangs", "gpu", "hpc", "isolation", "records", "residency", "tasks",
-                "triggers",
+                "programs", "triggers",
                 "web",
                 "README.md",
             ]
@@ -352,7 +354,7 @@ let layers: [[Target]] = [
         tests("ClusterStateTests", ["ClusterState"], data: ["Stored"]),
         tests("QueueingTests", ["Queueing"]),
         tests("ElasticityTests", ["Elasticity"]),
-        tests("PlacementTests", ["Placement"]),
+        tests("PlacementTests", ["JobFile", "Placement", "YAML"]),
         tests("FunctionPlanningTests", ["FunctionPlanning"]),
         tests("ServicePlanningTests", ["ServicePlanning"]),
         tests("SWIMTests", ["ClusterSim"]),

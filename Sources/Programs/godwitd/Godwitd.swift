@@ -2,6 +2,7 @@ import Agent
 import AgentConfiguration
 import ArgumentParser
 import ClusterModel
+import FileJournal
 
 /// The agent's command line.
 ///
@@ -30,6 +31,7 @@ struct Godwitd: AsyncParsableCommand {
     @MainActor
     static func main() async {
         AgentProgram.serveCUDAIfAsked()
+        TrackerProcess.serveIfAsked()
         switch try? parseAsRoot() {
         case let run as RunCommand: AgentProgram.enterNamespace(configurationPath: run.config, settings: run.settings)
         case let doctor as DoctorCommand: AgentProgram.enterNamespace(configurationPath: doctor.config, settings: [])

@@ -1,0 +1,131 @@
+/// What a mount held at a checkpoint, and what the job has done to it since.
+///
+/// A path is recorded before the job can write it. So the first record of a path, from the checkpoint's segment on,
+/// shows it as the job's memory expects it.
+struct FileHistory: Sendable {
+    /// Where saved content is.
+    struct Copy: Equatable, Sendable {
+        var segment: SegmentID
+        var offset: Int64
+    }
+
+    private(set) var before: [MountPath: FileEntry] = [:]
+    /// A path of each file in ``before``.
+    private(set) var pathsBefore: [FileID: MountPath] = [:]
+    /// Paths that the job has created.
+    private(set) var absent: Set<MountPath> = []
+    private(set) var listed: Set<MountPath> = []
+    private(set) var workFolders: Set<MountPath> = []
+    private(set) var owned: [FileID: Ownership] = [:]
+    /// Open at the checkpoint, or opened since.
+    private(set) var used: Set<FileID> = []
+    private(set) var created: Set<FileID> = []
+    private(set) var writes: [FileID: WriteAccess] = [:]
+    private(set) var appended: Set<FileID> = []
+    private(set) var copies: [FileVersion: Copy] = [:]
+    private(set) var samples: [FileVersion: UInt64] = [:]
+    private(set) var shared: Set<FileID> = []
+    private(set) var exposed: Set<FileID> = []
+    private(set) var unwatched: Set<FileID> = []
+    private(set) var closedSizes: [FileID: Int64] = [:]
+
+    /// The time of the checkpoint.
+    let began: Int64
+    /// When the last container ended, if that is known.
+    let ended: Int64?
+    /// Whether the journal has every open of every container since the checkpoint.
+    let isComplete: Bool
+    /// False if the checkpoint stopped the job and no container has run since.
+    let hasRun: Bool
+    /// Whether the checkpoint has a listing of every folder.
+    private(set) var coversMount = false
+
+    /// `segments` begins with that of the checkpoint; `incarnations` counts those that the job has had from then on.
+    init(_ segments: [Segment], incarnations: Int, isStopped: Bool) {
+        let ofContainers = segments.filter { !$0.id.isRollback }
+        let isUnbroken =
+            Set(segments.map(\.id.incarnation)).count >= incarnations
+            && zip(ofContainers, ofContainers.dropFirst()).allSatisfy { earlier, later in
+                later.previous == (later.id.incarnation == earlier.id.incarnation ? earlier.id.number : 0)
+            }
+        began = segments.first?.began ?? 0
+        hasRun = !(isStopped && isUnbroken && ofContainers.count == 1)
+        isComplete =
+            isUnbroken
+            && ofContainers.dropFirst(isStopped ? 1 : 0).allSatisfy { $0.ended != nil && !$0.records.contains(.gap) }
+        ended = isUnbroken ? ofContainers.last?.ended : nil
+        let isOrigin = segments.first?.attempt != nil
+        for (index, segment) in segments.enumerated() {
+            let replaced = segments[index...].first { $0.id.incarnation > segment.id.incarnation }?.began ?? .max
+            for record in segment.records {
+                switch record {
+                // A frozen container can outlast the start of its successor, whose writes it takes for foreign ones.
+                case .shared(_, let time) where time >= replaced: break
+                // The segment in which the job created the file may have been pruned.
+                case .owned(let path, let id, let ownership) where isOrigin && ownership.contains(.created):
+                    add(.created(path, id), of: segment)
+                    if ownership.contains(.shared) { shared.insert(id) }
+                default: add(record, of: segment)
+                }
+            }
+            if index == 0 {
+                coversMount = !before.isEmpty && before.allSatisfy { $1.kind != .folder || listed.contains($0) }
+            }
+        }
+    }
+
+    /// Whether the path is known to have named nothing.
+    func wasAbsent(_ path: MountPath) -> Bool {
+        guard before[path] == nil, let parent = path.parent else { return false }
+        if absent.contains(path) || listed.contains(parent) { return true }
+        return before[parent].map { $0.kind != .folder } ?? wasAbsent(parent)
+    }
+
+    /// Whether the job has ever written the file, or has had it open since the checkpoint.
+    func concernsJob(_ id: FileID) -> Bool { used.contains(id) || owned[id] != nil }
+
+    private mutating func add(_ record: JournalRecord, of segment: Segment) {
+        switch record {
+        case .seen(let path, let entry):
+            guard before[path] == nil, !wasAbsent(path) else { return }
+            if created.contains(entry.id) {
+                absent.insert(path)
+            } else {
+                before[path] = entry
+                pathsBefore[entry.id] = pathsBefore[entry.id] ?? path
+            }
+        case .listed(let path): listed.insert(path)
+        case .worksIn(let path): workFolders.insert(path)
+        case .owned(_, let id, let ownership): owned[id] = owned[id] ?? ownership
+        case .read(let id): used.insert(id)
+        case .created(let path, let id):
+            guard pathsBefore[id] == nil else { return }
+            created.insert(id)
+            used.insert(id)
+            if before[path] == nil { absent.insert(path) }
+        case .writes(_, let version, let access): addWrite(to: version, access, isRollback: segment.id.isRollback)
+        case .copied(let version, let offset):
+            guard copies[version] == nil, version.size == 0 || version.size <= segment.dataSize - offset else { return }
+            copies[version] = Copy(segment: segment.id, offset: offset)
+        case .sampled(let version, let hash): samples[version] = samples[version] ?? hash
+        case .shared(let id, _): shared.insert(id)
+        case .exposed(let id): exposed.insert(id)
+        case .unwatched(let id): unwatched.insert(id)
+        case .closed(let id, let size): closedSizes[id] = size
+        case .begin, .origin, .gap, .end: break
+        }
+    }
+
+    private mutating func addWrite(to version: FileVersion, _ access: WriteAccess, isRollback: Bool) {
+        let id = version.id
+        let closedSize = closedSizes.removeValue(forKey: id)
+        // NFS can truncate a file before the open is reported.
+        if !isRollback, version.size > 0 {
+            let expected = writes[id] == nil ? pathsBefore[id].flatMap { before[$0] }?.version : nil
+            if expected ?? version != version || closedSize ?? version.size != version.size { shared.insert(id) }
+        }
+        used.insert(id)
+        writes[id] = max(access, writes[id] ?? access)
+        if access == .appends { appended.insert(id) }
+    }
+}

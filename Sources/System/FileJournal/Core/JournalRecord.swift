@@ -1,0 +1,138 @@
+/// One line of a journal. Checkpoints hold these lines, so their form must stay readable.
+enum JournalRecord: Equatable, Sendable {
+    /// `previous` is the number of the container's segment before this one, or 0.
+    case begin(time: Int64, previous: UInt32)
+    /// The job starts from the beginning here.
+    case origin(attempt: String)
+    case seen(MountPath, FileEntry)
+    /// Every entry of the folder has been seen.
+    case listed(MountPath)
+    /// The job has written in the folder, or has it as its working directory.
+    case worksIn(MountPath)
+    case owned(MountPath, FileID, Ownership)
+    case read(FileID)
+    case created(MountPath, FileID)
+    /// The job can write the file, which has this version before.
+    case writes(MountPath, FileVersion, WriteAccess)
+    /// The content is in the segment's data file.
+    case copied(FileVersion, offset: Int64)
+    /// A hash of the last bytes.
+    case sampled(FileVersion, hash: UInt64)
+    /// Somebody else wrote the file.
+    case shared(FileID, time: Int64)
+    /// Somebody else had it open for writing, and may have mapped it.
+    case exposed(FileID)
+    /// Another machine could have written it unnoticed.
+    case unwatched(FileID)
+    /// The size with which the job last closed a file on a network file system.
+    case closed(FileID, size: Int64)
+    /// The job may have done things that the segment lacks.
+    case gap
+    case end(time: Int64)
+
+    var line: String {
+        switch self {
+        case .begin(let time, let previous): "begin \(time) \(previous)\n"
+        case .origin(let attempt): "origin \(attempt)\n"
+        case .seen(let path, let entry):
+            "seen \(path.text) \(entry.kind.rawValue) \(entry.version.fields) \(entry.mode) \(entry.user) "
+                + "\(entry.group) \(MountPath.encode(entry.target))\n"
+        case .listed(let path): "listed \(path.text)\n"
+        case .worksIn(let path): "works-in \(path.text)\n"
+        case .owned(let path, let id, let ownership): "owned \(path.text) \(id) \(ownership.rawValue)\n"
+        case .read(let id): "read \(id)\n"
+        case .created(let path, let id): "created \(path.text) \(id)\n"
+        case .writes(let path, let version, let access): "writes \(path.text) \(version.fields) \(access.rawValue)\n"
+        case .copied(let version, let offset): "copied \(version.fields) \(offset)\n"
+        case .sampled(let version, let hash): "sampled \(version.fields) \(hash)\n"
+        case .shared(let id, let time): "shared \(id) \(time)\n"
+        case .exposed(let id): "exposed \(id)\n"
+        case .unwatched(let id): "unwatched \(id)\n"
+        case .closed(let id, let size): "closed \(id) \(size)\n"
+        case .gap: "gap\n"
+        case .end(let time): "end \(time)\n"
+        }
+    }
+
+    /// Reads up to the first line that is damaged or unfinished, which becomes a gap.
+    static func parse(_ bytes: [UInt8]) -> [JournalRecord] {
+        let lines = bytes.split(separator: UInt8(ascii: "\n"), omittingEmptySubsequences: false)
+        var records: [JournalRecord] = []
+        for line in lines.dropLast() {
+            var fields = Fields(rest: line.split(separator: UInt8(ascii: " "), omittingEmptySubsequences: false)[...])
+            guard let record = try? fields.record() else { return records + [.gap] }
+            records.append(record)
+        }
+        return lines.last?.isEmpty == false ? records + [.gap] : records
+    }
+}
+
+extension FileVersion {
+    fileprivate var fields: String { "\(id) \(size) \(modified)" }
+}
+
+private struct Fields {
+    struct Malformed: Error {}
+
+    var rest: ArraySlice<ArraySlice<UInt8>>
+
+    mutating func record() throws -> JournalRecord {
+        switch try word() {
+        case "begin": try .begin(time: number(), previous: number())
+        case "origin": try .origin(attempt: word())
+        case "seen": try .seen(path(), entry())
+        case "listed": try .listed(path())
+        case "works-in": try .worksIn(path())
+        case "owned": try .owned(path(), number(), Ownership(rawValue: number()))
+        case "read": try .read(number())
+        case "created": try .created(path(), number())
+        case "writes": try .writes(path(), version(), Self.require(WriteAccess(rawValue: number())))
+        case "copied": try .copied(version(), offset: size())
+        case "sampled": try .sampled(version(), hash: number())
+        case "shared": try .shared(number(), time: number())
+        case "exposed": try .exposed(number())
+        case "unwatched": try .unwatched(number())
+        case "closed": try .closed(number(), size: size())
+        case "gap": .gap
+        case "end": try .end(time: number())
+        default: throw Malformed()
+        }
+    }
+
+    private mutating func entry() throws -> FileEntry {
+        try FileEntry(
+            kind: Self.require(FileEntry.Kind(rawValue: word())),
+            version: version(),
+            mode: number(),
+            user: number(),
+            group: number(),
+            target: MountPath.decode(word()[...])
+        )
+    }
+
+    /// An imported checkpoint can hold any text, so each name must stay one name below its folder.
+    private mutating func path() throws -> MountPath {
+        let text = try word()
+        let names = text.utf8.split(separator: UInt8(ascii: "/")).map { MountPath.decode(Substring($0)) }
+        let dot = UInt8(ascii: ".")
+        guard names.allSatisfy({ $0 != [dot] && $0 != [dot, dot] && !$0.contains(0) }),
+            names.reduce(MountPath.top, { $0.appending($1) }).text == text
+        else { throw Malformed() }
+        return MountPath(encoded: text)
+    }
+
+    private mutating func version() throws -> FileVersion {
+        try FileVersion(id: number(), size: size(), modified: number())
+    }
+
+    private mutating func size() throws -> Int64 { try Self.require(Int64(exactly: number() as UInt64)) }
+
+    private mutating func number<Number: FixedWidthInteger>() throws -> Number { try Self.require(Number(word())) }
+
+    private mutating func word() throws -> String { String(decoding: try Self.require(rest.popFirst()), as: UTF8.self) }
+
+    private static func require<Value>(_ value: Value?) throws -> Value {
+        guard let value else { throw Malformed() }
+        return value
+    }
+}

@@ -1,0 +1,58 @@
+/// A path relative to the top of a mount, whose names need not be UTF-8.
+struct MountPath: Hashable, Comparable, Sendable {
+    /// Each name follows a slash. Bytes other than visible ASCII, and `%`, are percent-encoded.
+    let text: String
+
+    static let top = MountPath(encoded: "")
+
+    init(encoded: String) { text = encoded }
+
+    /// `bytes` is empty or begins with a slash.
+    init(_ bytes: some Collection<UInt8>) { text = Self.encode(bytes) }
+
+    static func < (left: Self, right: Self) -> Bool { left.text < right.text }
+
+    /// Nil for the top.
+    var parent: MountPath? { lastSlash.map { MountPath(encoded: String(text[..<$0])) } }
+
+    /// The folders above it, the nearest first.
+    var ancestors: some Sequence<MountPath> { sequence(first: self, next: \.parent).dropFirst() }
+
+    var name: [UInt8] { lastSlash.map { Self.decode(text[$0...].dropFirst()) } ?? [] }
+
+    /// Without the first slash.
+    var relativeBytes: [UInt8] { Self.decode(text.dropFirst()) }
+
+    /// For messages; a path that could disturb a terminal stays encoded.
+    var readable: String {
+        guard let plain = String(validating: Self.decode(text[...]), as: UTF8.self),
+            !plain.unicodeScalars.contains(where: { [.control, .format].contains($0.properties.generalCategory) })
+        else { return text }
+        return plain
+    }
+
+    func appending(_ name: some Collection<UInt8>) -> MountPath { MountPath(encoded: text + "/" + Self.encode(name)) }
+
+    private var lastSlash: String.Index? { text.utf8.lastIndex(of: UInt8(ascii: "/")) }
+
+    static func encode(_ bytes: some Collection<UInt8>) -> String {
+        var result: [UInt8] = []
+        result.reserveCapacity(bytes.count)
+        for byte in bytes {
+            if byte > UInt8(ascii: " "), byte <= UInt8(ascii: "~"), byte != UInt8(ascii: "%") {
+                result.append(byte)
+            } else {
+                result += ((byte < 16 ? "%0" : "%") + String(byte, radix: 16)).utf8
+            }
+        }
+        return String(decoding: result, as: UTF8.self)
+    }
+
+    static func decode(_ text: Substring) -> [UInt8] {
+        let parts = text.utf8.split(separator: UInt8(ascii: "%"), omittingEmptySubsequences: false)
+        return parts.dropFirst().reduce(into: Array(parts[0])) { bytes, part in
+            bytes.append(UInt8(Substring(part.prefix(2)), radix: 16) ?? UInt8(ascii: "%"))
+            bytes += part.dropFirst(2)
+        }
+    }
+}

@@ -1,0 +1,225 @@
+/// Decides which differences between a mount and a checkpoint are the job's own, and how to undo them.
+///
+/// Every difference ends in one of four ways: it is undone, it is a conflict, it is a doubt, or it is known to be
+/// somebody else's and not to concern the job. A file that somebody else may have written gets no step.
+struct RollbackPlanner {
+    private let history: FileHistory
+    private let now: Survey
+    /// Whether other jobs could write the mount since the checkpoint.
+    private let hasNeighbours: Bool
+    /// The files that have a path which they did not have before.
+    private var newPaths: [FileID: MountPath] = [:]
+    private var plan = RollbackPlan()
+
+    static func plan(_ history: FileHistory, now: Survey, hasNeighbours: Bool) -> RollbackPlan {
+        var planner = Self(history: history, now: now, hasNeighbours: hasNeighbours)
+        if history.hasRun { planner.planRollback() } else { planner.findChangesWhileStopped() }
+        return planner.plan
+    }
+
+    private mutating func findChangesWhileStopped() {
+        for (path, entry) in history.before where history.concernsJob(entry.id) {
+            if now.entries[path]?.version.looksLike(entry.version) != true { plan.doubts.insert(path) }
+        }
+        plan.doubts.formUnion(history.absent.filter { now.entries[$0] != nil })
+    }
+
+    private mutating func planRollback() {
+        let arrivals = now.entries.filter { path, entry in
+            guard let old = history.before[path] else { return history.wasAbsent(path) }
+            return !isSame(old, entry)
+        }.sorted { $0.key < $1.key }
+        for (path, entry) in arrivals { newPaths[entry.id] = path }
+        plan.shared = Set(now.entries.values.filter { history.writes[$0.id] != nil && isKnownShared($0) }.map(\.id))
+        let files = history.before.filter { $0.value.kind == .file }.sorted { $0.key < $1.key }
+        for (path, old) in files { putBack(old, at: path) }
+        let moved = Set(plan.moves.values)
+        var isAlone = !hasNeighbours
+        for (path, entry) in arrivals where entry.kind == .file && !moved.contains(path) {
+            removeNewFile(entry, at: path)
+            if !plan.removals.contains(path) { isAlone = false }
+        }
+        planFoldersAndLinks(arrivals.filter { $0.value.kind != .file }, isAlone: isAlone)
+        dropBlockedSteps()
+        findBlindSpots()
+    }
+
+    private func isSame(_ old: FileEntry, _ present: FileEntry) -> Bool {
+        guard old.kind == present.kind else { return false }
+        guard old.kind == .file else { return old.target == present.target }
+        // Some file systems give a file another identity on each node.
+        return old.id == present.id
+            || old.version.looksLike(present.version) && history.writes[old.id] != .maps
+                && !history.used.contains(present.id) && history.pathsBefore[present.id] == nil
+    }
+
+    // MARK: Who wrote a file
+
+    private func isKnownShared(_ entry: FileEntry) -> Bool {
+        history.shared.contains(entry.id) || history.closedSizes[entry.id] ?? entry.size != entry.size
+            || history.ended.map { entry.version.modified > $0 &+ now.clockSlack } ?? false
+    }
+
+    private func mayBeShared(_ entry: FileEntry) -> Bool {
+        let id = entry.id
+        if isKnownShared(entry) { return true }
+        if hasNeighbours, history.exposed.contains(id) || now.busy.contains(id) { return true }
+        if history.isComplete, !history.unwatched.contains(id) { return false }
+        let ownership = history.owned[id] ?? []
+        let isCreator = ownership.contains(.created) || history.created.contains(id)
+        let suitsSharing = !isCreator || history.appended.contains(id) || now.databases.contains(id)
+        return ownership.contains(.shared) || hasNeighbours && suitsSharing
+    }
+
+    /// Nil if the job has not written the file. Without its records, a lone job is taken to have kept writing.
+    private func access(to id: FileID) -> WriteAccess? {
+        if let access = history.writes[id] { return access }
+        let wasWriting = history.owned[id] == [.created, .active]
+        return wasWriting && !history.isComplete && !hasNeighbours ? .probablyExtends : nil
+    }
+
+    // MARK: Files
+
+    private mutating func putBack(_ old: FileEntry, at path: MountPath) {
+        if let present = now.entries[path], isSame(old, present) {
+            return putBackContent(old, of: present, at: path)
+        }
+        // Tasks can share out their inputs by renaming or deleting them.
+        let mayBeTaken = hasNeighbours && history.owned[old.id] == nil && history.writes[old.id] == nil
+        if let source = newPaths.removeValue(forKey: old.id), let present = now.entries[source] {
+            guard history.concernsJob(old.id), !mayBeTaken, !mayBeShared(present) else { return doubt(path) }
+            plan.moves[path] = source
+            return putBackContent(old, of: present, at: path)
+        }
+        if let occupant = now.entries[path], !history.concernsJob(occupant.id) {
+            if history.concernsJob(old.id) || !isForeign(occupant) { doubt(path) }
+        } else if history.shared.contains(old.id) || !history.concernsJob(old.id) {
+            doubt(path)
+        } else if let copy = history.copies[old.version] {
+            plan.contents[path] = .recreated(copy)
+            if mayBeTaken { doubt(path) }
+        } else if history.used.contains(old.id) {
+            plan.conflicts.insert(path)
+        } else {
+            doubt(path)
+        }
+    }
+
+    private mutating func putBackContent(_ old: FileEntry, of present: FileEntry, at path: MountPath) {
+        let isChanged = !old.version.looksLike(present.version) || history.writes[old.id] == .maps
+        guard let access = access(to: old.id) else {
+            // truncate(2) opens nothing, so the journal cannot rule it out.
+            let mayBeOwn = !history.isComplete || present.size < old.size
+            if isChanged, mayBeOwn || history.concernsJob(old.id) { doubt(path) }
+            if old.mode != present.mode, history.concernsJob(old.id) { doubt(path) }
+            return
+        }
+        if mayBeShared(present) {
+            if isChanged { doubt(path) }
+            return
+        }
+        if old.mode != present.mode { plan.modes.insert(path) }
+        if let copy = history.copies[old.version] {
+            // Also if it looks unchanged: some file systems keep times in whole seconds.
+            plan.contents[path] = .rewritten(copy)
+        } else if isChanged, access <= .probablyExtends, now.extended.contains(old.id) {
+            plan.contents[path] = .truncated
+            if access == .probablyExtends { doubt(path) }
+        } else if isChanged, history.writes[old.id] == nil {
+            doubt(path)
+        } else if isChanged {
+            plan.conflicts.insert(path)
+        }
+    }
+
+    private mutating func removeNewFile(_ entry: FileEntry, at path: MountPath) {
+        let keepsName = history.pathsBefore[entry.id].map { now.entries[$0]?.id == entry.id || plan.moves[$0] != nil }
+        let isNewLink = keepsName == true && history.concernsJob(entry.id)
+        let replacesLostFile =
+            history.before[path]?.kind == .file && plan.moves[path] == nil && plan.contents[path] == nil
+        if history.created.contains(entry.id) || isNewLink, !mayBeShared(entry), !replacesLostFile {
+            plan.removals.insert(path)
+        } else if !isForeign(entry) {
+            doubt(path)
+        }
+    }
+
+    /// Whether somebody else has made the file. An older one was renamed, perhaps by the job, and an empty one may
+    /// come from an open in which the job was killed.
+    private func isForeign(_ entry: FileEntry) -> Bool {
+        history.isComplete && entry.kind == .file && !history.concernsJob(entry.id) && entry.size > 0
+            && entry.version.modified > history.began
+    }
+
+    // MARK: Folders and links
+
+    /// Nothing reports who makes or deletes these, so they are the job's where it works and nobody else does.
+    private mutating func planFoldersAndLinks(_ arrivals: [(key: MountPath, value: FileEntry)], isAlone: Bool) {
+        let work = Set(history.workFolders.flatMap { [$0] + $0.ancestors })
+        let leaving = plan.removals.union(plan.moves.values)
+        let vacated = Set(leaving.flatMap(\.ancestors))
+        func isOwn(_ path: MountPath) -> Bool {
+            let isInNewWorkFolder = ([path] + path.ancestors).contains {
+                history.wasAbsent($0) && (work.contains($0) || vacated.contains($0))
+            }
+            let base = path.ancestors.first { history.before[$0] != nil && now.entries[$0] != nil } ?? .top
+            return isAlone && (isInNewWorkFolder || base == .top || work.contains(base))
+        }
+        var childCounts: [MountPath?: Int] = [:]
+        for path in now.entries.keys where !leaving.contains(path) { childCounts[path.parent, default: 0] += 1 }
+        for (path, entry) in arrivals.reversed() where childCounts[path, default: 0] == 0 {
+            let isUsed = entry.kind == .folder && (work.contains(path) || vacated.contains(path))
+            guard isUsed || isOwn(path), !now.unreadable.contains(path) else {
+                doubt(path)
+                continue
+            }
+            if entry.kind == .folder { plan.newFolders.insert(path) } else { plan.removals.insert(path) }
+            childCounts[path.parent, default: 0] -= 1
+        }
+        let needed = work.union((Array(plan.moves.keys) + plan.contents.keys).flatMap(\.ancestors))
+        for (path, old) in history.before where old.kind != .file && now.entries[path].map({ isSame(old, $0) }) != true
+        {
+            switch old.kind {
+            case .folder where needed.contains(path) || isOwn(path):
+                plan.missingFolders.insert(path)
+                if !history.listed.contains(path) { doubt(path) }
+            case .link where isOwn(path): plan.missingLinks.insert(path)
+            default: doubt(path)
+            }
+        }
+    }
+
+    // MARK: What remains
+
+    /// Gives up steps whose path holds something that stays; a file that then cannot move may block another.
+    private mutating func dropBlockedSteps() {
+        var targets = plan.missingFolders.union(plan.missingLinks).union(plan.moves.keys)
+        for case (let path, .recreated) in plan.contents { targets.insert(path) }
+        while true {
+            let freed = plan.removals.union(plan.newFolders).union(plan.moves.values)
+            let blocked = targets.filter { now.entries[$0] != nil && !freed.contains($0) }
+            if blocked.isEmpty { return }
+            targets.subtract(blocked)
+            for path in blocked {
+                plan.moves[path] = nil
+                plan.contents[path] = nil
+                plan.modes.remove(path)
+                plan.missingFolders.remove(path)
+                plan.missingLinks.remove(path)
+                doubt(path)
+            }
+        }
+    }
+
+    private mutating func findBlindSpots() {
+        if !history.isComplete, !history.coversMount { doubt(.top) }
+        plan.doubts.formUnion(now.unreadable)
+        // These were too large to list, so a rename or deletion in them would go unnoticed.
+        for path in history.workFolders where !history.listed.contains(path) && !history.wasAbsent(path) {
+            let modified = now.entries[path]?.version.modified ?? .max
+            if modified > history.began &- now.clockSlack { doubt(path) }
+        }
+    }
+
+    private mutating func doubt(_ path: MountPath) { plan.doubts.insert(path) }
+}

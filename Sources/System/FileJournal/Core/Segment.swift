@@ -1,0 +1,45 @@
+/// Names a part of a journal; the parts sort in the order of time.
+package struct SegmentID: Hashable, Comparable, Sendable, Codable {
+    let incarnation: UInt32
+    let number: UInt32
+
+    /// What the agent changed before it made a container.
+    static func rollback(of incarnation: UInt32) -> Self { Self(incarnation: incarnation, number: 0) }
+
+    /// From the start or restore of a container to its first checkpoint.
+    static func start(of incarnation: UInt32) -> Self { Self(incarnation: incarnation, number: 1) }
+
+    /// From a checkpoint to the next one.
+    package static func checkpoint(_ generation: UInt32, of incarnation: UInt32) -> Self {
+        Self(incarnation: incarnation, number: generation &+ 1)
+    }
+
+    package static func < (left: Self, right: Self) -> Bool {
+        (left.incarnation, left.number) < (right.incarnation, right.number)
+    }
+
+    var isRollback: Bool { number == 0 }
+    var recordsName: String { "\(incarnation).\(number).records" }
+    var dataName: String { "\(incarnation).\(number).data" }
+
+    /// Nil unless the name is one of those two.
+    static func of(fileName: String) -> Self? {
+        let numbers = fileName.split(separator: ".").compactMap { UInt32($0) }
+        guard numbers.count == 2 else { return nil }
+        let id = Self(incarnation: numbers[0], number: numbers[1])
+        return [id.recordsName, id.dataName].contains(fileName) ? id : nil
+    }
+}
+
+/// A part of a journal, as it was read.
+struct Segment: Sendable {
+    var id: SegmentID
+    var records: [JournalRecord]
+    /// The size of its data file, of which a checkpoint may have brought only the first part.
+    var dataSize: Int64
+
+    var began: Int64? { if case .begin(let time, _) = records.first { time } else { nil } }
+    var ended: Int64? { if case .end(let time) = records.last { time } else { nil } }
+    var previous: UInt32? { if case .begin(_, let previous) = records.first { previous } else { nil } }
+    var attempt: String? { if case .origin(let attempt) = records.dropFirst().first { attempt } else { nil } }
+}

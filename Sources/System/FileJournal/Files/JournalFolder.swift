@@ -1,0 +1,82 @@
+internal import ClusterModel
+internal import Glibc
+internal import LinuxSystem
+
+/// The segments of one job's journal for one mount, in a folder that only the agent can enter.
+package struct JournalFolder: Sendable, Codable {
+    private static let recordsLimit: Int64 = 256 << 20
+    /// How much saved content a checkpoint takes along.
+    private static let checkpointDataLimit: Int64 = 256 << 20
+    /// How much a migration takes along, while the job is frozen.
+    private static let migrationLimit: Int64 = 8 << 20
+
+    let path: String
+
+    var ids: [SegmentID] { Set(((try? FileSystem.list(path)) ?? []).compactMap(SegmentID.of)).sorted() }
+
+    /// The segment with which the job last started from the beginning, and the name of that attempt.
+    var origin: (id: SegmentID, attempt: String)? {
+        guard let id = ids.first, let attempt = read(id, limit: 512).attempt else { return nil }
+        return (id, attempt)
+    }
+
+    /// A segment that cannot be read has no end, and so counts as incomplete.
+    func read(_ id: SegmentID, limit: Int64 = recordsLimit) -> Segment {
+        let bytes = try? open(id.recordsName).read(at: 0, count: min(limit, size(id.recordsName)))
+        return Segment(id: id, records: JournalRecord.parse(bytes ?? []), dataSize: size(id.dataName))
+    }
+
+    func open(_ name: String, _ flags: Int32 = O_RDONLY) throws -> OpenFile { try OpenFile("\(path)/\(name)", flags) }
+
+    func clear() throws { for id in ids { try remove(id) } }
+
+    /// Deletes the segments before the oldest checkpoint, but not the one of the job's beginning.
+    package func prune(before oldest: SegmentID) throws {
+        let origin = origin?.id
+        for id in ids where id < oldest && id != origin { try remove(id) }
+    }
+
+    /// Copies a checkpoint's segment to files whose paths begin with `prefix`.
+    func export(_ id: SegmentID, withData: Bool, to prefix: String) throws {
+        try copy(id.recordsName, limit: Self.recordsLimit, to: prefix)
+        if withData { try copy(id.dataName, limit: Self.checkpointDataLimit, to: prefix) }
+    }
+
+    /// Copies the newest segments of a frozen container, as if it had ended.
+    func exportAll(to prefix: String) throws {
+        let newest = Array(ids.reversed())
+        var left = Self.migrationLimit
+        for name in newest.map(\.recordsName) + newest.map(\.dataName) where size(name) <= left {
+            left -= size(name)
+            try copy(name, limit: Self.migrationLimit, to: prefix)
+            guard name == newest.first?.recordsName else { continue }
+            let end = JournalRecord.end(time: WallClock.now().rawValue)
+            try OpenFile(prefix + name, O_WRONLY | O_APPEND).append(end.line)
+        }
+    }
+
+    /// Takes in exported files, unless this folder has more of them.
+    func takeIn(from images: String, prefix: String) throws {
+        for exported in try FileSystem.list(images) where exported.hasPrefix(prefix) {
+            let name = String(exported.dropFirst(prefix.count))
+            guard SegmentID.of(fileName: name) != nil else { continue }
+            let source = try OpenFile("\(images)/\(exported)", O_RDONLY | O_NOFOLLOW)
+            let count = try source.entry().size
+            if count > size(name) { try source.copy(count, to: open(name, O_WRONLY | O_CREAT)) }
+        }
+    }
+
+    private func copy(_ name: String, limit: Int64, to prefix: String) throws {
+        let count = min(limit, size(name))
+        if count > 0 { try open(name).copy(count, to: OpenFile(prefix + name, O_WRONLY | O_CREAT | O_EXCL)) }
+    }
+
+    private func size(_ name: String) -> Int64 { FileSystem.status("\(path)/\(name)")?.size.rawValue ?? 0 }
+
+    private func remove(_ id: SegmentID) throws {
+        for name in [id.dataName, id.recordsName] { try FileSystem.removeAll("\(path)/\(name)") }
+    }
+}
+
+/// The most that one segment or rollback may store in a folder: a tenth of the free space.
+func spareBytes(in folder: String) -> Int64 { ((try? FileSystem.space(at: folder))?.available.rawValue ?? 0) / 10 }

@@ -1,0 +1,85 @@
+package import ClusterModel
+internal import Glibc
+internal import LinuxSystem
+
+/// The journals and set-aside files of a node's jobs.
+///
+/// Those of a volume are beside the volume, so that they survive the node, which has a link to them.
+package struct JournalStore: Sendable {
+    private static let setAsideTime = Duration.seconds(7 * 24 * 3600)
+
+    let journalsFolder: String
+    let setAsideFolder: String
+
+    package init(stateFolder: String) {
+        journalsFolder = stateFolder + "/file-journals"
+        setAsideFolder = stateFolder + "/set-aside"
+    }
+
+    /// The jobs that have journals here.
+    package var jobs: [String] { (try? FileSystem.list(journalsFolder)) ?? [] }
+
+    /// The journals of one job.
+    package subscript(job: String) -> JobJournals { JobJournals(store: self, job: job) }
+
+    /// Deletes what was set aside more than a week ago.
+    package func expire(at now: Timestamp) throws {
+        for name in (try? FileSystem.list(setAsideFolder)) ?? [] {
+            let path = "\(setAsideFolder)/\(name)"
+            if let made = FileSystem.status(path)?.modified, now - made > Self.setAsideTime { try Self.remove(path) }
+        }
+    }
+
+    /// Makes a folder, or makes it at `place` and links to that.
+    static func create(_ path: String, at place: String?) throws {
+        try FileSystem.createFolder(FileSystem.parent(of: path), mode: 0o700)
+        if let place, unsafe symlink(place, path) != 0, errno != EEXIST { throw SystemError.last("create", path) }
+        try FileSystem.createFolder(place ?? path, mode: 0o700)
+    }
+
+    static func remove(_ path: String) throws {
+        if let place = FileSystem.linkTarget(path) { try FileSystem.removeAll(place) }
+        try FileSystem.removeAll(path)
+    }
+}
+
+/// The journals of one job on this node, one for each mount.
+package struct JobJournals: Sendable {
+    let store: JournalStore
+    let job: String
+
+    /// Puts a checkpoint's segments beside its images, and deletes the segments before the `oldest` checkpoint.
+    package func export(_ segment: SegmentID, to images: String, oldest: SegmentID?) throws {
+        for key in keys {
+            try journal(key).export(segment, withData: !isShared(key), to: "\(images)/\(exportPrefix(key))")
+            try journal(key).prune(before: oldest ?? segment)
+        }
+    }
+
+    /// Puts what the destination of a migration cannot reach beside the images.
+    package func exportForMigration(to images: String) throws {
+        for key in keys where !isShared(key) { try journal(key).exportAll(to: "\(images)/\(exportPrefix(key))") }
+    }
+
+    /// Whether there are any.
+    package var exists: Bool { FileSystem.exists(folder) }
+
+    /// Deletes them.
+    package func remove() throws {
+        for key in keys { try JournalStore.remove(journal(key).path) }
+        try FileSystem.removeAll(folder)
+    }
+
+    func journal(_ key: String) -> JournalFolder { JournalFolder(path: "\(folder)/\(key)") }
+
+    /// It names the job, so that an imported checkpoint does not undo the work of the job that it came from.
+    func exportPrefix(_ key: String) -> String { "godwit-journal.\(job).\(key)." }
+
+    func create(_ key: String, in sharedFolder: String?) throws {
+        try JournalStore.create(journal(key).path, at: sharedFolder.map { "\($0)/journal-\(job)-\(key)" })
+    }
+
+    private var folder: String { "\(store.journalsFolder)/\(job)" }
+    private var keys: [String] { (try? FileSystem.list(folder)) ?? [] }
+    private func isShared(_ key: String) -> Bool { FileSystem.linkTarget(journal(key).path) != nil }
+}

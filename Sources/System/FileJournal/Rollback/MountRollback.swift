@@ -1,0 +1,130 @@
+package import ClusterModel
+
+/// Where in its life a job is about to continue.
+package struct ResumePoint: Sendable {
+    /// A checkpoint or the beginning.
+    package enum Kind: Sendable {
+        /// `isStopped` says that the container ended with the checkpoint.
+        case checkpoint(SegmentID, isStopped: Bool)
+        /// `wasInterrupted` says that this attempt has run before, even if the node has no journal of it.
+        case beginning(attempt: String, wasInterrupted: Bool)
+    }
+
+    let kind: Kind
+    let time: Timestamp
+    let incarnation: UInt32
+    let unusedIncarnation: UInt32?
+
+    /// `incarnation` is that of the coming container; `unusedIncarnation` that of a migration which failed.
+    package init(_ kind: Kind, time: Timestamp, incarnation: UInt32, unusedIncarnation: UInt32? = nil) {
+        self.kind = kind
+        self.time = time
+        self.incarnation = incarnation
+        self.unusedIncarnation = unusedIncarnation
+    }
+}
+
+/// What a rollback has done to one mount; paths are those of the container.
+package struct RollbackResult: Sendable {
+    /// What is again as it was.
+    package var changed: [String] = []
+    /// What could not be put back.
+    package var failed: [String] = []
+    /// Why the first of those failed.
+    package var failure: String?
+    /// The folder of the node that keeps the removed bytes for a week.
+    package var setAsideOnNode: String?
+    /// The folder in the mount that has them instead, for lack of space.
+    package var setAsideInMount: String?
+}
+
+/// The comparison of one mount with a point in the job's life, and the way back to it.
+package struct MountRollback: Sendable {
+    private let mount: TrackedMount
+    private let incarnation: UInt32
+    private var comparison: (history: FileHistory, survey: Survey)?
+    private var plan = RollbackPlan()
+
+    /// Changes no file of the mount. `hasNeighbours` says whether other jobs could write it since that point.
+    package init(_ mount: TrackedMount, to point: ResumePoint, hasNeighbours: Bool) throws {
+        self.mount = mount
+        incarnation = point.incarnation
+        // Also an attempt that ends before it has a container leaves a segment, or the journal would seem to lack one.
+        if !mount.isExempt { try SegmentWriter(.rollback(of: incarnation), in: mount.journal).flush() }
+        if !mount.isExempt, let history = Self.history(in: mount.journal, from: point) {
+            let survey = try mount.tree.survey(for: history)
+            comparison = (history, survey)
+            plan = RollbackPlanner.plan(history, now: survey, hasNeighbours: hasNeighbours)
+        } else if Self.mayHaveRun(since: point) {
+            plan.doubts = Set([.top] + mount.tree.filesModified(after: point.time.rawValue))
+        }
+    }
+
+    /// Files whose changes may not be the job's own; a path that ends with a slash stands for all below it.
+    package var doubts: [String] { names(plan.doubts) }
+    /// The job's own changes that cannot be undone.
+    package var conflicts: [String] { names(plan.conflicts) }
+    /// What ``apply()`` would put back.
+    package var changes: [String] { names(plan.paths) }
+
+    /// Puts back what is the job's own.
+    package func apply() throws -> RollbackResult {
+        guard let (history, survey) = comparison else { return RollbackResult() }
+        let writer = try SegmentWriter(.rollback(of: incarnation), in: mount.journal)
+        for id in plan.shared { writer.add(.shared(id, time: writer.began)) }
+        let aside = SetAside(for: mount, bytes: bytesToSetAside(history, survey))
+        var run = RollbackRun(mount: mount, history: history, survey: survey, plan: plan, writer: writer, aside: aside)
+        run.run()
+        writer.flush()
+        return RollbackResult(
+            changed: names(run.changed.subtracting(run.failed)),
+            failed: names(run.failed),
+            failure: run.failure,
+            setAsideOnNode: aside.isInMount ? nil : aside.place,
+            setAsideInMount: aside.isInMount ? aside.place : nil
+        )
+    }
+
+    private func bytesToSetAside(_ history: FileHistory, _ survey: Survey) -> Int64 {
+        let removed = plan.removals.map { survey.entries[$0]?.size ?? 0 }
+        let replaced = plan.contents.map { path, content in
+            let size = survey.entries[plan.moves[path] ?? path]?.size ?? 0
+            return content == .truncated ? size - (history.before[path]?.size ?? 0) : size
+        }
+        // Sparse files can have any size.
+        return (removed + replaced).reduce(0) { $0 + min(max(0, $1), .max - $0) }
+    }
+
+    private func names(_ paths: Set<MountPath>) -> [String] {
+        paths.sorted().map { path in
+            let entry = comparison?.survey.entries[path] ?? comparison?.history.before[path]
+            let isFolder = entry.map { $0.kind == .folder } ?? (path == .top)
+            return mount.target + path.readable + (isFolder ? "/" : "")
+        }
+    }
+
+    private static func history(in journal: JournalFolder, from point: ResumePoint) -> FileHistory? {
+        let first: SegmentID
+        var isStopped = false
+        switch point.kind {
+        case .checkpoint(let segment, let stops):
+            first = segment
+            isStopped = stops
+        case .beginning(let attempt, _):
+            guard let origin = journal.origin, origin.attempt == attempt else { return nil }
+            first = origin.id
+        }
+        let ids = journal.ids.filter { $0 >= first && $0.incarnation != point.unusedIncarnation }
+        guard ids.first == first, first.incarnation <= point.incarnation else { return nil }
+        let unused = point.unusedIncarnation.map { $0 > first.incarnation ? 1 : 0 } ?? 0
+        let count = Int(clamping: point.incarnation - first.incarnation) - unused + 1
+        return FileHistory(ids.map { journal.read($0) }, incarnations: count, isStopped: isStopped)
+    }
+
+    private static func mayHaveRun(since point: ResumePoint) -> Bool {
+        switch point.kind {
+        case .checkpoint(let segment, let isStopped): !isStopped || point.incarnation != segment.incarnation &+ 1
+        case .beginning(_, let wasInterrupted): wasInterrupted
+        }
+    }
+}

@@ -1,0 +1,63 @@
+internal import Glibc
+internal import LinuxSystem
+
+extension MountTree {
+    private static let surveyLimit = 500_000
+    private static let searchLimit = 5000
+    private static let networkClockSlack: Int64 = 2_000_000_000
+
+    /// Examines the paths and folders that a history knows, and the folders that are new in those.
+    func survey(for history: FileHistory) throws -> Survey {
+        let isNetwork = isNetwork
+        var survey = Survey(clockSlack: isNetwork ? Self.networkClockSlack : 0)
+        var queue = history.listed.sorted()[...]
+        while let folder = queue.popFirst() {
+            do {
+                for (path, entry) in try list(folder, limit: Self.surveyLimit - survey.entries.count) {
+                    survey.entries[path] = entry
+                    let isNew = history.before[path]?.kind != .folder && !history.listed.contains(path)
+                    if entry.kind == .folder, isNew { queue.append(path) }
+                }
+            } catch let error as SystemError where [ENOENT, ENOTDIR, ELOOP].contains(error.code) {
+                continue
+            } catch let error as SystemError where [E2BIG, EACCES, EXDEV].contains(error.code) {
+                survey.unreadable.insert(folder)
+            }
+        }
+        for path in history.absent.union(history.before.keys) where survey.entries[path] == nil {
+            do { survey.entries[path] = try entry(path) } catch let error as SystemError where error.code == EACCES {
+                survey.entries[path] = history.before[path]
+                survey.unreadable.insert(path)
+            }
+        }
+        for (path, entry) in survey.entries where history.writes[entry.id] != nil || history.owned[entry.id] != nil {
+            guard let file = try? open(path, id: entry.id) else { continue }
+            if !isNetwork, file.hasWriter { survey.busy.insert(entry.id) }
+            if try Self.isDatabase(file, at: path) { survey.databases.insert(entry.id) }
+            guard let old = history.pathsBefore[entry.id].flatMap({ history.before[$0] }), old.size <= entry.size
+            else { continue }
+            if try history.samples[old.version] == file.sample(before: old.size) { survey.extended.insert(entry.id) }
+        }
+        return survey
+    }
+
+    /// The files near the top that were modified after a time.
+    func filesModified(after time: Int64) -> [MountPath] {
+        var queue: ArraySlice<MountPath> = [.top]
+        var found: [MountPath] = []
+        var left = Self.searchLimit
+        while left > 0, let folder = queue.popFirst() {
+            let entries = (try? list(folder, limit: left)) ?? []
+            left -= entries.count + 1
+            queue += entries.filter { $0.entry.kind == .folder }.map(\.path)
+            found += entries.filter { $0.entry.kind == .file && $0.entry.version.modified > time }.map(\.path)
+        }
+        return found
+    }
+
+    private static func isDatabase(_ file: OpenFile, at path: MountPath) throws -> Bool {
+        let magic = Array("SQLite format 3".utf8)
+        return try ["-wal", "-shm", "-journal"].contains(where: path.text.hasSuffix)
+            || file.read(at: 0, count: Int64(magic.count)) == magic
+    }
+}

@@ -1,0 +1,79 @@
+internal import ClusterModel
+internal import Glibc
+internal import LinuxSystem
+
+/// Keeps every byte that a rollback removes or replaces, under the same relative path.
+///
+/// The folder is outside the mount, where the job's own `find` or `tar` does not meet it, unless space is short there.
+final class SetAside {
+    private let mount: TrackedMount
+    private let name: String
+    private var made: MountTree?
+    private var folders: Set<MountPath> = [.top]
+    let isInMount: Bool
+
+    init(for mount: TrackedMount, bytes: Int64) {
+        self.mount = mount
+        name = "\(mount.journals.job)-\(WallClock.now().rawValue)"
+        isInMount = bytes > spareBytes(in: mount.journal.path)
+    }
+
+    /// A path of the container if it is in the mount, and else of the node; nil while nothing is set aside.
+    var place: String? { made == nil ? nil : isInMount ? mount.target + pathInMount.text : sharedPath ?? localPath }
+
+    var pathInMount: MountPath { MountPath.top.appending(".godwit-set-aside-\(name)".utf8) }
+
+    /// Takes a file out of the mount.
+    func move(_ path: MountPath, _ entry: FileEntry) throws {
+        let file = try mount.tree.open(path, id: entry.id)
+        if entry.size > 0 {
+            // A rename fails between file systems, and into a folder that is closed to the job's user.
+            if (try? mount.tree.move(path, to: path, in: folder(for: path))) != nil { return }
+            try copy(file, at: path, from: 0)
+        }
+        try mount.tree.remove(path)
+    }
+
+    /// Copies a file from an offset on.
+    func copy(_ file: OpenFile, at path: MountPath, from offset: Int64) throws {
+        let count = try file.entry().size - offset
+        guard count > 0 else { return }
+        let tree = try folder(for: path)
+        var target = path
+        if try offset > 0 || tree.entry(path) != nil {
+            target = (path.parent ?? .top).appending(path.name.prefix(200) + ".from-byte-\(offset)".utf8)
+        }
+        let kept = try tree.createFile(target)
+        try file.copy(count, from: offset, to: kept)
+        try kept.synchronize()
+    }
+
+    private var localPath: String { "\(mount.journals.store.setAsideFolder)/\(name)" }
+    private var sharedPath: String? { mount.sharedFolder.map { "\($0)/set-aside-\(name)" } }
+
+    /// Makes the folders above a path.
+    private func folder(for path: MountPath) throws -> MountTree {
+        let tree = try made ?? create()
+        made = tree
+        for folder in path.ancestors.reversed() where folders.insert(folder).inserted {
+            try tree.createFolder(folder)
+            try share(folder, in: tree)
+        }
+        return tree
+    }
+
+    private func create() throws -> MountTree {
+        guard isInMount else {
+            try JournalStore.create(localPath, at: sharedPath)
+            return MountTree(top: try OpenFile(localPath, MountTree.pathOnly))
+        }
+        try mount.tree.createFolder(pathInMount)
+        try share(pathInMount, in: mount.tree)
+        return try mount.tree.subtree(pathInMount)
+    }
+
+    /// Lets the jobs of a volume's owner delete what the agent has put there.
+    private func share(_ folder: MountPath, in tree: MountTree) throws {
+        if isInMount, mount.sharedFolder != nil { try tree.setMode(of: folder, to: 0o777) }
+    }
+}

@@ -1,0 +1,91 @@
+internal import Glibc
+package import LinuxSystem
+
+/// A writable mount or volume of a job, with the place of its journal.
+///
+/// Its functions block their thread for as long as a file server does not answer.
+package struct TrackedMount: Sendable {
+    /// A file of this name exempts its folder and all folders below from tracking.
+    package static let exemptionName = ".godwit-no-rollback"
+
+    /// Its path in the container.
+    package let target: String
+    /// Whether the folder's owner has turned tracking off.
+    package let isExempt: Bool
+    let tree: MountTree
+    let journals: JobJournals
+    /// The folder beside a volume that all its nodes reach; nil for a mount.
+    let sharedFolder: String?
+
+    /// Nil for a socket or device. `otherTargets` are all paths at which the container has mounts.
+    package init?(
+        _ source: HeldFile,
+        target: String,
+        otherTargets: [String],
+        user: UnixUser?,
+        journals: JobJournals,
+        sharedFolder: String? = nil
+    ) throws {
+        guard [.file, .folder].contains(source.status?.kind) else { return nil }
+        let own = Self.normalized(target)
+        let inner = otherTargets.map(Self.normalized).filter { $0.utf8.starts(with: (own + "/").utf8) }
+        self.target = own
+        self.journals = journals
+        self.sharedFolder = sharedFolder
+        tree = MountTree(
+            top: try OpenFile(source.path, MountTree.pathOnly),
+            user: user,
+            hidden: Set(inner.map { MountPath($0.utf8.dropFirst(own.utf8.count)) })
+        )
+        let path = source.realPath ?? "/"
+        // In a volume the mark can only come from a job of its owner.
+        isExempt =
+            sharedFolder == nil
+            ? try user.withRights { Self.isExempt(path) } : FileSystem.exists("\(path)/\(Self.exemptionName)")
+    }
+
+    var key: String { String(stableHash(target.utf8), radix: 16) }
+    var journal: JournalFolder { journals.journal(key) }
+
+    /// Makes the journal's folder, and takes in what the images of a checkpoint or migration hold of it.
+    package func prepare(images: String?) throws {
+        try journals.create(key, in: sharedFolder)
+        if let images { try journal.takeIn(from: images, prefix: journals.exportPrefix(key)) }
+    }
+
+    /// Appends to a file, named by its path in the container; false if that is not in this mount.
+    package func append(_ text: String, to file: String) throws -> Bool {
+        let name = Self.normalized(file).utf8
+        guard name.starts(with: (target + "/").utf8) else { return false }
+        let path = MountPath(name.dropFirst(target.utf8.count))
+        guard tree.hidden.isDisjoint(with: [path] + path.ancestors) else { return false }
+        try tree.open(path, O_WRONLY | O_APPEND).append(text)
+        return true
+    }
+
+    private static func normalized(_ path: String) -> String {
+        path.split(separator: "/").filter { $0 != "." }.map { "/" + $0 }.joined()
+    }
+
+    /// The mark counts only from the folder's owner or root, since anybody can make one in /tmp.
+    private static func isExempt(_ path: String) -> Bool {
+        sequence(first: path) { $0.count > 1 ? FileSystem.parent(of: $0) : nil }.contains { folder in
+            guard let mark = FileSystem.status("\(folder)/\(exemptionName)") else { return false }
+            return mark.user == 0 || mark.user == FileSystem.status(folder)?.user
+        }
+    }
+}
+
+/// The mounts whose files are tracked for one container.
+package struct FileTracking: Sendable {
+    let mounts: [TrackedMount]
+    let incarnation: UInt32
+    let attempt: String?
+
+    /// `attempt` is a word that names a run from the beginning; nil for a restored container.
+    package init(_ mounts: [TrackedMount], incarnation: UInt32, attempt: String?) {
+        self.mounts = mounts
+        self.incarnation = incarnation
+        self.attempt = attempt
+    }
+}

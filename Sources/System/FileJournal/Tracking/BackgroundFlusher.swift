@@ -1,0 +1,20 @@
+internal import LinuxSystem
+internal import Synchronization
+
+/// Flushes files to disk on threads of their own, so that the job's opens never wait for that.
+final class BackgroundFlusher: Sendable {
+    private let running = Atomic(0)
+
+    var isIdle: Bool { running.load(ordering: .acquiring) == 0 }
+
+    /// Failures need no handling: a restore finds what is missing, and warns.
+    func flush(_ files: [OpenFile]) {
+        guard !files.isEmpty else { return }
+        running.add(1, ordering: .releasing)
+        let work: @Sendable () -> Void = { [self] in
+            for file in files { try? file.synchronize() }
+            running.subtract(1, ordering: .releasing)
+        }
+        do { try SystemThread.start(name: "godwit-flush", work) } catch { work() }
+    }
+}

@@ -1,0 +1,78 @@
+internal import CFanotify
+internal import Glibc
+internal import LinuxSystem
+
+/// The two fanotify groups of a container: one for its own opens, and one for others' writes to its files.
+///
+/// When this process ends, the kernel lets all opens pass.
+final class FileEvents {
+    enum Event {
+        /// The flags are nil if the thread is gone.
+        case opening(flags: Int32?)
+        case closed
+        case foreignWrite
+        case foreignClose
+    }
+
+    private static let groupLimit = (path: "/proc/sys/fs/fanotify/max_user_groups", wanted: 8192)
+
+    private let own: OpenFile
+    private let foreign: OpenFile
+    private let user: UnixUser?
+    private var buffer = [godwit_file_event](repeating: godwit_file_event(), count: Int(GODWIT_EVENT_BATCH))
+
+    /// Throws without root.
+    init(user: UnixUser?) throws {
+        self.user = user
+        own = try Self.makeGroup()
+        foreign = try Self.makeGroup()
+    }
+
+    var descriptors: [Int32] { [own.descriptor, foreign.descriptor] }
+
+    /// Begins to report what happens through a container's mount.
+    func watch(mount: OpenFile, reportsCloses: Bool) throws {
+        try user.withRights {
+            try checked("watch a mount", godwit_fanotify_ignore_mount(foreign.descriptor, mount.descriptor))
+            try checked("watch a mount", godwit_fanotify_hold_opens(own.descriptor, mount.descriptor, reportsCloses))
+        }
+    }
+
+    /// Begins to report writes to a file through all other mounts of this machine; false if it cannot.
+    @discardableResult
+    func setWatched(_ file: OpenFile, _ isWatched: Bool) -> Bool {
+        (try? user.withRights { godwit_fanotify_watch_file(foreign.descriptor, file.descriptor, isWatched) }) == 0
+    }
+
+    /// Handles one batch of a group's events, and lets each open continue afterwards.
+    ///
+    /// A nil file says that events were lost. Returns whether there were any.
+    @discardableResult
+    func read(from group: Int32, _ handle: (Event, OpenFile?) -> Void) -> Bool {
+        // The kernel opens each file with the reader's rights, and root may have none on NFS.
+        let count = (try? user.withRights { unsafe godwit_fanotify_read(group, &buffer) }) ?? 0
+        guard count > 0 else { return false }
+        for raw in buffer[..<Int(count)] {
+            handle(event(raw, of: group), raw.descriptor < 0 ? nil : OpenFile(owning: raw.descriptor))
+            if raw.is_open { godwit_fanotify_allow(group, raw.descriptor) }
+        }
+        return true
+    }
+
+    private func event(_ raw: godwit_file_event, of group: Int32) -> Event {
+        if group == foreign.descriptor { return raw.is_write ? .foreignWrite : .foreignClose }
+        guard raw.is_open else { return .closed }
+        let flags = godwit_pending_open_flags(raw.thread)
+        return .opening(flags: flags < 0 ? nil : flags)
+    }
+
+    /// The kernel's default of 128 groups would serve only 64 containers.
+    private static func makeGroup() throws -> OpenFile {
+        var group = godwit_fanotify_create()
+        if group < 0, errno == EMFILE, Int(try FileSystem.readLine(groupLimit.path)) ?? .max < groupLimit.wanted {
+            try FileSystem.writeValue("\(groupLimit.wanted)", to: groupLimit.path)
+            group = godwit_fanotify_create()
+        }
+        return OpenFile(owning: try checked("start fanotify", group))
+    }
+}

@@ -1,0 +1,260 @@
+internal import ClusterModel
+internal import Glibc
+internal import LinuxSystem
+
+/// Writes one segment for one mount: the state of each path before the job can change it.
+final class SegmentRecorder {
+    private enum Limit {
+        static let paths = 250_000
+        /// Entries of one listed folder, besides the job's own files.
+        static let folder = 5000
+        /// Entries of all listings.
+        static let listings = 100_000
+        /// Entries that a checkpoint lists beyond the folders in which the job works.
+        static let scan = 1000
+        /// The job's closed files that a checkpoint protects.
+        static let protectedFiles = 256
+        /// An empty file is taken to come from the present open if it is younger than this, in nanoseconds.
+        static let creationAge: Int64 = 10_000_000_000
+    }
+
+    let writer: SegmentWriter
+    private(set) var jobFiles: JobFiles
+    /// Folders that were too large to list.
+    private var oversized: Set<MountPath>
+    private let tree: MountTree
+    private let events: FileEvents?
+    private var content: SavedContent
+    private var sessions: WriteSessions?
+    private var seen: [MountPath: FileEntry] = [:]
+    private var firstVersions: [FileID: FileVersion] = [:]
+    private var subfolders: [MountPath: [MountPath]] = [:]
+    private var workFolders: Set<MountPath> = []
+    private var read: Set<FileID> = []
+    private var created: Set<FileID> = []
+    private var writes: [FileID: WriteAccess] = [:]
+    private var appended: Set<FileID> = []
+    private var shared: Set<FileID> = []
+    private var exposed: Set<FileID> = []
+    private var hasGap = false
+    private var hasRun = false
+
+    /// Without `events` the segment has only what a checkpoint can see.
+    init(_ writer: SegmentWriter, tree: MountTree, events: FileEvents?, jobFiles: JobFiles, after: SegmentRecorder?) {
+        self.writer = writer
+        self.tree = tree
+        self.events = events
+        self.jobFiles = jobFiles
+        oversized = after?.oversized ?? []
+        sessions = tree.isNetwork ? WriteSessions() : nil
+        content = SavedContent(writer, holdsFiles: sessions == nil)
+    }
+
+    // MARK: The beginning
+
+    /// Records the mount while the job stands still; returns the files that should now reach the disk.
+    func recordBaseline(_ open: [(path: MountPath, use: UsedFile.Use)]) -> [OpenFile] {
+        observe(.top)
+        let folders = jobFiles.recentFolders.filter { observe($0)?.kind == .folder }
+        for folder in folders { work(in: folder, isNew: false) }
+        for (path, use) in open where use == .workingDirectory && observe(path) != nil { work(in: path) }
+        scan()
+        let own = recordOwnFiles()
+        jobFiles.age(keeping: Set(own.map(\.entry.id)), folders: jobFiles.recentFolders.filter(workFolders.contains))
+        var files: [MountPath: OpenFile] = [:]
+        for (path, use) in open {
+            guard let entry = observe(path) else { continue }
+            if entry.kind == .folder {
+                list(path)
+            } else if entry.kind == .file {
+                guard let file = files[path] ?? (try? tree.open(path)) else {
+                    noteGap()
+                    continue
+                }
+                let access = Self.access(use, to: entry)
+                record(file, entry, at: path, access: access)
+                guard access != nil else { continue }
+                files[path] = file
+                if sessions != nil { add(.unwatched(entry.id)) }
+            }
+        }
+        for (path, entry) in own.prefix(Limit.protectedFiles) where files[path] == nil {
+            guard let file = try? tree.open(path, id: entry.id) else { continue }
+            content.protect(file, as: entry.version, mayCopy: content.allowsCheckpointCopies)
+            sample(file, entry.version)
+            // NFS has flushed it when the job closed it.
+            if sessions == nil { files[path] = file }
+        }
+        return Array(files.values)
+    }
+
+    /// After a restore or migration, earlier segments describe the mount; only the watches are missing.
+    func resumeWatches() {
+        for (id, own) in jobFiles.files where own.ownership.contains(.active) {
+            if (try? tree.open(own.path, id: id)).map({ events?.setWatched($0, true) }) != true { add(.unwatched(id)) }
+        }
+    }
+
+    private static func access(_ use: UsedFile.Use, to entry: FileEntry) -> WriteAccess? {
+        switch use {
+        case .descriptor(let flags, let position): WriteAccess(flags: flags, isAtEnd: position >= entry.size)
+        case .mapping(let isWritten): isWritten ? .maps : nil
+        case .workingDirectory: nil
+        }
+    }
+
+    /// Breadth first, below the job's folders and then from the top, so that a small mount is known as a whole.
+    private func scan() {
+        var queue = workFolders.sorted()[...]
+        var rest: [MountPath] = seen[.top]?.kind == .folder ? [.top] : []
+        var visited: Set<MountPath> = []
+        var left = Limit.scan
+        while left > 0, let folder = queue.popFirst() ?? rest.popLast() {
+            guard visited.insert(folder).inserted else { continue }
+            let count = seen.count
+            list(folder, limit: left)
+            // A folder that is too large has cost time too.
+            left -= subfolders[folder] == nil ? Limit.scan / 4 : max(1, seen.count - count)
+            queue += subfolders[folder] ?? []
+        }
+    }
+
+    /// Returns those that still exist, the most recently written first.
+    private func recordOwnFiles() -> [(path: MountPath, entry: FileEntry)] {
+        let paths = Dictionary(seen.map { ($1.id, $0) }) { first, _ in first }
+        return jobFiles.recentFiles.compactMap { id, own in
+            let path = paths[id] ?? own.path
+            let isListed = path.parent.map { subfolders[$0] != nil } ?? false
+            guard let entry = isListed ? seen[path] : observe(path), entry.id == id else { return nil }
+            add(.owned(path, id, own.ownership))
+            return (path, entry)
+        }
+    }
+
+    // MARK: Events
+
+    /// The job waits in an open of this file or folder, which may have created it but has not truncated it.
+    func opening(_ file: OpenFile, at path: MountPath, flags: Int32?) {
+        hasRun = true
+        guard seen.count + created.count < Limit.paths, let entry = try? tree.asUser({ try file.entry() }) else {
+            return noteGap()
+        }
+        guard entry.kind == .file else { return list(path) }
+        // The job was killed in this open. If that has made the file, nothing else would explain it.
+        let flags = flags ?? O_RDONLY | O_CREAT
+        if flags & O_CREAT != 0, isNew(entry), created.insert(entry.id).inserted { add(.created(path, entry.id)) }
+        let isCreated = created.contains(entry.id)
+        if !isCreated { see(entry, at: path) }
+        let access = WriteAccess(flags: flags)
+        record(file, entry, at: path, access: access ?? (isCreated && writes[entry.id] == nil ? .extends : nil))
+        if access != nil, sessions?.open(entry.version, at: MonotonicClock.nanoseconds()) == true {
+            noteForeignWrite(to: entry.id)
+        }
+    }
+
+    func closed(_ file: OpenFile) {
+        guard let entry = try? tree.asUser({ try file.entry() }) else { return }
+        sessions?.close(entry.version, at: MonotonicClock.nanoseconds())
+    }
+
+    func noteForeignWrite(to id: FileID) {
+        if jobFiles.files[id] != nil, shared.insert(id).inserted { add(.shared(id, time: WallClock.now().rawValue)) }
+    }
+
+    func noteForeignClose(of id: FileID) {
+        if jobFiles.files[id] != nil, exposed.insert(id).inserted { add(.exposed(id)) }
+    }
+
+    func noteGap() { if !exchange(&hasGap, with: true) { add(.gap) } }
+
+    func saveDeletedFiles() { content.saveDeletedFiles() }
+
+    /// Writes what is otherwise known only at the end.
+    func summarize() {
+        content.saveDeletedFiles()
+        for record in sessions?.summary ?? [] { add(record) }
+        writer.flush()
+    }
+
+    func finish() {
+        summarize()
+        add(.end(time: WallClock.now().rawValue))
+        writer.flush()
+    }
+
+    private func isNew(_ entry: FileEntry) -> Bool {
+        guard entry.size == 0, jobFiles.files[entry.id] == nil, firstVersions[entry.id] == nil else { return false }
+        return (entry.born == 0 ? entry.version.modified : entry.born) > WallClock.now().rawValue - Limit.creationAge
+    }
+
+    private func record(_ file: OpenFile, _ entry: FileEntry, at path: MountPath, access: WriteAccess?) {
+        let id = entry.id
+        let earlier = writes[id]
+        guard let access else {
+            guard earlier == nil, read.insert(id).inserted else { return }
+            add(.read(id))
+            return content.protect(file, as: entry.version)
+        }
+        if earlier == nil, events?.setWatched(file, true) != true { add(.unwatched(id)) }
+        guard earlier != access else { return }
+        if let earlier, earlier > access {
+            // Only that it appends is new, which matters where others may do the same.
+            if access == .appends, appended.insert(id).inserted { add(.writes(path, entry.version, access)) }
+            return
+        }
+        writes[id] = access
+        add(.writes(path, entry.version, access))
+        if let folder = path.parent { work(in: folder) }
+        // A file that has only grown still begins with its first version.
+        guard !created.contains(id), earlier ?? .appends <= .extends else { return }
+        let version = earlier == nil ? entry.version : firstVersions[id] ?? entry.version
+        if access <= .extends { content.protect(file, as: version) } else { content.save(file, as: version) }
+        if access <= .probablyExtends { sample(file, version) }
+    }
+
+    private func sample(_ file: OpenFile, _ version: FileVersion) {
+        if let hash = try? file.sample(before: version.size) { add(.sampled(version, hash: hash)) }
+    }
+
+    // MARK: Listings
+
+    /// No event reports a rename or deletion, so a restore compares the listings of these folders.
+    private func work(in folder: MountPath, isNew: Bool = true) {
+        if isNew { jobFiles.learn(from: .worksIn(folder)) }
+        guard workFolders.insert(folder).inserted else { return }
+        writer.add(.worksIn(folder))
+        for path in folder.ancestors.reversed() + [folder] { list(path) }
+    }
+
+    private func list(_ folder: MountPath, limit: Int? = nil) {
+        guard subfolders[folder] == nil, !oversized.contains(folder), seen.count < Limit.listings else { return }
+        observe(folder)
+        guard let entries = try? tree.list(folder, limit: limit ?? Limit.folder + jobFiles.files.count) else {
+            if limit == nil, seen[folder] != nil, oversized.count < Limit.folder { oversized.insert(folder) }
+            return
+        }
+        for (path, entry) in entries { see(entry, at: path, isListing: true) }
+        subfolders[folder] = entries.filter { $0.entry.kind == .folder }.map(\.path)
+        add(.listed(folder))
+    }
+
+    @discardableResult
+    private func observe(_ path: MountPath) -> FileEntry? {
+        if seen[path] == nil, let entry = try? tree.entry(path) { see(entry, at: path) }
+        return seen[path]
+    }
+
+    private func see(_ entry: FileEntry, at path: MountPath, isListing: Bool = false) {
+        // These are younger than the segment: a new folder, or a file whose open is still in the queue.
+        if hasRun, entry.born > writer.began, entry.kind != .file || isListing && entry.size == 0 { return }
+        if firstVersions[entry.id] == nil { firstVersions[entry.id] = entry.version }
+        guard seen[path] == nil else { return }
+        seen[path] = entry
+        writer.add(.seen(path, entry))
+    }
+
+    private func add(_ record: JournalRecord) {
+        jobFiles.learn(from: record)
+        writer.add(record)
+    }
+}

@@ -1,0 +1,123 @@
+internal import FoundationEssentials
+internal import Glibc
+internal import LinuxSystem
+
+/// What a tracker is started with.
+struct TrackerSettings: Codable {
+    struct Mount: Codable {
+        var target: String
+        var journal: JournalFolder
+        var user: UnixUser?
+        var hidden: [String]
+    }
+
+    var mounts: [Mount]
+    var incarnation: UInt32
+    /// Nil unless the job starts from the beginning.
+    var attempt: String?
+}
+
+/// What the agent asks of a tracker, while the container stands still.
+package enum TrackerRequest: Codable, Sendable {
+    /// Begins the journal of a container that has its mounts and has not run yet.
+    case attach(process: Int32)
+    case checkpoint(segment: SegmentID, processes: [Int32])
+    /// Brings the journal up to date for a migration.
+    case summarize
+}
+
+/// A tracker has failed or does not answer.
+struct TrackerFailure: Error, CustomStringConvertible {
+    let reason: String
+
+    var description: String { "The job's mounted files could not be recorded. \(reason)" }
+}
+
+/// The files in a container's folder through which any agent reaches the container's tracker.
+///
+/// A request and its reply are files. A named pipe wakes the tracker, and has a reader for as long as that lives.
+package struct TrackerChannel: Sendable {
+    private struct Message<Body: Codable>: Codable {
+        var number: Int64
+        var body: Body
+    }
+
+    /// The tracker inherits the pipe as this descriptor, and the tops of the mounts as the following ones.
+    static let descriptor: Int32 = 3
+
+    private let folder: String
+
+    package init(folder: String) { self.folder = folder }
+
+    /// Whether a tracker was started for the container.
+    package var exists: Bool { FileSystem.exists(path("pipe")) }
+
+    /// Whether it still runs.
+    package var isAlive: Bool { (try? openPipe()) != nil }
+
+    /// Starts the tracker, and returns the process for the caller to reap.
+    package func start(_ tracking: FileTracking, program: String) throws -> Int32 {
+        let mounts = tracking.mounts.map {
+            TrackerSettings.Mount(
+                target: $0.target,
+                journal: $0.journal,
+                user: $0.tree.user,
+                hidden: $0.tree.hidden.map(\.text)
+            )
+        }
+        try write(TrackerSettings(mounts: mounts, incarnation: tracking.incarnation, attempt: tracking.attempt), "json")
+        try checked("make a pipe", unsafe mkfifo(path("pipe"), 0o600))
+        let files = try [OpenFile(path("pipe"), O_RDWR | O_NONBLOCK)] + tracking.mounts.map(\.tree.top)
+        let command = ProgramCommand(program, [TrackerProcess.argument, folder], environment: [], startsSession: true)
+        return try withExtendedLifetime(files) { try ProcessRunner.spawn(command, inherited: files.map(\.descriptor)) }
+    }
+
+    /// Waits until the tracker has carried out a request.
+    package func ask(_ request: TrackerRequest, timeout: Duration) async throws {
+        let number = MonotonicClock.nanoseconds()
+        try write(Message(number: number, body: request), "request")
+        // Opened for reading too, so that the write cannot raise SIGPIPE.
+        try OpenFile(path("pipe"), O_RDWR | O_NONBLOCK).append("\n")
+        let end = ContinuousClock.now + timeout
+        while ContinuousClock.now < end {
+            if let reply: Message<String> = try? read("reply"), reply.number == number {
+                if reply.body.isEmpty { return }
+                throw TrackerFailure(reason: reply.body)
+            }
+            guard isAlive else { throw TrackerFailure(reason: "The process that tracks them has ended.") }
+            try await Task.sleep(for: .milliseconds(1))
+        }
+        throw TrackerFailure(reason: "Their file system does not answer.")
+    }
+
+    /// Waits until the tracker of an ended container has closed its journal, or the time is over.
+    package func waitForEnd(timeout: Duration) async {
+        let end = ContinuousClock.now + timeout
+        while isAlive, ContinuousClock.now < end, !Task.isCancelled { try? await Task.sleep(for: .milliseconds(2)) }
+    }
+
+    func readSettings() throws -> TrackerSettings { try read("json") }
+
+    /// In the tracker: carries out the waiting request. If the reply cannot be written, the agent runs out of time.
+    func answer(_ carryOut: (TrackerRequest) throws -> Void) {
+        var wakeUps = [UInt8](repeating: 0, count: 64)
+        _ = unsafe Glibc.read(Self.descriptor, &wakeUps, wakeUps.count)
+        guard let request: Message<TrackerRequest> = try? read("request") else { return }
+        try? FileSystem.removeAll(path("request"))
+        var failure = ""
+        do { try carryOut(request.body) } catch { failure = "\(error)" }
+        try? write(Message(number: request.number, body: failure), "reply")
+    }
+
+    private func path(_ name: String) -> String { "\(folder)/tracker.\(name)" }
+
+    private func openPipe() throws -> OpenFile { try OpenFile(path("pipe"), O_WRONLY | O_NONBLOCK) }
+
+    private func read<Value: Decodable>(_ name: String) throws -> Value {
+        try JSONDecoder().decode(Value.self, from: Data(FileSystem.read(path(name), limit: 64 << 20)))
+    }
+
+    private func write(_ value: some Encodable, _ name: String) throws {
+        try FileSystem.replace(path(name), with: String(decoding: JSONEncoder().encode(value), as: UTF8.self))
+    }
+}

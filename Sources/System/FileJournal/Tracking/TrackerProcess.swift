@@ -1,0 +1,217 @@
+internal import CFanotify
+internal import CLinux
+internal import ClusterModel
+internal import Glibc
+internal import LinuxSystem
+internal import ResourceSamples
+
+/// The process that journals one container's writable mounts. Like the shim, it outlives the agent.
+package final class TrackerProcess {
+    /// The first argument with which `godwitd` becomes this process; the container's folder follows.
+    static let argument = "track-files"
+
+    private static let tickMilliseconds: Int32 = 1000
+    /// The kernel queues 16,384 events.
+    private static let batchesInQueue = 256
+
+    private struct Mount {
+        let settings: TrackerSettings.Mount
+        let tree: MountTree
+        /// Its path in the container, without links.
+        var prefix: [UInt8]
+        var isWatched = false
+        var inherited = JobFiles()
+        var recorder: SegmentRecorder?
+    }
+
+    private let channel: TrackerChannel
+    private let settings: TrackerSettings
+    private let events: FileEvents?
+    private let flusher = BackgroundFlusher()
+    private var mounts: [Mount] = []
+    /// A pidfd of the container's first process.
+    private var container: OpenFile?
+
+    /// Returns unless the program was started as a tracker, which runs until its container has ended or is removed.
+    package static func serveIfAsked() {
+        let arguments = CommandLine.arguments
+        if arguments.count == 3, arguments[1] == argument { serve(folder: arguments[2]) }
+    }
+
+    private static func serve(folder: String) -> Never {
+        ProcessControl.nameThread("godwit-tracker")
+        // A shutdown ends the container, and this process with it.
+        for number in [SIGTERM, SIGHUP, SIGINT, SIGPIPE] { signal(number, SIG_IGN) }
+        var limit = rlimit()
+        _ = unsafe getrlimit(__rlimit_resource_t(RLIMIT_NOFILE.rawValue), &limit)
+        limit.rlim_cur = limit.rlim_max
+        _ = unsafe setrlimit(__rlimit_resource_t(RLIMIT_NOFILE.rawValue), &limit)
+        guard let tracker = try? TrackerProcess(TrackerChannel(folder: folder)) else { _exit(1) }
+        tracker.run()
+        _exit(0)
+    }
+
+    private init(_ channel: TrackerChannel) throws {
+        self.channel = channel
+        settings = try channel.readSettings()
+        events = try? FileEvents(user: settings.mounts.lazy.compactMap(\.user).first)
+        for (descriptor, mount) in zip((TrackerChannel.descriptor + 1)..., settings.mounts) {
+            let hidden = Set(mount.hidden.map(MountPath.init(encoded:)))
+            let tree = MountTree(top: OpenFile(owning: descriptor), user: mount.user, hidden: hidden)
+            var tracked = Mount(settings: mount, tree: tree, prefix: Array(mount.target.utf8))
+            if settings.attempt == nil {
+                for id in mount.journal.ids {
+                    for record in mount.journal.read(id).records { tracked.inherited.learn(from: record) }
+                }
+            }
+            mounts.append(tracked)
+        }
+    }
+
+    private var recorders: [SegmentRecorder] { mounts.compactMap(\.recorder) }
+
+    private func run() {
+        var lastTick = MonotonicClock.nanoseconds()
+        while true {
+            let descriptors = [TrackerChannel.descriptor, container?.descriptor ?? -1] + (events?.descriptors ?? [])
+            var waits = descriptors.map { pollfd(fd: $0, events: Int16(POLLIN), revents: 0) }
+            _ = unsafe poll(&waits, nfds_t(waits.count), Self.tickMilliseconds)
+            for wait in waits[2...] where wait.revents != 0 { events?.read(from: wait.fd, handle) }
+            if waits[1].revents != 0 { break }
+            if waits[0].revents != 0 { channel.answer(carryOut) }
+            guard MonotonicClock.nanoseconds() - lastTick > Int64(Self.tickMilliseconds) * 1_000_000 else { continue }
+            lastTick = MonotonicClock.nanoseconds()
+            guard channel.exists else { return }
+            for recorder in recorders { recorder.saveDeletedFiles() }
+            if flusher.isIdle { flusher.flush(recorders.flatMap { $0.writer.takeDirtyFiles() }) }
+        }
+        drainEvents()
+        for recorder in recorders { recorder.finish() }
+    }
+
+    private func handle(_ event: FileEvents.Event, _ file: OpenFile?) {
+        defer { for mount in mounts { mount.recorder?.writer.flush() } }
+        guard let file else { return noteGap() }
+        switch event {
+        case .opening(let flags):
+            guard let (index, path) = file.path.flatMap(locate) else { return noteGap() }
+            mounts[index].recorder?.opening(file, at: path, flags: flags)
+        case .closed:
+            if let (index, _) = file.path.flatMap(locate) { mounts[index].recorder?.closed(file) }
+        case .foreignWrite:
+            guard let id = try? file.entry().id else { return noteGap() }
+            for recorder in recorders { recorder.noteForeignWrite(to: id) }
+            events?.setWatched(file, false)
+        case .foreignClose:
+            guard let id = try? file.entry().id else { return noteGap() }
+            for recorder in recorders { recorder.noteForeignClose(of: id) }
+        }
+    }
+
+    private func noteGap() { for recorder in recorders { recorder.noteGap() } }
+
+    private func drainEvents() {
+        guard let events else { return }
+        for group in events.descriptors {
+            for _ in 0..<Self.batchesInQueue { guard events.read(from: group, handle) else { break } }
+        }
+    }
+
+    /// The innermost mount that holds a path of the container, and the path within it.
+    private func locate(_ path: [UInt8]) -> (index: Int, path: MountPath)? {
+        let holders = mounts.indices.filter {
+            let prefix = mounts[$0].prefix
+            return path.starts(with: prefix) && (path.count == prefix.count || path[prefix.count] == UInt8(ascii: "/"))
+        }
+        guard let index = holders.max(by: { mounts[$0].prefix.count < mounts[$1].prefix.count }) else { return nil }
+        let inner = MountPath(path[mounts[index].prefix.count...])
+        let hidden = mounts[index].tree.hidden
+        return hidden.isEmpty || hidden.isDisjoint(with: [inner] + inner.ancestors) ? (index, inner) : nil
+    }
+
+    // MARK: Requests
+
+    private func carryOut(_ request: TrackerRequest) throws {
+        drainEvents()
+        switch request {
+        case .attach(let process): try attach(to: process)
+        case .checkpoint(let segment, let processes): try checkpoint(segment, processes)
+        case .summarize: for recorder in recorders { recorder.summarize() }
+        }
+        for recorder in recorders {
+            recorder.writer.flush()
+            if let failure = recorder.writer.failure { throw failure }
+        }
+    }
+
+    private func attach(to process: Int32) throws {
+        container = OpenFile(owning: try checked("watch the container", godwit_pidfd_open(process)))
+        for index in mounts.indices {
+            mounts[index].isWatched = (try? watch(index, in: process)) ?? false
+            if settings.attempt != nil { try mounts[index].settings.journal.clear() }
+            let recorder = try begin(.start(of: settings.incarnation), index, attempt: settings.attempt)
+            if settings.attempt == nil {
+                recorder.resumeWatches()
+            } else {
+                // Only its working directory matters yet, and an agent without root may not see that.
+                _ = recorder.recordBaseline(select((try? usedFiles(of: process)) ?? [], in: index))
+            }
+        }
+    }
+
+    /// Marks the container's own mount, so that only the job's opens wait. False if some of them will be missed.
+    private func watch(_ index: Int, in process: Int32) throws -> Bool {
+        let mount = mounts[index]
+        let descriptor = unsafe godwit_open_in_root(process, mount.settings.target)
+        let inside = OpenFile(owning: try checked("find a mount", descriptor))
+        guard try inside.entry().id == mount.tree.top.entry().id, let path = inside.path else { return false }
+        mounts[index].prefix = path
+        try events?.watch(mount: inside, reportsCloses: mount.tree.isNetwork)
+        // File systems that came along with it are mounts of their own, without a mark.
+        let lines = try FileSystem.read("/proc/\(process)/mountinfo", limit: 64 << 20)
+        let hasSubmounts = try MountEntry.parse(lines.span).contains {
+            locate(Array($0.mountPoint.utf8)).map { $0.index == index && $0.path != .top } ?? false
+        }
+        return events != nil && !hasSubmounts
+    }
+
+    private func checkpoint(_ segment: SegmentID, _ processes: [Int32]) throws {
+        let files = Set(try processes.flatMap(usedFiles))
+        for index in mounts.indices {
+            let recorder = try begin(segment, index)
+            // A power loss must not take from the files what the checkpoint takes for written.
+            flusher.flush(recorder.recordBaseline(select(files, in: index)) + recorder.writer.takeDirtyFiles())
+        }
+    }
+
+    private func usedFiles(of process: Int32) throws -> [UsedFile] {
+        do { return try UsedFile.all(of: process) { locate($0) != nil } } catch let error as SystemError
+            where error.isAbsent
+        {
+            return []
+        }
+    }
+
+    private func select(_ files: some Sequence<UsedFile>, in index: Int) -> [(path: MountPath, use: UsedFile.Use)] {
+        files.compactMap { file in locate(file.path).flatMap { $0 == index ? ($1, file.use) : nil } }
+    }
+
+    private func begin(_ segment: SegmentID, _ index: Int, attempt: String? = nil) throws -> SegmentRecorder {
+        let mount = mounts[index]
+        let writer = try SegmentWriter(segment, after: mount.recorder?.writer.id, in: mount.settings.journal)
+        if let attempt { writer.add(.origin(attempt: attempt)) }
+        mount.recorder?.finish()
+        let jobFiles = mount.recorder?.jobFiles ?? mount.inherited
+        let recorder = SegmentRecorder(
+            writer,
+            tree: mount.tree,
+            events: events,
+            jobFiles: jobFiles,
+            after: mount.recorder
+        )
+        if !mount.isWatched { recorder.noteGap() }
+        mounts[index].recorder = recorder
+        mounts[index].inherited = JobFiles()
+        return recorder
+    }
+}

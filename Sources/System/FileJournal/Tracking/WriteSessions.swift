@@ -1,0 +1,43 @@
+/// Notices other machines' writes on a network file system, where they cause no events.
+///
+/// A file that the job opens again must have the size with which the job closed it. Nothing can be said about the time
+/// in which the job has it open, so that must be short.
+struct WriteSessions {
+    private struct File {
+        var openCount = 0
+        var openedAt: Int64 = 0
+        var closedSize: Int64?
+        var isUnwatched = false
+    }
+
+    /// In nanoseconds.
+    private static let shortSession: Int64 = 1_000_000_000
+
+    private var files: [FileID: File] = [:]
+
+    /// Returns whether somebody else has written the file. An empty one may have been truncated by this open.
+    mutating func open(_ version: FileVersion, at time: Int64) -> Bool {
+        var file = files[version.id] ?? File()
+        let expected = file.closedSize.take() ?? version.size
+        if file.openCount == 0 { file.openedAt = time }
+        file.openCount += 1
+        files[version.id] = file
+        return version.size != expected && version.size > 0
+    }
+
+    mutating func close(_ version: FileVersion, at time: Int64) {
+        guard var file = files[version.id] else { return }
+        file.openCount = max(0, file.openCount - 1)
+        if file.openCount == 0 { file.closedSize = version.size }
+        if time - file.openedAt > Self.shortSession { file.isUnwatched = true }
+        files[version.id] = file
+    }
+
+    /// What a segment ends with.
+    var summary: [JournalRecord] {
+        files.flatMap { id, file in
+            (file.closedSize.map { [JournalRecord.closed(id, size: $0)] } ?? [])
+                + (file.isUnwatched || file.openCount > 0 ? [.unwatched(id)] : [])
+        }
+    }
+}

@@ -1,0 +1,225 @@
+import ClusterModel
+import LinuxSystem
+import Testing
+
+@testable import FileJournal
+
+@Suite(.serialized, .timeLimit(.minutes(5))) struct FileRollbackTests {
+    /// Rolls back, and expects exactly these files without any warning.
+    private func expectRollback(
+        _ job: TrackedShell,
+        to files: String,
+        generation: Int? = nil,
+        _ note: Comment
+    ) async throws {
+        let rollback = try job.compare(generation: generation)
+        #expect(rollback.doubts == [], note)
+        #expect(rollback.conflicts == [], note)
+        #expect(try rollback.apply().failed == [], note)
+        #expect(try await job.snapshot() == files, note)
+    }
+
+    @Test(
+        "each kind of change is undone, also twice",
+        arguments: [
+            ("exec 3>>log; echo 1 >&3", "echo 2 >&3; echo 3 >>log"),
+            ("echo 1 >>log", "echo 2 >>log; echo 3 >log"),
+            ("echo abcdef >table; exec 3<>table", "printf X >&3"),
+            ("echo 1 >part1; echo 2 >part2", "echo 3 >part3; cat part* >all; rm part*"),
+            ("echo 1 >state", "echo 2 >new; mv new state"),
+            ("echo 1 >a; echo 2 >b", "mv a c; mv b a; mv c b; echo 3 >>a; chmod 400 a"),
+            ("mkdir -p a/b; echo 1 >a/b/c", "mv a z; echo 2 >>z/b/c; mkdir -p empty/too"),
+            ("mkdir d; echo 1 >d/f; ln -s d/f last", "rm -r d; ln -sfn none last; mkfifo pipe"),
+            (":", "gzip input; gzip -1 large"),
+            ("cp large grows; exec 3>>grows", "echo more >>grows"),
+            (#"echo 1 >$'a b\n%41\xff'"#, #"rm a*; echo 2 >$'\xfe'"#),
+        ],
+        [nil, 1234] as [UInt32?]
+    )
+    func undoes(steps: (before: String, after: String), user: UInt32?) async throws {
+        let job = try await TrackedShell(
+            user: user,
+            prepared: "seq 99 >input; truncate -s 17M large; chown \(user ?? 0) *"
+        )
+        try await job.run(steps.before)
+        try await job.checkpoint()
+        let files = try await job.snapshot()
+        try await job.run(steps.after)
+        #expect(try await job.snapshot() != files)
+        try await job.crash()
+        try await expectRollback(job, to: files, "first")
+        try await job.start()
+        try await job.run(steps.after)
+        try await job.crash()
+        try await expectRollback(job, to: files, "second")
+    }
+
+    @Test("random changes are undone through checkpoints, migrations and crashes", arguments: 0..<UInt64(6))
+    func randomLives(seed: UInt64) async throws {
+        var generator = SeededGenerator(seed: seed)
+        let isVolume = seed.isMultiple(of: 2)
+        let job = try await TrackedShell(isVolume: isVolume)
+        var snapshots = [try await job.snapshot()]
+        var log: [String] = []
+        for round in 0..<8 {
+            let commands = generator.commands(round)
+            let event = round == 7 ? "crash" : generator.pick("checkpoint", "checkpoint", "migrate", "crash")
+            log += [commands, event]
+            try await job.run(commands)
+            switch event {
+            case "checkpoint":
+                try await job.checkpoint()
+                snapshots.append(try await job.snapshot())
+            case "migrate": try await job.migrate()
+            default:
+                let generation = max(0, snapshots.count - (round == 7 ? 2 : 1))
+                try await job.crash(losingNode: isVolume && generator.next().isMultiple(of: 2))
+                try await expectRollback(job, to: snapshots[generation], generation: generation, "\(log)")
+                try await job.start(attempt: generation == 0 ? "first" : nil)
+            }
+        }
+    }
+
+    @Test("beside another writer, whatever still differs is named, and its lines stay", arguments: 0..<UInt64(6))
+    func randomNeighbour(seed: UInt64) async throws {
+        var generator = SeededGenerator(seed: seed)
+        let job = try await TrackedShell(prepared: "mkdir d; echo old >a; echo older >d/b")
+        let commands = (0..<3).map { generator.commands($0) }
+        let other = "for f in \(generator.pick("a", "b", "c")) \(generator.pick("x", "c")); do echo other >>$f; done"
+        let losesNode = seed.isMultiple(of: 3)
+        try await job.run(commands[0])
+        try await job.checkpoint()
+        let before = Set(try await job.snapshot().split(separator: "\n"))
+        try await job.run(commands[1])
+        try await job.outside(other)
+        try await job.run(commands[2].replacing("cp -p", with: "ln").replacing("sed -i", with: "sed -n"))
+        try await job.crash(losingNode: losesNode)
+        let theirs = try await job.outside("grep -r other | sort")
+        let rollback = try job.compare(hasNeighbours: true)
+        let named = job.relative(rollback.doubts + rollback.conflicts + (try rollback.apply().failed))
+        let note: Comment = "\(commands), \(other), named \(named)"
+        #expect(try await job.outside("grep -r other | sort") == theirs, note)
+        for line in before.symmetricDifference(try await job.snapshot().split(separator: "\n")) {
+            let path = try #require(line.split(separator: " ").first { $0.hasPrefix("./") }).dropFirst(2)
+            #expect(
+                theirs.contains(path) || named.contains { $0.hasPrefix(path) || path.hasPrefix($0) },
+                "\(line): \(note)"
+            )
+        }
+    }
+
+    @Test("removed bytes are kept for a week")
+    func setsAside() async throws {
+        let job = try await TrackedShell()
+        try await job.run("echo 1 >log; echo old >state")
+        try await job.checkpoint()
+        try await job.run("echo 2 >>log; echo new >state; mkdir d; echo made >d/file")
+        try await job.crash()
+        let place = try #require(try job.compare().apply().setAsideOnNode)
+        try job.store.expire(at: WallClock.now() + .seconds(6 * 86400))
+        #expect(try await job.outside("cd \(place); grep -r . | sort") == "d/file:made\nlog.from-byte-2:2\nstate:new\n")
+        try job.store.expire(at: WallClock.now() + .seconds(8 * 86400))
+        #expect(!FileSystem.exists(place))
+    }
+
+    @Test("a file that somebody else wrote too is named and not touched", arguments: 0..<3)
+    func sharedLog(moment: Int) async throws {
+        let job = try await TrackedShell(prepared: "echo 0 >log; echo 0 >theirs")
+        let other = "sleep 0.02; echo other >>log; echo other >>theirs; mkdir d; echo other >d/new"
+        try await job.checkpoint()
+        if moment == 0 { try await job.outside(other) }
+        try await job.run("echo job >>log; echo job >own")
+        if moment == 1 { try await job.outside(other) }
+        try await job.crash()
+        if moment == 2 { try await job.outside(other) }
+        let rollback = try job.compare()
+        #expect(job.relative(rollback.doubts) == ["log"])
+        #expect(job.relative(try rollback.apply().changed) == ["own"])
+        #expect(try await job.outside("sort log; cat theirs d/new") == "0\njob\nother\n0\nother\nother\n")
+    }
+
+    @Test("without the node's journal, only what a lone job was writing is put back", arguments: [false, true])
+    func lostNode(hasNeighbours: Bool) async throws {
+        let job = try await TrackedShell()
+        try await job.run("echo 1 >>log")
+        try await job.checkpoint()
+        try await job.run("echo 2 >>log; echo 1 >new")
+        try await job.crash(losingNode: true)
+        let rollback = try job.compare(hasNeighbours: hasNeighbours)
+        #expect(job.relative(rollback.doubts) == (hasNeighbours ? ["log", "new"] : ["new"]))
+        _ = try rollback.apply()
+        #expect(try await job.outside("cat log new") == (hasNeighbours ? "1\n2\n1\n" : "1\n1\n"))
+    }
+
+    @Test("a large mount is in doubt as a whole only when the journal is lost", arguments: [false, true])
+    func largeMount(losesNode: Bool) async throws {
+        let job = try await TrackedShell(prepared: "mkdir many; cd many; seq 1500 | xargs touch; echo 1 >7")
+        try await job.checkpoint()
+        try await job.run("echo 2 >>many/7")
+        try await job.crash(losingNode: losesNode)
+        let rollback = try job.compare()
+        #expect(rollback.doubts == (losesNode ? [job.data + "/"] : []))
+        #expect(job.relative(rollback.changes) == (losesNode ? [] : ["many/7"]))
+    }
+
+    @Test("a file beyond the budget that was changed in place is a conflict, and one deleted unread a doubt")
+    func cannotBeUndone() async throws {
+        let job = try await TrackedShell(prepared: "truncate -s 3G huge; echo 1 >unread")
+        let hasReflinks = try await job.outside("cp --reflink=always unread ../clone && echo yes") == "yes\n"
+        try await job.checkpoint()
+        try await job.run("printf X 1<>huge; rm unread")
+        try await job.crash()
+        let rollback = try job.compare()
+        #expect(job.relative(rollback.conflicts) == (hasReflinks ? [] : ["huge"]))
+        #expect(job.relative(rollback.doubts) == ["unread"])
+    }
+
+    @Test("what changes while a job is suspended is named and stays")
+    func suspended() async throws {
+        let job = try await TrackedShell()
+        try await job.run("exec 3>out; echo 1 >&3; echo 1 >same")
+        try await job.checkpoint()
+        try await job.crash(losingNode: true)
+        try await job.outside("echo user >>out; echo user >notes")
+        let rollback = try job.compare(isStopped: true)
+        #expect(job.relative(rollback.doubts) == ["out"])
+        #expect(rollback.changes == [])
+    }
+
+    @Test("a link that has replaced a folder leads no write out of the mount")
+    func linkOut() async throws {
+        let job = try await TrackedShell(prepared: "mkdir ../outside")
+        try await job.run("mkdir d; echo 1 >d/file")
+        try await job.checkpoint()
+        try await job.run("rm -r d; ln -s ../outside d")
+        try await job.crash()
+        #expect(job.relative(try job.compare(hasNeighbours: true).apply().failed) == ["d/file"])
+        #expect(try await job.outside("ls ../outside") == "")
+    }
+}
+
+extension SeededGenerator {
+    fileprivate mutating func pick(_ choices: String...) -> String { choices[Int(next() % UInt64(choices.count))] }
+
+    /// Six commands on a few names; some of them fail.
+    fileprivate mutating func commands(_ round: Int) -> String {
+        (0..<6).map { step in
+            let file = pick("", "", "d/", "e/") + pick("a", "b", "c")
+            let other = pick("", "d/") + pick("a", "b")
+            return pick(
+                "echo \(round)\(step) >>\(file)",
+                "echo \(step)\(round) >\(file)",
+                "printf \(step) 1<>\(file)",
+                "rm \(file)",
+                "mv \(file) \(other)",
+                "cp -p \(file) \(other)",
+                "mkdir d",
+                "mv -T d e",
+                "rm -r e",
+                "exec 3>>\(file)",
+                "echo \(step) >&3",
+                "sed -i s/1/2/ \(file)"
+            )
+        }.joined(separator: "; ")
+    }
+}
