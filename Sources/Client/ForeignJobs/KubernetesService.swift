@@ -255,7 +255,7 @@ struct KubernetesService {
                 guard text.hasSuffix("%"), let part = wholeNumber(String(text.dropLast())) else {
                     return rolling[key]?.count ?? 0
                 }
-                return Int((Double(replicas) * Double(part) / 100).rounded(rule))
+                return Int(saturating: (Double(replicas) * Double(part) / 100).rounded(rule))
             }
             draft.setUpdate(surge: count("maxSurge", .up), unavailable: count("maxUnavailable", .down))
         default: strategy.remark(.service, Reason.updates)

@@ -1,4 +1,4 @@
-/// An amount of memory or storage in bytes.
+/// An amount of memory or storage in bytes; sums and differences saturate.
 package struct ByteCount: RawRepresentable, Hashable, Comparable, Sendable, Codable, CustomStringConvertible {
     package var rawValue: Int64
     package init(rawValue: Int64) { self.rawValue = rawValue }
@@ -15,8 +15,10 @@ package struct ByteCount: RawRepresentable, Hashable, Comparable, Sendable, Coda
     package static func gibibytes(_ count: Int64) -> ByteCount { ByteCount(rawValue: count << 30) }
 
     package static func < (left: Self, right: Self) -> Bool { left.rawValue < right.rawValue }
-    package static func + (left: Self, right: Self) -> Self { ByteCount(rawValue: left.rawValue + right.rawValue) }
-    package static func - (left: Self, right: Self) -> Self { ByteCount(rawValue: left.rawValue - right.rawValue) }
+    package static func + (left: Self, right: Self) -> Self { .bytes(left.rawValue.saturatingAdding(right.rawValue)) }
+    package static func - (left: Self, right: Self) -> Self {
+        .bytes(Int64(clamping: Int128(left.rawValue) - Int128(right.rawValue)))
+    }
 
     /// The amount with a binary unit and one decimal, as people read it: `512 MiB`, `1.5 GiB`.
     package var description: String {
@@ -57,21 +59,22 @@ package struct VCPUCount: RawRepresentable, Hashable, Comparable, Sendable, Coda
 /// A moment of wall-clock time: nanoseconds since 1970-01-01T00:00:00Z, without leap seconds.
 ///
 /// Deadlines, decisions and ledgers outlive a boot, so they use this; protocol timers use `ContinuousClock.Instant`.
+/// Arithmetic saturates at the years 1677 and 2262.
 package struct Timestamp: RawRepresentable, Hashable, Comparable, Sendable, Codable, CustomStringConvertible {
     package var rawValue: Int64
     package init(rawValue: Int64) { self.rawValue = rawValue }
-    package init(seconds: Double) { self.rawValue = Int64((seconds * 1e9).rounded()) }
+    package init(seconds: Double) { self.rawValue = Int64(saturating: (seconds * 1e9).rounded()) }
 
     /// 1970-01-01T00:00:00Z.
     package static let epoch = Timestamp(rawValue: 0)
     package static func < (left: Self, right: Self) -> Bool { left.rawValue < right.rawValue }
     package static func + (left: Self, right: Duration) -> Self {
-        Timestamp(rawValue: left.rawValue + right.nanoseconds)
+        Timestamp(rawValue: left.rawValue.saturatingAdding(right.nanoseconds))
     }
-    package static func - (left: Self, right: Duration) -> Self {
-        Timestamp(rawValue: left.rawValue - right.nanoseconds)
+    package static func - (left: Self, right: Duration) -> Self { left + (.zero - right) }
+    package static func - (left: Self, right: Self) -> Duration {
+        .nanoseconds(left.rawValue) - .nanoseconds(right.rawValue)
     }
-    package static func - (left: Self, right: Self) -> Duration { .nanoseconds(left.rawValue - right.rawValue) }
 
     /// Seconds since the epoch.
     package var seconds: Double { Double(rawValue) / 1e9 }
@@ -92,10 +95,10 @@ package struct Timestamp: RawRepresentable, Hashable, Comparable, Sendable, Coda
 extension Int64 {
     /// Rounds toward negative infinity.
     package func flooredQuotient(by divisor: Int64) -> Int64 {
-        self >= 0 ? self / divisor : -((-self + divisor - 1) / divisor)
+        self >= 0 ? self / divisor : (self + 1) / divisor - 1
     }
     /// Has the sign of the divisor.
-    package func flooredRemainder(by divisor: Int64) -> Int64 { self - flooredQuotient(by: divisor) * divisor }
+    package func flooredRemainder(by divisor: Int64) -> Int64 { self &- flooredQuotient(by: divisor) &* divisor }
     fileprivate func padded(_ width: Int) -> String {
         let digits = String(self)
         return String(repeating: "0", count: Swift.max(0, width - digits.count)) + digits
@@ -109,11 +112,8 @@ extension Duration {
         return Double(seconds) + Double(attoseconds) / 1e18
     }
 
-    /// The length in whole nanoseconds, truncated; lengths beyond 292 years trap.
-    package var nanoseconds: Int64 {
-        let (seconds, attoseconds) = components
-        return seconds * 1_000_000_000 + attoseconds / 1_000_000_000
-    }
+    /// The length in whole nanoseconds, truncated; lengths beyond 292 years saturate.
+    package var nanoseconds: Int64 { Int64(clamping: attoseconds / 1_000_000_000) }
 
     /// The length as people read it: `0.25 s`, `42 s`, `3 min 20 s`, `2 h 5 min`, `3 d 4 h`.
     package var text: String {
@@ -122,7 +122,7 @@ extension Duration {
         let sign = seconds < 0 ? "-" : ""
         if size < 1 { return "\(sign)\(size.text(decimals: 2)) s" }
         if size < 10 { return "\(sign)\(size.text(decimals: 1)) s" }
-        let whole = Int64(size.rounded())
+        let whole = Int64(saturating: size.rounded())
         let ((count, unit), (rest, smaller)): ((Int64, String), (Int64, String)) =
             switch whole {
             case ..<60: ((whole, " s"), (0, ""))

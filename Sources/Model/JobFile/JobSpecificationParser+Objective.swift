@@ -65,7 +65,7 @@ extension JobSpecificationParser {
     /// Twice what so much CPU time takes on these vCPUs, as a document has it.
     private static func frame(for amount: Duration, on vcpus: VCPUCount) -> String {
         let seconds = max(10, amount.inSeconds * 2 / max(0.01, vcpus.rawValue))
-        if seconds >= 7200 { return "\(Int((seconds / 3600).rounded(.up)))h" }
+        if seconds >= 7200 { return "\(Int(saturating: (seconds / 3600).rounded(.up)))h" }
         return seconds >= 120 ? "\(Int((seconds / 60).rounded(.up)))m" : "\(Int(seconds.rounded(.up)))s"
     }
 

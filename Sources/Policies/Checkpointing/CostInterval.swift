@@ -43,7 +43,8 @@ package struct CostInterval: Sendable, Equatable {
             cost = frozen + max(.zero, total - frozen) * Self.shareOfStoring
             isMeasured = true
         } else if let memory {
-            let dump = Duration.milliseconds(100) + .seconds(Double(max(0, memory.rawValue)) / Self.dumpRate)
+            let dump =
+                Duration.milliseconds(100) + .seconds(saturating: Double(max(0, memory.rawValue)) / Self.dumpRate)
             cost = dump + dump * Self.shareOfStoring
             isMeasured = false
         } else {
@@ -86,6 +87,6 @@ package struct CostInterval: Sendable, Equatable {
         guard cost < 2 * mean else { return meanTimeBetweenFailures }
         let ratio = cost / (2 * mean)
         let interval = (2 * cost * mean).squareRoot() * (1 + ratio.squareRoot() / 3 + ratio / 9) - cost
-        return .seconds(interval)
+        return .seconds(saturating: interval)
     }
 }

@@ -91,7 +91,7 @@ extension Fleet {
         return "\(verb.prefix(1).uppercased())\(verb.dropFirst()) \(machine.name)\(price): \(why)."
     }
 
-    func text(_ seconds: Double) -> String { Duration.seconds(seconds).text }
+    func text(_ seconds: Double) -> String { Duration.seconds(saturating: seconds).text }
 }
 
 /// Says that a machine class is running out of budget.

@@ -129,7 +129,7 @@ struct Shortage {
 
         func text(_ amount: Double) -> String {
             switch self {
-            case .memory, .gpuMemory: ByteCount(rawValue: Int64(amount)).description
+            case .memory, .gpuMemory: ByteCount(rawValue: Int64(saturating: amount)).description
             case .gpus: amount.text(decimals: 0)
             case .vcpus: VCPUCount(amount).description
             }

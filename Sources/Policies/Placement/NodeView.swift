@@ -200,7 +200,7 @@ struct NodeMeans: Sendable {
     }
 
     mutating func add(_ job: PlacementCandidate) {
-        memory += job.memory.rawValue
+        memory = memory.saturatingAdding(job.memory.rawValue)
         if job.gpuRequest?.share == nil { devices += job.devices }
         isExclusive = isExclusive || job.specification.isExclusive
         promised += job.rate

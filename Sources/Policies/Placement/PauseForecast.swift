@@ -52,14 +52,20 @@ struct PauseForecast: Sendable {
         if let own = job.lastMove, own.isLazy == (lazy != nil) {
             // More than it had then takes longer, unless it need not come along.
             let more = own.isLazy ? 0 : max(0, full(bytes) - full(Double(own.bytes.rawValue)))
-            return Pause(duration: own.stoodStill + .seconds(more), source: ", judging by its last migration,")
+            return Pause(
+                duration: own.stoodStill + .seconds(saturating: more),
+                source: ", judging by its last migration,"
+            )
         }
         let by = count == 1 ? ", judging by the only migration so far," : ", judging by the last \(count) migrations,"
         if let lazy { return Pause(duration: lazy, source: by) }
         guard count > 0 else {
-            return Pause(duration: .seconds(full(bytes)) + (job.newestGoodCheckpoint?.frozen ?? .zero), source: "")
+            return Pause(
+                duration: .seconds(saturating: full(bytes)) + (job.newestGoodCheckpoint?.frozen ?? .zero),
+                source: ""
+            )
         }
-        return Pause(duration: .seconds(full(bytes)), source: by)
+        return Pause(duration: .seconds(saturating: full(bytes)), source: by)
     }
 
     /// Seconds of a full move: what is assumed, corrected by how far that was wrong, for moves of about this size above

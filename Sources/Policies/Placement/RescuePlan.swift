@@ -456,7 +456,7 @@ package struct RescuePlan: Sendable {
         let usual = forecast.pause(of: record, size: size(of: record))
         guard let megabits else { return usual }
         // Memory that follows later counts too: the job waits for each page that it touches.
-        let limited = pause + .seconds(Double(size(of: record).rawValue) * 8 / 1e6 / Double(megabits))
+        let limited = pause + .seconds(saturating: Double(size(of: record).rawValue) * 8 / 1e6 / Double(megabits))
         guard limited > usual.duration else { return usual }
         return PauseForecast.Pause(duration: limited, source: ", at the \(megabits) Mbit/s between the sites,")
     }

@@ -57,7 +57,7 @@ package struct SiteRanking: Sendable {
                 availability: availability,
                 preference: preference,
                 price: price,
-                score: preference - Int((downtime + cost).rounded())
+                score: preference - Int(saturating: (downtime + cost).rounded())
             )
             entries.append(entry)
         }

@@ -5,7 +5,7 @@ import JobModel
 extension JobEvent {
     static func ended(slack: Duration, consumed: Duration) -> Self {
         let isMet = slack >= .zero
-        let difference = Duration.seconds(abs(slack.inSeconds)).text
+        let difference = Duration.seconds(saturating: abs(slack.inSeconds)).text
         let used = "it used \(consumed.text) of CPU time"
         return Self(
             isMet ? .deadlineMet : .deadlineMissed,
@@ -28,7 +28,7 @@ extension JobEvent {
         Self(
             .warned,
             "It needs more than was declared: \(consumedText(job)), and it is still running. Up to"
-                + " \(Duration.seconds(work.most).text) of further CPU time is planned.",
+                + " \(Duration.seconds(saturating: work.most).text) of further CPU time is planned.",
             ["plannedCPUSeconds": work.most]
         )
     }
@@ -70,7 +70,7 @@ extension JobEvent {
         let early = work.left - predicted
         return Self(
             .deadlineSafe,
-            "It will be on time again, about \(Duration.seconds(early).text) early.",
+            "It will be on time again, about \(Duration.seconds(saturating: early).text) early.",
             ["remainingCPUSeconds": work.work(0.5), "deadlineSeconds": work.left, "slackSeconds": early]
         )
     }
@@ -148,7 +148,7 @@ extension JobEvent {
             guard let work = outcome.work else { return "its deadline is kept" }
             let remaining = work.work(0.5)
             var text =
-                "\(Duration.seconds(remaining).text) of CPU time is still to do in \(Duration.seconds(work.left).text)"
+                "\(Duration.seconds(saturating: remaining).text) of CPU time is still to do in \(Duration.seconds(saturating: work.left).text)"
             let reserve = (work.work(quantile) / remaining - 1) * 100
             if reserve >= 1 { text += ", with \(reserve.text(decimals: 0)) % in reserve" }
             if outcome.allocation > needed + 0.05 {

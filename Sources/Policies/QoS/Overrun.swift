@@ -19,5 +19,5 @@ struct Overrun {
     /// Both times, as a clause.
     var comparison: String { "the remaining work takes \(text(needed)), and the deadline is in \(text(left))" }
 
-    private func text(_ seconds: Double) -> String { Duration.seconds(min(seconds, 9e9)).text }
+    private func text(_ seconds: Double) -> String { Duration.seconds(saturating: seconds).text }
 }

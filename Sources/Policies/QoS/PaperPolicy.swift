@@ -10,7 +10,7 @@ package enum PaperPolicy {
     package static func desired(now: Timestamp, start: Timestamp, amount: Duration, frame: Duration) -> Duration {
         let elapsed = now - start
         guard elapsed < frame else { return amount }
-        return .seconds(max(0, elapsed.inSeconds) * amount.inSeconds / frame.inSeconds)
+        return .seconds(saturating: max(0, elapsed.inSeconds) * amount.inSeconds / frame.inSeconds)
     }
 
     /// Consumed over desired CPU time (equation 2.4); 1 while nothing is desired yet.

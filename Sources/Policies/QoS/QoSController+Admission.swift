@@ -50,12 +50,11 @@ extension QoSController {
         let available = room.meanRate(until: demand.deadline, limit: demand.limit)
         let required = demand.work / demand.deadline
         let isFeasible = room.fits(demand)
+        let length = isFeasible ? room.predictedEnd(demand) : end + configuration.deadlineGuard.inSeconds
         return Admission(
             verdict: isFeasible ? .feasible : .infeasible,
             reason: sentence(work, demand, end: end, available: available, room, isFeasible: isFeasible, now: now),
-            predictedEnd: end.isFinite
-                ? now + .seconds(isFeasible ? room.predictedEnd(demand) : end + configuration.deadlineGuard.inSeconds)
-                : nil,
+            predictedEnd: end.isFinite && length.isFinite ? now + .seconds(saturating: length) : nil,
             deadline: deadline,
             required: VCPUCount(required),
             available: VCPUCount(available)
@@ -81,7 +80,7 @@ extension QoSController {
             return "The deadline cannot be kept: \(needs), and the deadlines and pinned vCPUs of other jobs leave none "
                 + "for a year."
         }
-        let length = Duration.seconds(end + configuration.deadlineGuard.inSeconds)
+        let length = Duration.seconds(saturating: end + configuration.deadlineGuard.inSeconds)
         let earliest = "It can be done in \(length.text) at the earliest."
         if demand.work > demand.limit * demand.deadline {
             return "The deadline cannot be kept, not even on an empty node: \(needs) and can use at most"

@@ -266,7 +266,7 @@ extension QoSController {
             capacity: min(capacity, max(0.01, situation.reach))
         )
         for (one, end) in zip(all, ends) {
-            memories[jobs[one.index].id]?.predictedEnd = end.isFinite ? situation.now + .seconds(end) : nil
+            memories[jobs[one.index].id]?.predictedEnd = end.isFinite ? situation.now + .seconds(saturating: end) : nil
         }
     }
 }

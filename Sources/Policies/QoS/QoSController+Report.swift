@@ -61,7 +61,7 @@ extension QoSController {
             PaperPolicy.desired(
                 now: now,
                 start: job.submitted,
-                amount: .seconds(Double(count) * (work?.speed?.cpu ?? 0)),
+                amount: .seconds(saturating: Double(count) * (work?.speed?.cpu ?? 0)),
                 frame: deadline
             )
         case nil: nil
@@ -80,7 +80,7 @@ extension QoSController {
         }
         guard let work = outcome.work, job.isRunning else { return nil }
         let rate = min(work.width, max(job.recentUsage?.rawValue ?? 0, outcome.allocation))
-        return rate > 0.001 ? situation.now + .seconds(work.work(0.5) / rate) : nil
+        return rate > 0.001 ? situation.now + .seconds(saturating: work.work(0.5) / rate) : nil
     }
 
     /// Sets the condition, and says when a deadline comes into danger, is safe again, or has passed.
@@ -104,7 +104,7 @@ extension QoSController {
             memory.isOverrunTold = true
             note(.needsMoreThanDeclared(job, work))
         }
-        let late = (memory.predictedEnd ?? now) - now > .seconds(work.left)
+        let late = (memory.predictedEnd ?? now) - now > .seconds(saturating: work.left)
         let predicted = memory.predictedEnd.map { ($0 - now).inSeconds } ?? work.left
         let isDoubtful = memory.isSurrendered || (late && job.isRunning)
         if isDoubtful {

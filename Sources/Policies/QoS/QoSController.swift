@@ -142,7 +142,7 @@ package struct QoSController: Sendable, Codable, Equatable {
     }
 
     /// CPU time that a job was guaranteed and wanted while programs outside took it.
-    package func withheld(from job: JobID) -> Duration { .seconds(memories[job]?.withheld ?? 0) }
+    package func withheld(from job: JobID) -> Duration { .seconds(saturating: memories[job]?.withheld ?? 0) }
 
     /// The guarantee that a job had at the last call.
     package func guarantee(of job: JobID) -> VCPUCount? { signature.first { $0.job == job }?.guarantee }

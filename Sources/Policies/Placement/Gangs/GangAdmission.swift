@@ -37,7 +37,7 @@ struct GangAdmission {
         let plan = "It runs for \((job.declaredRunTime ?? .zero).text), and ends by \(end.secondsText)"
         summary.predictedEnd = end
         if !growth.isSurely(course.end, before: deadline) {
-            let needed = Duration.seconds(MachineInventory.stretched(course.end - now.seconds).rounded(.up))
+            let needed = Duration.seconds(saturating: MachineInventory.stretched(course.end - now.seconds).rounded(.up))
             summary.reason = "\(plan). With a margin for its start it needs a deadline of at least \(needed.text)."
         } else if promise(delayedIn: after, among: waitingPromises) != nil {
             summary.reason = Self.conflict

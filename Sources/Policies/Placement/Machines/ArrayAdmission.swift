@@ -68,14 +68,14 @@ extension Placement {
             guard with.end < without else { return nil }
             let used = new.compactMap { machine in with.lastUse[machine].map { (machine, $0 - now.seconds) } }
             guard !used.isEmpty, !verdict.isPromise || growth.isSurely(with.end, before: deadline) else { return nil }
-            func lateness(_ end: Double) -> String { "\((Timestamp(seconds: min(end, 9e9)) - deadline).text) late" }
+            func lateness(_ end: Double) -> String { "\((Timestamp(seconds: end) - deadline).text) late" }
             let outcome = with.end <= deadline.seconds ? "On time" : "It is \(lateness(with.end)) even"
             let otherwise = without < .infinity ? lateness(without) : "no node can run it"
             return AdmissionSummary(
                 verdict: verdict,
                 reason:
                     "\(outcome) with \(growth.inventory.offer(used)); without \(used.count == 1 ? "it" : "them") \(otherwise).",
-                predictedEnd: Timestamp(seconds: min(with.end, 9e9)),
+                predictedEnd: Timestamp(seconds: with.end),
                 deadline: deadline
             )
         }

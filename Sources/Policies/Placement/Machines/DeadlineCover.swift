@@ -54,7 +54,7 @@ struct DeadlineCover {
         }
         for number in candidates() {
             let wait = wait(for: number)
-            guard var view = view(of: number), let later = job.paused(for: .seconds(stretch(wait))),
+            guard var view = view(of: number), let later = job.paused(for: .seconds(saturating: stretch(wait))),
                 UnschedulableReason.first(to: later, on: view) == nil, view.keepsDeadline(of: later)
             else { continue }
             let isNew = isNew(number)
@@ -113,7 +113,7 @@ struct DeadlineCover {
             else { return false }
             // New machines of a class are all alike.
             return !inventory.classes[machine.kind].nodes.isEmpty
-                || tried.insert([machine.kind, Int(wait(for: number))]).inserted
+                || tried.insert([machine.kind, Int(saturating: wait(for: number))]).inserted
         }
         func rank(_ number: Int) -> (Int, Double, Double, Int) {
             let kind = fleet.machines[number].kind
@@ -176,13 +176,13 @@ extension Placement {
             ? inventory.offer([(number, time)]) : "\(inventory.records[number].name), which is already being started"
         let end =
             without.flatMap { $0 > deadline ? $0 : nil }
-            ?? cover.timeWithoutMachines(of: job).map { now + .seconds($0) }
+            ?? cover.timeWithoutMachines(of: job).map { now + .seconds(saturating: $0) }
         let otherwise =
             end.map { $0 > deadline ? "\(($0 - deadline).text) late" : "possibly late" } ?? "no node can run it"
         return AdmissionSummary(
             verdict: .feasibleAfterScaling,
             reason: "On time with \(plan); without it \(otherwise).",
-            predictedEnd: now + .seconds(time),
+            predictedEnd: now + .seconds(saturating: time),
             deadline: deadline,
             required: VCPUCount(job.rate),
             available: settings.vcpus

@@ -160,7 +160,9 @@ extension MachineClass {
         self.init(name: settings.name, room: Room(amounts), maximum: settings.maximum, boot: settings.boot.inSeconds)
         names = state.machines.places(of: settings).map(\.rawValue)
         (isAvailable, isFrozen) = (state.obstacle(to: settings) == nil, settings.isPaused && mayFreeze)
-        (minimum, spare, spareMillis) = (settings.minimum, settings.spare, Int64(settings.spareVCPUs.rawValue * 1000))
+        minimum = settings.minimum
+        spare = settings.spare
+        spareMillis = Int64(saturating: settings.spareVCPUs.rawValue * 1000)
         (idle, wake) = (settings.idle?.inSeconds, settings.suspends ? boot : nil)
         (bootLimit, shutdownLimit) = (settings.effectiveBootLimit.inSeconds, settings.shutdownLimit.inSeconds)
         hasPilots = settings.timeLimit != nil

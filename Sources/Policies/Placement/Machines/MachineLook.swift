@@ -183,7 +183,7 @@ struct MachineLook {
         }
         record.reason = inventory.fleet.sentence(for: order)
         if case .notJoined(let limit) = order.reason {
-            let complaint = "Machine \(record.name) has not joined within \(Duration.seconds(limit).text)."
+            let complaint = "Machine \(record.name) has not joined within \(Duration.seconds(saturating: limit).text)."
             (failures[record.name], histories[inventory.fleet.machines[number].kind].complaint) = (complaint, complaint)
         }
         audit(record, record.reason)

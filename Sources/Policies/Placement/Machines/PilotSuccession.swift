@@ -27,7 +27,7 @@ struct PilotSuccession {
             let (record, kind) = (inventory.records[number], inventory.fleet.machines[number].kind)
             var isDue = drain <= now || look.observation.reports[MachineStep(record)] == .reclaimed
             let lead = MachineInventory.stretched(inventory.fleet.lead(of: kind, isSuspended: false))
-            if isDue || drain - now <= .seconds(lead), let node = inventory.state.node(record.name) {
+            if isDue || drain - now <= .seconds(saturating: lead), let node = inventory.state.node(record.name) {
                 let jobs = inventory.state.jobsLeft(on: record.name).filter {
                     $0.migration == nil && $0.instance == nil && Allocation.canLeave($0.specification, node)
                 }.map { PlacementCandidate($0, now: now).leaving(node) }.filter {

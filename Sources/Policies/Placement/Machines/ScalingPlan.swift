@@ -105,7 +105,8 @@ package struct ScalingPlan: Sendable {
             let way = cover.cover(job)
             follow(way, for: record, &look)
             if case .machine(let number, _, _) = way {
-                let (name, end) = (look.inventory.records[number].name, now + .seconds(cover.time(of: job, on: number)))
+                let name = look.inventory.records[number].name
+                let end = now + .seconds(saturating: cover.time(of: job, on: number))
                 awaited[record.id] = (name, old?.isLate ?? false)
                 outcome.estimator.append("Job '\(record.specification.name)' waits for \(name), to meet its deadline.")
                 if let failure { tell(.stillOnTime(with: name, end: end, after: failure)) }
@@ -113,12 +114,12 @@ package struct ScalingPlan: Sendable {
             guard way == nil else { continue }
             let alone = cover.timeWithoutMachines(of: job)
             if let (number, time) = cover.soonest(for: job), time < alone ?? .infinity {
-                let (name, end) = (look.inventory.records[number].name, now + .seconds(time))
+                let (name, end) = (look.inventory.records[number].name, now + .seconds(saturating: time))
                 awaited[record.id] = (name, true)
                 guard old?.isLate != true else { continue }
                 tell(.machineTooLate(name, end: end))
             } else {
-                let end = alone.map { now + .seconds($0) }
+                let end = alone.map { now + .seconds(saturating: $0) }
                 let rest = end.map { "It runs on the existing nodes, until about \($0.secondsText)." }
                 let sentence = [failure, "No machine can be started in time.", rest ?? "It waits for a node."]
                 let text = sentence.compactMap(\.self).joined(separator: " ")
@@ -186,7 +187,9 @@ package struct ScalingPlan: Sendable {
 
     private static func estimator(of inventory: MachineInventory) -> [String] {
         let (fleet, now) = (inventory.fleet, inventory.now.seconds)
-        func text(until moment: Double) -> String { Duration.seconds(max(0, moment - now).rounded(.up)).text }
+        func text(until moment: Double) -> String {
+            Duration.seconds(saturating: max(0, moment - now).rounded(.up)).text
+        }
         var lines: [String] = []
         for (number, record) in inventory.records.enumerated() {
             let (end, settings) = (fleet.idleEnd(of: number), inventory.settings(of: number))

@@ -13,7 +13,7 @@ extension Scheduler {
         let imagined = machines.indices.filter(inventory.isSupposed).map { machines[$0] }
         look(at: supposed, suspects: suspects.subtracting(imagined), now: inventory.now)
         // Tickets first: they may bring accounts and pools.
-        let (rests, end) = (rests(), now + .seconds(inventory.fleet.foresight))
+        let (rests, end) = (rests(), now + .seconds(saturating: inventory.fleet.foresight))
         var upcoming = sleeping().filter { $0.moment <= end }.map { (ticket: $0.ticket, time: $0.moment.seconds) }
         for schedule in state.jobs(in: .scheduled) where schedule.nextRunNeedsCapacity {
             guard let due = schedule.flow?.turns?.due, due <= end else { continue }

@@ -157,7 +157,9 @@ extension Scheduler {
         for booking in booked where roster.parts[booking.node].view == number && booking.job != job.id {
             guard let other = record(booking.job), other.hasPromise, !other.isTask, !other.isGang else { continue }
             let waiting = PlacementCandidate(other, now: now)
-            before.add(waiting.paused(for: .seconds(min(1e9, max(0, booking.start - now.seconds)))) ?? waiting)
+            before.add(
+                waiting.paused(for: .seconds(saturating: min(1e9, max(0, booking.start - now.seconds)))) ?? waiting
+            )
         }
         var after = before
         after.add(job)

@@ -78,10 +78,10 @@ extension JobEvent {
             case (.request, _): ": a request waits"
             case (.measured(let value), _) where !(value > 0 && value < 1e9): ""
             case (.measured(let value), .latency(let limit, _)?):
-                ": its latency is \(Int(value * 1000)) ms, and its objective \(Int(limit.inSeconds * 1000)) ms"
+                ": its latency is \(Int(saturating: value * 1000)) ms, and its objective \(Int(limit.inSeconds * 1000)) ms"
             case (.measured(let value), .requestsInFlight?):
                 ": each instance has \(value.text(decimals: 1)) requests in flight"
-            case (.measured(let value), _): ": its instances use \(Int(value * 100)) % of their vCPUs"
+            case (.measured(let value), _): ": its instances use \(Int(saturating: value * 100)) % of their vCPUs"
             }
         let what =
             desired == before.desired

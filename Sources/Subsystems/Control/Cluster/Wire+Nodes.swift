@@ -78,7 +78,8 @@ extension WireNode {
         runningJobs = UInt32(jobs.count)
         for job in jobs {
             requestedVcpus += job.specification.resources.cpus.rawValue
-            requestedMemoryBytes += UInt64(clamping: job.memoryLimit?.rawValue ?? 0)
+            let memory = UInt64(clamping: job.memoryLimit?.rawValue ?? 0)
+            requestedMemoryBytes = requestedMemoryBytes.saturatingAdding(memory)
             if job.assignment?.gpus == nil { requestedGpus += UInt32(job.specification.resources.gpus) }
         }
         // A shared device counts once.

@@ -1,0 +1,24 @@
+// Products and quotients of valid inputs can exceed every integer, and an overflow would end each agent that computes
+// them. These conversions stop at the ends of the range instead.
+
+extension FixedWidthInteger {
+    /// The number rounded toward zero and limited to this type's range; 0 for NaN.
+    package init(saturating number: Double) {
+        self = Self(exactly: number.rounded(.towardZero)) ?? (number.isNaN ? 0 : number < 0 ? .min : .max)
+    }
+
+    /// The sum, limited to this type's range.
+    package func saturatingAdding(_ other: Self) -> Self {
+        let (sum, overflows) = addingReportingOverflow(other)
+        return overflows ? (other < 0 ? .min : .max) : sum
+    }
+}
+
+extension Duration {
+    /// A computed length, limited to three million years in either direction; zero for NaN.
+    ///
+    /// The limit leaves room to add and multiply such lengths.
+    package static func seconds(saturating seconds: Double) -> Duration {
+        seconds.isNaN ? .zero : .seconds(min(max(seconds, -1e14), 1e14))
+    }
+}
