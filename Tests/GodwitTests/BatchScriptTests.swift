@@ -15,7 +15,7 @@ struct BatchScriptTests {
     }
 
     /// Converts a script that is submitted from `/work`.
-    private static func convert(
+    static func convert(
         _ bytes: some Sequence<UInt8>,
         _ change: (inout Submitter) -> Void = { _ in }
     ) throws -> (job: JobSpecification, remarks: String) {
@@ -30,7 +30,7 @@ struct BatchScriptTests {
         return (try job(foreign.text(named: foreign.name)), foreign.remarks.map(\.text).joined(separator: "\n"))
     }
 
-    private static func submit(
+    static func submit(
         _ words: [String],
         variables: [String: String] = [:],
         to agent: ScriptedAgent = ScriptedAgent()
@@ -81,7 +81,7 @@ struct BatchScriptTests {
         var answer = WireFailure()
         answer.message = "Not every node runs a version of godwitd that knows this; upgrade n2 first."
         let old = CommandFailure(answer)
-        let (run, sent) = try await Self.submit([], to: ScriptedAgent().fail(nil, old))
+        let (run, sent) = try await Self.submit([], to: ScriptedAgent().fail(nil, nil, old))
         #expect(run.status == .success && run.diagnostics.contains("until all nodes are upgraded"))
         #expect(sent.map(\.requiredVersion) == [10, 9])
     }

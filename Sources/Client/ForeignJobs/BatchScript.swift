@@ -177,7 +177,10 @@ final class BatchScript {
         let files = [("script", text)] + programs
         // 125 tells a failure to start from one of the script.
         var launcher = ["set -e", "trap 'exit 125' EXIT"] + preparations + ["godwit_files=$(mktemp -d)"]
-        launcher += zip(1..., files).map { "printf \($0 == 1 ? format : "%s") \"$\($0)\" >\"$godwit_files/\($1.0)\"" }
+        launcher += zip(1..., files).map {
+            // Without braces a shell reads $10 as $1 and a zero.
+            "printf \($0 == 1 ? format : "%s") \"${\($0)}\" >\"$godwit_files/\($1.0)\""
+        }
         launcher += ["shift \(files.count)", "chmod +x \"$godwit_files\"/*", "export PATH=\"$godwit_files:$PATH\""]
         launcher += ["umask 0" + String(submitter.umask, radix: 8)] + redirections
         launcher += ["trap - EXIT", "exec \"$godwit_files/script\" \"$@\""]
