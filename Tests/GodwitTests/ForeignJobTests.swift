@@ -384,8 +384,8 @@ struct ForeignJobTests {
         list.jobs = [running]
         var taken = CommandFailure(.failure, "The name is taken.")
         taken.reason = Reason(.nameTaken)
-        // The list, and two submissions that are refused.
-        let agent = ScriptedAgent().answer(list).fail(nil, taken, CommandFailure(.forbidden, "runs as 7:7"))
+        // The defaults, the list, and two submissions that are refused.
+        let agent = ScriptedAgent().answer(list).fail(nil, nil, taken, CommandFailure(.forbidden, "runs as 7:7"))
         let (run, sent) = try await Self.submit(Self.slurm("-J train"), "--image a", to: agent)
         let told = sent.map { "\($0.name) \($0.user != nil)" }
         #expect(run.status == .success && told == ["train-2 true", "train-3 true", "train-3 false"])

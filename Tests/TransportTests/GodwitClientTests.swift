@@ -64,6 +64,7 @@ struct GodwitClientTests {
 
     @Test func `A Slurm script is refused for a difference until that is accepted`() async throws {
         try await withAgent { call in
+            if call.method == .accessShow { return call.reply(WireAccessReply()) }
             guard call.method == .jobSubmit else {
                 #expect(call.method == .jobList)
                 return call.reply(try WireJobListReply(textFormatString: "jobs { name: 'fit' }"))

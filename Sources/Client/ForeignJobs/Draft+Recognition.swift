@@ -27,6 +27,7 @@ extension Draft {
                 refuseAsJob("a \(kind.rawValue)")
                 return kind
             }
+            scriptKeys = ScriptKeys(lines, draft: self, reader: reader)
             let script = BatchScript(lines, draft: self)
             if kind == .pbs { PBSScript(script).read() } else { SlurmScript(script).read() }
             return kind

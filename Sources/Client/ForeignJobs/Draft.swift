@@ -32,6 +32,8 @@ final class Draft {
     var wordsWithValues: [String: [Piece]] = [:]
     /// Values of variables that went into other keys.
     var shownValues: [(piece: Piece, line: Int, path: String)] = []
+    /// Nil unless the file is a script.
+    var scriptKeys: ScriptKeys?
     var holderCount = 0
     /// The whole document, where the file becomes several jobs.
     var workflow: DocumentNode?
@@ -156,10 +158,7 @@ final class Draft {
         }
         let isOnNode = runsOnNodeFiles
         chooseImage()
-        if !isService, !has("checkpoint.recovery") {
-            let reason = "as in the original system, a lost job restarts; with restore it resumes from a checkpoint"
-            set("checkpoint.recovery", .bare("restart"), because: reason)
-        }
+        if !isService { chooseRecovery() }
         hideValues()
         handOverIndex(isOnNode: isOnNode)
         variables.removeAll { secretVariables[$0.name] != nil }
@@ -171,10 +170,27 @@ final class Draft {
             return .mapping($0.isReadOnly ? paths + [("readOnly", .bare("true"))] : paths)
         }
         if !folders.isEmpty { set("mounts", .list(folders), because: reasons["mounts"]) }
+        let converted = DocumentNode.mapping(Self.order.compactMap { key in node(of: key).map { (key, $0) } })
+        let document = scriptKeys?.adding(to: converted, of: self) ?? converted
         guard problems.isEmpty else { throw DocumentProblems(problems) }
-        let document = DocumentNode.mapping(Self.order.compactMap { key in node(of: key).map { (key, $0) } })
-        _ = try JobSpecificationParser.parse(document, folder: submitter.fileFolder, now: .epoch)
+        // Only a deadline that is a point in time needs the clock; the agent judges all other times.
+        let now = document["objective"] == nil ? .epoch : submitter.now
+        _ = try JobSpecificationParser.parse(document, folder: submitter.fileFolder, now: now)
         return document
+    }
+
+    private func chooseRecovery() {
+        let key = "checkpoint.recovery"
+        if scriptKeys?.setsRecovery == true {
+            // Also in place of --no-requeue, which workflow engines pass unasked.
+            _ = remove(key)
+            reasons[key] = nil
+        } else if !has(key), scriptKeys != nil, submitter.restoresScripts {
+            set(key, .bare("restore"), because: "the cluster's default for scripts")
+        } else if !has(key) {
+            let reason = "as in the original system, a lost job restarts; with restore it resumes from a checkpoint"
+            set(key, .bare("restart"), because: reason)
+        }
     }
 
     private func node(of key: String) -> DocumentNode? {

@@ -121,6 +121,10 @@ package struct Submitter {
     package var image: Image?
     /// The cluster's, for a file that names none.
     package var defaultImage: Image?
+    /// Whether the cluster recovers scripts from their checkpoints unless they say otherwise.
+    package var restoresScripts = false
+    /// The time of the submission.
+    package var now = Timestamp.epoch
     /// The absolute paths that a node mounts by itself for a job among its own programs.
     package var openFolders: [String] = []
     /// The absolute paths of the folders that stand for volumes, by the names that the file has for those.

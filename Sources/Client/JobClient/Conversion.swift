@@ -96,6 +96,7 @@ package struct Conversion: Sendable {
                 var submitter = submitter(of: source, context)
                 (submitter.defaultImage, submitter.openFolders) = (supply.image, supply.openFolders)
                 (submitter.secretNames, submitter.allowedFolders) = (supply.secretNames, supply.allowedFolders)
+                submitter.restoresScripts = supply.restoresScripts
                 (submitter.bytes, submitter.isPrinted) = (bytes, isPrinted)
                 if let jobs = try read(text, submitter) { return jobs }
             }
@@ -121,6 +122,7 @@ package struct Conversion: Sendable {
         (submitter.environment, submitter.environmentNames) = (context.environment, context.environmentNames)
         (submitter.user, submitter.userName, submitter.host) = (context.user, context.userName, context.host)
         submitter.sbatch = sbatch
+        submitter.now = Timestamp(seconds: Date.now.timeIntervalSince1970)
         // Scripts compute with it, some in 32 bits.
         submitter.number = .random(in: 100_000_000..<1_000_000_000)
         submitter.hasEnvironmentFile = files.exists(source.workingDirectory + "/.env")
@@ -149,6 +151,8 @@ struct ClusterSupply {
     var allowedFolders: [(path: String, isWritable: Bool)]?
     /// Those of the user.
     var secretNames: [String] = []
+    /// Whether scripts recover from their checkpoints by default.
+    var restoresScripts = false
 }
 
 extension ClusterSupply {
@@ -159,6 +163,7 @@ extension ClusterSupply {
         if access.closedGates.contains("paths"), access.accounts.contains(where: { $0.user == user }) {
             allowedFolders = paths.map { ($0.path, $0.isWritable) }
         }
+        restoresScripts = access.restoresScripts
         if access.runsOnNodes { image = .rootFolder("/") }
         guard case let text = access.defaultImage, !text.isEmpty else { return }
         image = text.hasSuffix("/") ? .rootFolder(text) : .named(text)

@@ -30,7 +30,7 @@ extension Submission {
             needsAccess = true
         }
         // An older agent has neither a default image nor secrets, and a user who may only plan has no secrets.
-        if needsAccess || jobs.contains(where: \.needsAllowedFolders) {
+        if needsAccess || jobs.contains(where: { $0.needsAllowedFolders || $0.isScript }) {
             supply = try await unlessRefused { ClusterSupply(try await $0.call(.accessShow), user: $0.user) } ?? supply
             jobs = try translate(supply)
         }

@@ -45,7 +45,7 @@ package enum AccessCommand: SubsystemCommand {
         case .setGates(let gates, _, _, _, _): gates.map(\.since).max() ?? 8
         case .setClaim, .setImageRule, .removeImageRule, .setRequestRate, .setRecordRetention, .setOwnerRule: 10
         case .setWorkspaceTemplate, .removeWorkspaceTemplate: 10
-        case .setScripts: 9
+        case .setScripts(let rules, _, _): rules.restores == nil ? 9 : 11
         default: 8
         }
     }

@@ -23,12 +23,14 @@ package enum AccessGate: String, Sendable, Codable, CaseIterable {
     }
 }
 
-/// Where files of other systems run that name no image.
+/// Where files of other systems run that name no image, and how batch scripts recover.
 package struct ScriptRules: Sendable, Codable, Equatable {
     /// What `image:` takes, or a folder with a root file system if it ends with a slash; nil for none.
     package var image: String?
     /// Whether jobs may run among the node's own programs.
     package var runsOnNodes: Bool
+    /// Whether `checkpoint.recovery` of Slurm and PBS scripts defaults to `restore`; nil rather than false.
+    package var restores: Bool?
 
     package init(image: String? = nil, runsOnNodes: Bool = false) {
         (self.image, self.runsOnNodes) = (image, runsOnNodes)
@@ -154,7 +156,8 @@ package struct AccessPolicy: Sendable, Codable, Equatable {
             scripts = rules == ScriptRules() ? nil : rules
             let image = rules.image.map { "The default image is \($0)" } ?? "There is no default image"
             audit.add(
-                "\(image); jobs may \(rules.runsOnNodes ? "" : "not ")use the nodes' own programs.",
+                "\(image); jobs may \(rules.runsOnNodes ? "" : "not ")use the nodes' own programs."
+                    + (rules.restores == true ? " Batch scripts recover from their checkpoints." : ""),
                 by: by.rawValue,
                 at: time
             )

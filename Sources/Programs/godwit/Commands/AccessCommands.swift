@@ -327,14 +327,16 @@ struct AccessAddressRemove: GodwitCommand {
 struct AccessScripts: GodwitCommand {
     static let configuration = CommandConfiguration.ofCommand(
         commandName: "scripts",
-        abstract: "Set where job files of other systems run when they name no image.",
+        abstract: "Set the defaults for job files of other systems.",
         discussion: """
-            They run in the default image if one is set, and otherwise with the node's own software if that is \
-            allowed. In the second case a job sees the node's /usr, /etc and /opt read-only, and its user's allowed \
+            Those that name no image run in the default image if one is set, and otherwise with the node's own \
+            software if that is allowed. \
+            In the second case a job sees the node's /usr, /etc and /opt read-only, and its user's allowed \
             paths, and runs as that user's Unix user. Requires the admin role. JSON: AccessReply.
 
               godwit access scripts --image debian:12
               godwit access scripts --image none --on-nodes
+              godwit access scripts --restore
             """
     )
 
@@ -352,17 +354,31 @@ struct AccessScripts: GodwitCommand {
     @Flag(inversion: .prefixedNo, help: "Whether jobs may run with the node's own software.")
     var onNodes: Bool?
 
+    @Flag(inversion: .prefixedNo, help: "Whether lost Slurm and PBS scripts resume from their checkpoints by default.")
+    var restore: Bool?
+
     @OptionGroup(title: "Global options") var options: ClusterOptions
 
     func validate() throws {
-        if image == nil, onNodes == nil { throw ValidationError("give --image, --on-nodes or --no-on-nodes") }
+        if image == nil, onNodes == nil, restore == nil {
+            throw ValidationError("give --image, --on-nodes, --no-on-nodes, --restore or --no-restore")
+        }
     }
 
     func run(in context: CommandContext) async throws -> ExitStatus {
         var request = WireAccessScriptsRequest()
         if let image { request.image = image == "none" ? "" : image }
         if let onNodes { request.runsOnNodes = onNodes }
-        return try await options.printAccess(.accessScripts, request, in: context)
+        if let restore { request.restores = restore }
+        let reply = try await options.withConnection(in: context) { [request] in
+            try await $0.call(.accessScripts, request)
+        }
+        // A leader of an older release ignores the field.
+        guard restore != true || reply.restoresScripts else {
+            throw CommandFailure(.failure, "the leader does not know --restore; upgrade all nodes first")
+        }
+        try options.print(reply, in: context) { $0.access(reply) }
+        return .success
     }
 }
 

@@ -38,6 +38,7 @@ struct AccessService: Sendable {
             .with { ($0.network, $0.port, $0.node) = ("\(open.network)", UInt32(open.port), open.node?.rawValue ?? "") }
         }
         (reply.defaultImage, reply.runsOnNodes) = (policy.scripts?.image ?? "", policy.scripts?.runsOnNodes ?? false)
+        reply.restoresScripts = policy.scripts?.restores ?? false
         reply.claims = policy.routeClaims.filter { isShown($0.user) }.map { claim in
             .with { wire in
                 wire.user = claim.user?.rawValue ?? ""
@@ -151,6 +152,7 @@ struct AccessService: Sendable {
         var rules = await replica.state.access.scripts ?? ScriptRules()
         if request.hasImage { rules.image = request.image.isEmpty ? nil : request.image }
         if request.hasRunsOnNodes { rules.runsOnNodes = request.runsOnNodes }
+        if request.hasRestores { rules.restores = request.restores ? true : nil }
         if let image = rules.image, !JobSpecification.ImageSource.isAbsolute(image) {
             throw RPCFailure(
                 .invalid,

@@ -1,0 +1,119 @@
+import JobModel
+
+/// The keys of a job file that a batch script sets in lines `#GODWIT KEY=VALUE`, which its own scheduler ignores.
+///
+/// They only add to the converted document, so the job file's parser checks them, and the agent treats the job as any.
+struct ScriptKeys {
+    private static let mark = "#GODWIT"
+    private static let example = "checkpoint.recovery=restore"
+    /// The script's variables and its start depend on these, so they need its scheduler's options.
+    private static let reserved = """
+        name image command arguments expandCommand env user array nodes launch attended service function batchScript \
+        stdin stdout stderr
+        """.fields
+    private static let countLimit = 256
+
+    /// For each key a document with only that key.
+    private var documents: [DocumentNode] = []
+
+    init(_ lines: [String], draft: Draft, reader: ForeignJob.Reader) {
+        var hasBegun = false
+        for (number, line) in zip(1..., lines) {
+            let first = line.fields.first ?? "#"
+            hasBegun = hasBegun || !first.hasPrefix("#")
+            guard first == Self.mark else { continue }
+            let place = DocumentPlace(line: number, column: 1)
+            let rest = String(line.drop { $0 != "#" }.dropFirst(Self.mark.count))
+            if hasBegun {
+                draft.remark(number, first, .unknown, "after the first command it is a comment; move it above that")
+            } else if let words = splitWords(rest, isDirective: true) {
+                // One problem a line is enough: the other words may be parts of the same mistake.
+                for word in words where !take(word, at: place, draft, reader) { break }
+            } else {
+                draft.refuse(place, first, "the quotes are not closed; close them")
+            }
+        }
+    }
+
+    private mutating func take(
+        _ word: String,
+        at place: DocumentPlace,
+        _ draft: Draft,
+        _ reader: ForeignJob.Reader
+    )
+        -> Bool
+    {
+        let (path, value) = word.cut(at: "=")
+        let names = path.parts(between: ".")
+        func refuse(_ message: String) -> Bool {
+            draft.refuse(place, path, message)
+            return false
+        }
+        guard let value, !value.isEmpty, (1...8).contains(names.count), !names.contains("") else {
+            return refuse("write KEY=VALUE, as in \(Self.mark) \(Self.example), with quotes around a value with spaces")
+        }
+        guard !word.unicodeScalars.contains("\u{FFFD}") else {
+            return refuse("it is not UTF-8; save this line as UTF-8")
+        }
+        guard !Self.reserved.contains(names[0]) else {
+            return refuse("a \(Self.mark) line cannot set this; use the scheduler's own option, or a job file")
+        }
+        guard documents.count < Self.countLimit else {
+            return refuse("a script sets at most \(Self.countLimit) keys; use a job file")
+        }
+        var node = DocumentNode.bare(value)
+        if value.hasPrefix("[") || value.hasPrefix("{") {
+            guard let parsed = try? reader(value) else {
+                return refuse("write a list or mapping as in a job file, and in quotes: \"[a, b]\"")
+            }
+            node = parsed
+        }
+        for name in names.reversed() { node = .mapping([(name, node)]) }
+        documents.append(Self.placing(node, at: place))
+        return true
+    }
+
+    /// Also quotes what YAML would not read back as the same text.
+    private static func placing(_ node: DocumentNode, at place: DocumentPlace) -> DocumentNode {
+        switch node.content {
+        case .scalar(let text, let isQuoted):
+            let isPlain = text.allSatisfy { $0.isASCII && ($0.isLetter || $0.isNumber || "._-+".contains($0)) }
+            return isPlain && !isQuoted && text != "-" ? .bare(text, at: place) : .text(text, at: place)
+        case .sequence(let elements): return .list(elements.map { placing($0, at: place) }, at: place)
+        case .mapping(let pairs): return .mapping(pairs.map { ($0.key.text, placing($0.value, at: place)) }, at: place)
+        }
+    }
+
+    /// Whether the script chooses how it recovers.
+    var setsRecovery: Bool { documents.contains { $0["checkpoint"]?["recovery"] != nil } }
+
+    /// The converted document with these keys; one that it has already is refused.
+    func adding(to document: DocumentNode, of draft: Draft) -> DocumentNode {
+        documents.reduce(document) { Self.merge($1, into: $0, path: "", draft) }
+    }
+
+    private static func merge(_ new: DocumentNode, into old: DocumentNode, path: String, _ draft: Draft) -> DocumentNode
+    {
+        switch (old.content, new.content) {
+        case (.mapping, .mapping):
+            var pairs = old.pairs.map { ($0.key.text, $0.value) }
+            for (key, value) in new.pairs {
+                if let index = pairs.firstIndex(where: { $0.0 == key.text }) {
+                    let inner = path.isEmpty ? key.text : "\(path).\(key.text)"
+                    pairs[index].1 = merge(value, into: pairs[index].1, path: inner, draft)
+                } else {
+                    pairs.append((key.text, value))
+                }
+            }
+            return .mapping(pairs, at: old.place.line > 0 || path.isEmpty ? old.place : new.place)
+        case (.sequence(let first), .sequence(let more)): return .list(first + more, at: new.place)
+        default:
+            let message =
+                old.place.line > 0
+                ? "line \(old.place.line) sets this too; keep one of them"
+                : "the scheduler's options or their defaults set this; use those, or a job file"
+            draft.refuse(new.place, path, message)
+            return old
+        }
+    }
+}

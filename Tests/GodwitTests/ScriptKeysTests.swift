@@ -1,0 +1,61 @@
+import ControlMessages
+import ForeignJobs
+import JobFile
+import JobModel
+import Testing
+
+/// `#GODWIT` lines, and the cluster's default for the recovery of scripts.
+struct ScriptKeysTests {
+    private func convert(_ lines: String, restores: Bool = false) throws -> (job: JobSpecification, remarks: String) {
+        try BatchScriptTests.convert("#!/bin/sh\n\(lines)\ntrue\n".utf8) { $0.restoresScripts = restores }
+    }
+
+    @Test func keysAreAddedToThoseOfTheOptions() throws {
+        let (job, _) = try convert(
+            """
+            #GODWIT objective.cpuTime=1h objective.deadline=02:00:00  # by noon
+            #SBATCH -c 2
+              #GODWIT resources.processes=50 'mounts=[{source: /data, target: /data}]'
+            #GODWIT_DEBUG=1
+            #GODWIT annotation='a, user: root # b'
+            """
+        )
+        #expect(job.objective == .cpuTime(amount: .seconds(3600), frame: .seconds(7200)))
+        #expect(job.resources.cpus == 2 && job.resources.processLimit == 50)
+        #expect(job.mounts.map(\.source) == ["/work", "/data"])
+        #expect(job.document.jsonText.contains(#""a, user: root # b""#))
+    }
+
+    @Test(arguments: [
+        ("", false, "restart"), ("", true, "restore"), ("#PBS -N a", true, "restore"),
+        ("#SBATCH --no-requeue", true, "fail"), ("#GODWIT checkpoint.recovery=restart", true, "restart"),
+        ("#SBATCH --no-requeue\n#GODWIT checkpoint.recovery=restore", false, "restore"),
+    ])
+    func theScriptWinsOverTheClustersDefault(lines: String, restores: Bool, expected: String) throws {
+        #expect(try convert(lines, restores: restores).job.checkpoint.recovery.rawValue == expected)
+    }
+
+    @Test func aScriptWithAnImageGetsTheClustersDefault() async throws {
+        var access = WireAccessReply()
+        access.restoresScripts = true
+        let (_, sent) = try await BatchScriptTests.submit([], to: ScriptedAgent().answer(access))
+        #expect(sent.first?.checkpoint.recovery == .restore)
+    }
+
+    @Test(arguments: [
+        ("checkpoint.recovry=restore", "recovery"), ("checkpoint.recovery=resume", "restore"),
+        ("checkpoint.recovery: restore", "KEY=VALUE"), ("objective.deadline=2h", "cpuTime"),
+        ("resources.cpus=8", "line 2 sets this too"), ("command=[id]", "cannot set this"),
+        ("weight='1", "not closed"), ("secrets=[a, b]", "in quotes"),
+    ])
+    func aMistakeNamesItsLine(words: String, message: String) throws {
+        let error = #expect(throws: DocumentProblems.self) { try convert("#SBATCH -c 2\n#GODWIT \(words)") }
+        let problem = try #require(error?.problems.first)
+        #expect(problem.place.line == 3 && problem.message.contains(message), "\(problem)")
+    }
+
+    @Test func aLineAfterTheFirstCommandIsReported() throws {
+        let (job, remarks) = try convert("date\n#GODWIT checkpoint.recovery=restore")
+        #expect(job.checkpoint.recovery == .restart && remarks.contains("differs (unknown): #GODWIT"))
+    }
+}
