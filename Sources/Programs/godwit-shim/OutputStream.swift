@@ -11,6 +11,7 @@ struct OutputStream {
     private(set) var descriptor: Int32
     /// The start of a line whose end has not come yet.
     private var pending: [UInt8] = []
+    private var lastRead: Int64 = 0
 
     init(name: String, descriptor: Int32) {
         self.name = name
@@ -23,7 +24,7 @@ struct OutputStream {
     ///
     /// False when there was nothing.
     @discardableResult
-    mutating func copy(to log: inout LogWriter) -> Bool {
+    mutating func copy(to log: inout LogWriter, and recorder: inout StreamRecorder?) -> Bool {
         guard isOpen, let buffer = readPipe(descriptor) else { return false }
         let count = buffer.count
         guard count > 0 else {
@@ -31,7 +32,9 @@ struct OutputStream {
             descriptor = -1
             return false
         }
-        var batch = LogBatch(stream: name, nanoseconds: wallClockNanoseconds())
+        recorder?.append(buffer, isErrors: name.utf8.elementsEqual("stderr".utf8))
+        lastRead = wallClockNanoseconds()
+        var batch = LogBatch(stream: name, nanoseconds: lastRead)
         var start = 0
         while start < count {
             let end = buffer[start..<count].firstIndex(of: UInt8(ascii: "\n")) ?? count
@@ -60,11 +63,10 @@ struct OutputStream {
         return true
     }
 
-    /// Writes all that a task has left in the pipe, which stays open for the next one.
-    mutating func endTask(in log: inout LogWriter) {
+    /// Writes all that is in the pipe, which stays open.
+    mutating func flush(to log: inout LogWriter, and recorder: inout StreamRecorder?) {
         // A pipe holds 1 MiB at most; more would come from a writer outside the container.
-        for _ in 0..<17 { guard copy(to: &log) else { break } }
-        endLine(in: &log)
+        for _ in 0..<17 { guard copy(to: &log, and: &recorder) else { break } }
     }
 
     /// Writes what came after the last line end.
@@ -73,13 +75,16 @@ struct OutputStream {
             close(descriptor)
             descriptor = -1
         }
-        endLine(in: &log)
+        // A container that ends while it is frozen for a dump finishes its line in the next one.
+        let isDumped = ["frozen", "frozen.killed"].contains { (mark: String) in unsafe access(mark, F_OK) == 0 }
+        endLine(in: &log, isPartial: isDumped)
     }
 
-    private mutating func endLine(in log: inout LogWriter) {
+    mutating func endLine(in log: inout LogWriter, isPartial: Bool = false) {
         if pending.isEmpty { return }
-        var batch = LogBatch(stream: name, nanoseconds: wallClockNanoseconds())
-        batch.append(pending[...], isPartial: false)
+        // The rest of a partial line may have been printed on another node by now.
+        var batch = LogBatch(stream: name, nanoseconds: isPartial ? lastRead : wallClockNanoseconds())
+        batch.append(pending[...], isPartial: isPartial)
         pending = []
         log.write(batch)
     }

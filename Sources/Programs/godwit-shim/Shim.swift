@@ -14,6 +14,7 @@ struct Shim {
     private let specification: ShimSpecification
     private var log: LogWriter
     private var streams: [OutputStream] = []
+    private var recorder: StreamRecorder?
     /// nil when the container may run for ever.
     private let fence: Fence?
     /// nil when the container has a cgroup.
@@ -41,6 +42,7 @@ struct Shim {
         announceShim()
         reserveExitRecord()
         if fence?.isClosed == true { return finishFencedStart() }
+        recorder = specification.streamBytes.map { StreamRecorder(byteLimit: $0) }
         if specification.relaysTasks { relay = TaskRelay() }
         if !specification.pagesCommand.isEmpty {
             fetcher = PageFetcher(specification)
@@ -243,6 +245,7 @@ struct Shim {
     private mutating func copyOutput(orUntil watch: Int32, orClosed fence: Fence? = nil, timeout: Int32) -> Bool {
         var waits = streams.map { pollfd(fd: $0.descriptor, events: Int16(POLLIN), revents: 0) }
         waits.append(pollfd(fd: watch, events: Int16(POLLIN), revents: 0))
+        waits.append(pollfd(fd: recorder?.flushRequest ?? -1, events: Int16(POLLIN), revents: 0))
         waits.append(pollfd(fd: fence?.event ?? -1, events: Int16(POLLIN), revents: 0))
         waits.append(pollfd(fd: watch >= 0 ? fetcher?.events ?? -1 : -1, events: Int16(POLLIN), revents: 0))
         waits.append(pollfd(fd: relay?.event ?? -1, events: Int16(POLLIN), revents: 0))
@@ -252,9 +255,17 @@ struct Shim {
         if ready <= 0 { return false }
         if waits.last?.revents != 0 { alarm.listen() }
         if waits[waits.count - 2].revents != 0 { shutdown.listen() }
-        for index in streams.indices where waits[index].revents != 0 { streams[index].copy(to: &log) }
+        for index in streams.indices where waits[index].revents != 0 { streams[index].copy(to: &log, and: &recorder) }
+        if waits[streams.count + 1].revents != 0, let request = recorder?.flushRequest {
+            flushOutput()
+            _ = readPipe(request)
+        }
         if waits[waits.count - 3].revents != 0 { relayTask() }
         return waits[streams.count].revents != 0
+    }
+
+    private mutating func flushOutput() {
+        for index in streams.indices { streams[index].flush(to: &log, and: &recorder) }
     }
 
     /// Begins or ends a task, each of which has a log of its own.
@@ -262,7 +273,8 @@ struct Shim {
         if relay?.isBusy == false {
             if let task = relay?.begin() { switchLog(to: "logs/\(task)") }
         } else if let status = relay?.readStatus() {
-            for index in streams.indices { streams[index].endTask(in: &log) }
+            flushOutput()
+            for index in streams.indices { streams[index].endLine(in: &log) }
             switchLog(to: "logs")
             alarm.clear()
             let isShutdown = shutdown.isRecent
@@ -283,6 +295,7 @@ struct Shim {
             _ = copyOutput(orUntil: -1, timeout: Int32(left))
         }
         for index in streams.indices { streams[index].finish(in: &log) }
+        recorder?.finish()
         log.finish()
     }
 

@@ -11,6 +11,8 @@ struct ShimSpecification {
     var logFileBytes = 16 << 20
     /// How many log files are kept.
     var logFileCount = 4
+    /// The most that ``StreamRecorder`` keeps; nil when the output goes only to the log.
+    var streamBytes: Int?
     /// The cgroup file that counts `oom_kill`, if there is one.
     var memoryEvents: String?
     /// The file that says how long the container may run; nil means that there is no limit.
@@ -40,6 +42,7 @@ struct ShimSpecification {
             case "process-file": processFile = value
             case "log-file-bytes": logFileBytes = max(4096, Int(value) ?? logFileBytes)
             case "log-file-count": logFileCount = max(1, Int(value) ?? logFileCount)
+            case "stream-bytes": streamBytes = Int(value)
             case "memory-events": memoryEvents = value
             case "lease": lease = value
             case "freezer": freezer = value

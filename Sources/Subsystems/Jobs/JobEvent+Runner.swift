@@ -13,14 +13,11 @@ extension JobEvent {
         )
     }
 
-    static func outputStored(in place: String, hasWholeLog: Bool) -> Self {
-        let gap = " What it printed before it came to this node, or long before its end, is not in it."
-        return Self(
-            hasWholeLog ? .transferred : .warned,
-            code: "outputStored",
-            "Its output is stored in \(place).\(hasWholeLog ? "" : gap)"
-        )
+    static func outputStored(in place: String) -> Self {
+        Self(.transferred, code: "outputStored", "Its output is stored in \(place).")
     }
+
+    static func filesPutBack(_ sentence: String) -> Self { Self(.transferred, code: "filesPutBack", sentence) }
 
     /// The reason has the path and the size of the first files, each under its destination.
     static func outputStaged(_ report: StagingReport) -> Self {

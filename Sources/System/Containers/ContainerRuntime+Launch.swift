@@ -31,7 +31,10 @@ extension ContainerRuntime {
         lines.append("search-path \(searchPath)")
         if apptainer == nil { lines.append("process-file init.pid") }
         lines.append("log-file-bytes \(configuration.logFileLimit.rawValue)")
-        lines.append("log-file-count \(configuration.logFileCount * (keepsMoreLogs ? 64 : 1))")
+        let recordsStreams = folder.streams.exists
+        if recordsStreams { lines.append("stream-bytes \(streamLimit.rawValue)") }
+        let factor = keepsMoreLogs && !recordsStreams ? Self.storedOutputFactor : 1
+        lines.append("log-file-count \(configuration.logFileCount * factor)")
         if let events = cgroup.flatMap(memoryEvents) { lines.append("memory-events \(events)") }
         if let list = cgroup?.processList { lines.append("processes \(list)") }
         if isFenced { lines += leaseLines(of: id, cgroup) }

@@ -32,13 +32,9 @@ struct LogArchive: Sendable {
     /// Deletes the output of a job that is forgotten.
     func remove(_ job: JobID) throws { try FileSystem.removeAll("\(folder)/\(job)") }
 
-    /// Whether all that a job has printed is here, with the `logs` of a container that still exists.
-    func isWhole(upTo key: ContainerKey, in logs: String) -> Bool {
-        let earlier = incarnations(of: key.job).filter { $0 < key.incarnation }
-        return earlier.count + 1 >= key.incarnation.rawValue
-            && (earlier.map { "\(folder)/\(key.job)/\($0)" } + [logs]).allSatisfy {
-                (try? FileSystem.list($0))?.first.map { Int($0.prefix(while: \.isNumber)) == 1 } ?? true
-            }
+    /// Whether rotation has removed nothing from a container's log.
+    static func isWhole(_ logs: String) -> Bool {
+        (try? FileSystem.list(logs))?.first.map { Int($0.prefix(while: \.isNumber)) == 1 } ?? true
     }
 
     func incarnations(of job: JobID) -> [Incarnation] {
@@ -84,7 +80,7 @@ struct LogArchive: Sendable {
         }
     }
 
-    private func folders(
+    func folders(
         of job: JobID,
         _ present: () -> [(incarnation: Incarnation, folder: String)]
     ) -> [(incarnation: Incarnation, folder: String)] {

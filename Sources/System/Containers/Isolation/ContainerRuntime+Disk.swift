@@ -22,7 +22,9 @@ extension ContainerRuntime {
         let folder = try existingFolder(of: id)
         let total = await DiskUse.bytes(of: [folder.upper, folder.logs])
         let processes = (try? group(of: id).processes()) ?? []
-        return await .bytes(total ?? 0) + onThread { Self.deletedBytes(heldBy: processes) }
+        // Output that is also in the log counts once.
+        let streams = max(.zero, folder.streams.size - Self.sizeOfFiles(in: folder.logs))
+        return await .bytes(total ?? 0) + streams + onThread { Self.deletedBytes(heldBy: processes) }
     }
 
     private static func deletedBytes(heldBy processes: [Int32]) -> ByteCount {

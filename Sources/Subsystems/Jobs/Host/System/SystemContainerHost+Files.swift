@@ -3,7 +3,6 @@ package import ClusterState
 package import Containers
 import ControlMessages
 import FoundationEssentials
-import Glibc
 import LinuxSystem
 import SwiftProtobuf
 import Synchronization
@@ -72,8 +71,9 @@ extension SystemContainerHost {
                 if let mirrored = mirrorFolder(of: key, for: job) {
                     try await tryOnThread { try mirrored.copyStreams(to: folder) }
                 } else if job.specification.outputDataset == nil {
-                    try await writeStreams(of: key.job, into: folder)
-                    report.hasWholeLog = archive.isWhole(upTo: key, in: reused ?? runtime.logsFolder(of: self.id(key)))
+                    if let doubt = try await writeStreams(of: key, for: job, into: folder) {
+                        report.warnings.append(doubt)
+                    }
                 }
                 switch output.destination {
                 case .folder(let path):
@@ -146,21 +146,6 @@ extension SystemContainerHost {
     package var keptOutputProblem: String? {
         guard case let count = keptOutputs.ids.count, count > 0 else { return nil }
         return "Output that could not be stored is kept here (\(count)). See `godwit output list`."
-    }
-
-    private func writeStreams(of job: JobID, into folder: String) async throws {
-        for isErrors in [false, true] {
-            let path = "\(folder)/\(isErrors ? JobOutput.streamNames.errors : JobOutput.streamNames.output)"
-            try FileSystem.removeAll(path)
-            let file = BlockingStream(try FileSystem.create(path, mode: 0o644))
-            var query = LogQuery(job: job)
-            (query.includesOutput, query.includesErrors) = (!isErrors, isErrors)
-            try await read(query, isOver: { true }) { lines in
-                var bytes: [UInt8] = []
-                for line in lines { bytes += line.isPartial ? line.text : line.text + [UInt8(ascii: "\n")] }
-                guard await file.write(bytes) else { throw SystemError("write", path, code: ENOSPC) }
-            }
-        }
     }
 
     // MARK: Images for other nodes

@@ -28,6 +28,8 @@ extension SystemContainerHost {
         image: PreparedImage
     ) async throws -> ContainerPool.Container {
         var shared = plan
+        // Each task has a log of its own, from which its output is stored.
+        shared.storesStreams = false
         shared.specification.name = splitIndex(plan.specification.name)?.parent ?? plan.specification.name
         // Paths in the init's options then keep the placeholder.
         shared.specification.environment = plan.specification.environment.map {

@@ -1,0 +1,34 @@
+internal import CLinux
+internal import CPOSIX
+
+/// Appends the container's output, byte for byte, to the files that the agent has prepared in `streams`.
+struct StreamRecorder {
+    /// Readable while the agent waits for the pipes to be emptied.
+    let flushRequest: Int32
+    private let output: Int32
+    private let errors: Int32
+    private var bytesLeft: Int
+
+    /// `byteLimit` holds for both files together.
+    init(byteLimit: Int) {
+        _ = unsafe mkfifo("streams/flush", 0o600)
+        // For writing too, or it would be readable for ever once the agent has closed it.
+        flushRequest = unsafe godwit_open("streams/flush", O_RDWR | O_NONBLOCK | O_CLOEXEC, 0)
+        output = unsafe godwit_open("streams/stdout", O_WRONLY | O_APPEND | O_CLOEXEC, 0)
+        errors = unsafe godwit_open("streams/stderr", O_WRONLY | O_APPEND | O_CLOEXEC, 0)
+        bytesLeft = byteLimit - Int(lseek(output, 0, SEEK_END)) - Int(lseek(errors, 0, SEEK_END))
+    }
+
+    mutating func append(_ bytes: [UInt8], isErrors: Bool) {
+        bytesLeft -= bytes.count
+        if bytesLeft < 0 || !writeAll(bytes, to: isErrors ? errors : output) { markIncomplete() }
+    }
+
+    /// Comes before the exit record, which must not outlast the output in a crash of the machine.
+    func finish() {
+        for file in [output, errors] where lseek(file, 0, SEEK_END) > 0 && fsync(file) != 0 { markIncomplete() }
+    }
+
+    /// By a deletion, which works on a full disk.
+    private func markIncomplete() { _ = unsafe unlink("streams/complete") }
+}
