@@ -29,6 +29,8 @@ struct OpenDoor: Authenticating {
 
     let recordsActs = false
 
+    func forwardable(_ request: RPCRequest, _ method: MethodFacts, to node: NodeID) -> RPCRequest { request }
+
     func caller(
         of request: RPCRequest,
         _ method: MethodFacts,

@@ -65,7 +65,7 @@ struct MethodsTests {
         .functionResultFetch,
     ])
 
-    @Test(arguments: UserRight.allCases)
+    @Test(arguments: UserRight.roles + [.readOwn])
     func `A right opens its methods and no other`(right: UserRight) async throws {
         let open =
             right == .admin

@@ -69,6 +69,8 @@ struct PrivacyTests {
                 for request in Self.plainRequests {
                     let told = await answer(method, request, agent, as: bo)
                     #expect(!work.isLeaked(by: told, afterSending: []), "\(method) \(request): \(told)")
+                    let read = await answer(method, request, agent, as: PlantedWork.user(bo.commonName, .readOwn))
+                    #expect(!work.isLeaked(by: read, afterSending: []), "\(method) \(request): \(read)")
                     let audited = await answer(method, request, agent, as: PlantedWork.user("eve", .read))
                     if work.isLeaked(by: audited, afterSending: []) { telling.insert(method) }
                 }
@@ -89,6 +91,19 @@ struct PrivacyTests {
                 }
             }
             #expect(await agent.replica.state.job(JobID(rawValue: work.id))?.state == .running)
+        }
+    }
+
+    @Test func `A signature limits a read-only token that an older agent passes on as an auditor`() async throws {
+        try await RightsBench.with { rights in
+            _ = try await PlantedWork(on: rights.leader)
+            let request = WireJobShowRequest.with { $0.job.nameOrID = "zq7job" }
+            for right in [UserRight.read, .readOwn] {
+                let signer = PlainSigner(identity: PlantedWork.user("eve", right))
+                let payload = try Method.jobShow.payload(request, signedBy: signer)
+                let failure = await rights.pass(Method.jobShow.facts, payload, as: PlantedWork.user("eve", .read))
+                #expect(failure?.code == (right == .read ? nil : .notFound))
+            }
         }
     }
 

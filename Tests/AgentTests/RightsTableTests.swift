@@ -58,8 +58,8 @@ struct RightsTableTests {
             case .node: method.number.isOpenToOwnedNodes ? "nodes, owned nodes" : "nodes"
             case .newcomer: "newcomers"
             case .user(let least):
-                UserRight.allCases.filter { $0 >= least }.map { "`\($0)`" }.joined(separator: ", ")
-                    + (least > .read ? "" : method.scope == .output ? ", voters, the nodes of the job" : ", nodes")
+                UserRight.roles.filter { $0.satisfies(least) }.map { "`\($0)`" }.joined(separator: ", ")
+                    + (least != .read ? "" : method.scope == .output ? ", voters, the nodes of the job" : ", nodes")
             }
         return
             "| `\(method.number)` | \(method.number.rawValue) | \(subject) | \(who) | \(method.effect == .view ? "" : "yes ")|\n"

@@ -71,6 +71,10 @@ struct UserTests {
         return key.id
     }
 
+    private func permissions(_ id: String) -> UserPermissions? {
+        users.credentials(at: Bench.at(5)).first { $0.key.id == id }?.permissions
+    }
+
     private mutating func schedule() -> JobID {
         var job = Submission(
             id: Bench.id(1),
@@ -86,6 +90,79 @@ struct UserTests {
 
     private mutating func disable(_ isDisabled: Bool) {
         bench.apply(.user(.disableUser(Self.bo, isDisabled: isDisabled, by: Bench.user, time: Bench.at(3))))
+    }
+
+    @Test mutating func `A key may do what its role and its user's present role both allow`() {
+        logIn()
+        var tokens: [String] = []
+        for role in [UserRole.read, .submit, .admin] { tokens.append(token { $0.role = role }) }
+        let ofJob = UserKey(
+            hash: hash(),
+            kind: .token,
+            user: Self.bo,
+            role: .submit,
+            created: .epoch,
+            expires: Bench.at(9)
+        )
+        let table: [(UserRole, [UserPermissions])] = [
+            (.read, [.read, .view, .read]), (.submit, [.view, .submit, .submit]), (.admin, [.read, .submit, .admin]),
+        ]
+        for (role, expected) in table {
+            configure { $0.mappings[0].role = role }
+            let found = tokens.compactMap(permissions)
+            #expect(found == expected)
+            let credentials = users.credentials(at: Bench.at(5), jobTokens: [ofJob])
+            #expect(credentials.first?.permissions == expected[1])
+        }
+    }
+
+    @Test(arguments: [nil, false, true] as [Bool?])
+    mutating func `A read-only session sees all only if the maker of its link did`(makerSeesAll: Bool?) throws {
+        let id = token {
+            $0.kind = .link
+            $0.role = .read
+            $0.sessionExpires = $0.expires
+            $0.makerSeesAll = makerSeesAll
+        }
+        let link = try #require(users.current(id))
+        let session = hash()
+        bench.apply(.user(.openSession(link: link.hash, keyHash: session, time: Bench.at(3))))
+        let expected: UserPermissions = makerSeesAll == true ? .read : .view
+        #expect(permissions(UserKey.id(of: session)) == expected)
+        #expect(bench.state.version == (makerSeesAll == nil ? 10 : 11))
+    }
+
+    @Test mutating func `A read-only token from before version 11 is limited by what made it`() throws {
+        let released = try ReleasedClusterTests.snapshot(10).users.credentials(at: .epoch)
+        #expect(released.first { $0.key.name == "webhook" }?.permissions == .view)
+        logIn(groups: ["ops"])
+        for user in [Self.bo, Bench.user] {
+            for (role, expected) in [(UserRole.submit, UserPermissions.view), (.admin, .read)] {
+                let maker = token(of: user) { $0.role = role }
+                let made = token(of: user) {
+                    $0.role = .read
+                    $0.origins = [.token(id: maker)]
+                }
+                #expect(permissions(made) == expected)
+            }
+        }
+    }
+
+    @Test mutating func `An invitation needs its maker's present role`() {
+        let invitation = Invitation(
+            keyHash: hash(),
+            cluster: ClusterID(rawValue: "flock"),
+            authority: "",
+            grant: .user(name: UserID(rawValue: "new"), role: "admin"),
+            useLimit: 1,
+            by: Self.bo,
+            created: Bench.at(2),
+            expires: Bench.at(100)
+        )
+        logIn(groups: ["ops"])
+        #expect(bench.state.refusal(ofMakerOf: invitation) == nil)
+        logIn(groups: ["physics"], at: 3)
+        #expect(bench.state.refusal(ofMakerOf: invitation) != nil)
     }
 
     @Test mutating func theFirstLoginCreatesAHome() {

@@ -24,9 +24,14 @@ struct PeerIdentityTests {
         #expect("\(user)" == "user ada (submit)")
     }
 
-    @Test func `A right includes the ones before it`() {
-        #expect(UserRight.read < .submit)
-        #expect(UserRight.submit < .admin)
+    @Test func `Two roles have a right in common that is within both`() {
+        for first in UserRight.roles {
+            for second in UserRight.roles {
+                let common = first.permissions.intersection(second.permissions)
+                #expect(UserRight(common).permissions == common)
+            }
+        }
+        #expect(UserRight(role: UserRight.readOwn.rawValue) == nil)
     }
 
     @Test(arguments: [

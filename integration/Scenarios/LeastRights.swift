@@ -35,7 +35,7 @@ struct LeastRights: Scenario {
             group: AgentProcess.group
         )
         var refusals = try await tryTable(asWorker, as: "nodes")
-        for right in UserRight.allCases {
+        for right in UserRight.roles {
             let client = try await leader.connect("bo", right, within: .seconds(30))
             refusals += try await tryTable(client, as: "`\(right)`")
             await client.close()
@@ -55,6 +55,11 @@ struct LeastRights: Scenario {
             )
         }
         try await cluster.done("job logs theirs", asking: worker)
+        // A read-only token shows what its maker sees: a stranger, the job's owner, and an auditor.
+        for (user, right) in [("bo", UserRight.submit), ("tester", .submit), ("eve", .read)] {
+            let token = try await ReadToken(of: user, right, in: cluster)
+            try await token.check(shows: user != "bo", job: "theirs", asking: worker)
+        }
         // The remedy, as the refusals give it.
         let (authority, ada) = (run.folder + "/ca", run.folder + "/ada.pem")
         try leader.authority.save(to: authority)

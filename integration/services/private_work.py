@@ -99,6 +99,9 @@ def http_routes(cluster: Cluster) -> None:
     with web_server(cluster) as port:
         ada, bo = (WebClient(port, cluster.godwit("token", "create", user=user).strip()) for user in ("ada", "bo"))
         expect(MARKER in ada.send("GET", "/jobs"), "the owner does not see the marker either")
+        reader = WebClient(port, cluster.godwit("token", "create", "--role", "read", user="bo").strip())
+        listed = reader.send("GET", "/jobs")
+        expect(listed.startswith("200") and MARKER not in listed, f"the read-only token of bo lists: {listed}")
         references, count = ["north3", "ada", f"{MARKER}-job", service.name, job], 0
         for position, reference in enumerate(references):
             for verb, target in bo.requests(reference):

@@ -88,7 +88,7 @@ package struct InvitationToken: Sendable {
             let wire = try? WireInvitationToken(serializedBytes: content),
             wire.secret.count == 32, wire.caFingerprint.count == 32, isLabel(wire.cluster), !wire.addresses.isEmpty
         else { throw damaged }
-        if isLabel(wire.user), let role = UserRight(rawValue: wire.role) {
+        if isLabel(wire.user), let role = UserRight(role: wire.role) {
             holder = .user(UserID(rawValue: wire.user), role: role)
         } else if isLabel(wire.site), let role = NodeRole(rawValue: wire.role) {
             holder = .node(site: SiteID(rawValue: wire.site), role: role)

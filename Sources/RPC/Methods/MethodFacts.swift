@@ -41,7 +41,7 @@ package enum MethodPlace: Sendable, Equatable {
 
 /// Who may call a method.
 package enum MethodRight: Sendable, Equatable {
-    /// Users with at least this right; a node has `read`.
+    /// Users whose right satisfies this role; a node has `read`.
     case user(UserRight)
     /// Agents only, with the certificate of a node.
     case node

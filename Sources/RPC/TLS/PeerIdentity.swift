@@ -1,24 +1,45 @@
 package import ClusterModel
 
-/// What a user may do.
-///
-/// A right includes the ones before it.
-package enum UserRight: String, Sendable, CaseIterable, Comparable {
-    /// Look: status, lists, explanations, logs.
+/// What a user may do with the credential of a request.
+package enum UserRight: String, Sendable {
+    /// See the cluster and everybody's work: status, lists, explanations, logs.
     case read
-    /// Also submit jobs and act on them.
+    /// Submit jobs and act on them.
     case submit
     /// Everything.
     case admin
+    /// What `read` and `submit` have in common, as for a submitter's read-only token; it is not a role.
+    case readOwn = "read-own"
 
-    package static func < (left: Self, right: Self) -> Bool { left.rank < right.rank }
-    private var rank: Int {
+    /// Those that a user can be given.
+    package static let roles: [Self] = [.read, .submit, .admin]
+
+    /// The role with a name.
+    package init?(role name: String) {
+        guard let role = Self.roles.first(where: { $0.rawValue == name }) else { return nil }
+        self = role
+    }
+
+    /// The right for an intersection of roles.
+    package init(_ permissions: UserPermissions) {
+        self = Self.roles.first { $0.permissions == permissions } ?? .readOwn
+    }
+
+    /// What it allows.
+    package var permissions: UserPermissions {
         switch self {
-        case .read: 0
-        case .submit: 1
-        case .admin: 2
+        case .read: .read
+        case .submit: .submit
+        case .admin: .admin
+        case .readOwn: .view
         }
     }
+
+    /// The role that clients are told.
+    package var role: Self { self == .readOwn ? .read : self }
+
+    /// Whether it may call a method that requires a role.
+    package func satisfies(_ required: Self) -> Bool { permissions.allowRequests(of: required.permissions) }
 }
 
 /// Who is at the other end of a connection: what its certificate says, not what it claims.
@@ -89,7 +110,7 @@ package enum PeerIdentity: Sendable, Hashable, CustomStringConvertible {
         switch self {
         case .node(_, let site, let node, let role): "node \(node) of site \(site) (\(role.rawValue))"
         case .owned(_, let site, let node): "node \(node) of site \(site) (owned)"
-        case .user(_, let user, let right): "user \(user) (\(right.rawValue))"
+        case .user(_, let user, let right): "user \(user) (\(right.role.rawValue))"
         case .newcomer(_, let site, let node, _): "newcomer \(node) of site \(site)"
         case .invitee(_, let invitation): "the holder of invitation \(invitation)"
         }

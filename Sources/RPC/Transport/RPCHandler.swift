@@ -71,7 +71,7 @@ package struct RPCRequest: Sendable {
 
     /// Checks that the caller has the right, and says who could give it.
     package func require(_ right: UserRight) throws {
-        guard let own = peer.right, own >= right else {
+        guard let own = peer.right, own.satisfies(right) else {
             let whose = peer.node == nil ? "" : ", which no node has"
             throw RPCFailure(
                 .forbidden,

@@ -36,6 +36,9 @@ package protocol Authenticating: Sendable {
         isForHolder: Bool
     ) async throws -> (PeerIdentity, CallEvidence)
 
+    /// A request as it may be passed on to a node; throws `RPCFailure` when that node would show its caller too much.
+    func forwardable(_ request: RPCRequest, _ method: MethodFacts, to node: NodeID) async throws -> RPCRequest
+
     /// Runs what the leader does for an act, so that it is recorded, and done once for each signature.
     func record(
         _ request: RPCRequest,
@@ -81,6 +84,7 @@ package struct Authenticator: Authenticating {
         from sender: PeerIdentity,
         isForHolder: Bool
     ) async throws -> (PeerIdentity, CallEvidence) {
+        let request = narrowedBySignature(request)
         let (named, agent) = (request.peer, NodeID(rawValue: sender.commonName))
         if named == sender { return (named, .connection) }
         if sender.owner != nil {
@@ -106,7 +110,7 @@ package struct Authenticator: Authenticating {
             guard method.right == .user(.read), method.scope != .output, !error.isFinal else {
                 throw RPCFailure(.forbidden, "node \(agent) passed this on for \(named) without proof: \(error.text)")
             }
-            // The read role would show this user more than their own does. The agent that they asked answers instead.
+            // Private work is not shown on a worker's word. The agent that the user asked answers instead.
             if await replica.state.visibility(for: named.viewer).isRestricted {
                 throw RPCFailure(
                     .forbidden,
@@ -115,9 +119,31 @@ package struct Authenticator: Authenticating {
                 )
             }
             // No more than that agent may see itself.
-            guard case .user(let cluster, let user, _) = named else { return (sender, .connection) }
-            return (.user(cluster: cluster, user: user, right: .read), .word(of: agent))
+            guard case .user(let cluster, let user, let right) = named else { return (sender, .connection) }
+            let common = UserRight(right.permissions.intersection(.read))
+            return (.user(cluster: cluster, user: user, right: common), .word(of: agent))
         }
+    }
+
+    /// An agent of 0.5.0 names the role `read` for every read-only key.
+    private func narrowedBySignature(_ request: RPCRequest) -> RPCRequest {
+        guard case .user(_, _, .read) = request.peer else { return request }
+        let narrowed = request.with(.readOwn)
+        return (try? SignedRequest(request)?.signer(judgedBy: signer)) == narrowed.peer ? narrowed : request
+    }
+
+    package func forwardable(_ request: RPCRequest, _ method: MethodFacts, to node: NodeID) async throws -> RPCRequest {
+        guard request.peer.right == .readOwn else { return request }
+        let state = await replica.state
+        guard !state.limitsReadKeys, (state.node(node)?.speaks ?? 0) < 11 else { return request }
+        // That node knows only `read`. Without privacy this shows more only of data sets, which any agent can list.
+        let isPublic = !state.access.isClosed(.privacy) && method.place != .leaderElseHere
+        if isPublic || method.scope == .own || method.number == .functionNotify { return request.with(.read) }
+        throw RPCFailure(
+            .conflict,
+            "node \(node) cannot limit a read-only token to its user's work; upgrade that node, or use your own login",
+            wasNotBegun: true
+        )
     }
 
     /// Why a request proves nothing.
@@ -218,13 +244,22 @@ package struct Authenticator: Authenticating {
 extension PeerIdentity {
     /// Who this is to the security setting `privacy`.
     package var viewer: Viewer {
-        if case .user(_, let user, let right) = self { return Viewer(user: user, seesAll: right != .submit) }
+        if case .user(_, let user, let right) = self {
+            return Viewer(user: user, seesAll: right.permissions.contains(.viewAll))
+        }
         if let owner { return Viewer(user: owner, seesAll: false) }
         return node == nil ? .anonymous : .agent
     }
 }
 
 extension RPCRequest {
+    /// The same request of the same user, with another right.
+    fileprivate func with(_ right: UserRight) -> RPCRequest {
+        guard case .user(let cluster, let user, _) = peer else { return self }
+        let caller = PeerIdentity.user(cluster: cluster, user: user, right: right)
+        return RPCRequest(method: method, payload: payload, peer: caller, address: address)
+    }
+
     /// Checks that the caller may act on a job, and says who could.
     package func requireOwner(of job: JobRecord) throws {
         if case .user(_, let user, let right) = peer, right == .admin || user == job.submitter { return }

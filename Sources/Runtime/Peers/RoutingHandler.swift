@@ -193,7 +193,7 @@ package struct RoutingHandler: RPCHandler {
         // A line that drops everything would keep the caller waiting just when the reason is wanted.
         if elseHere, call.method.scope != .output, await routing.isCutOff(holder) { return try await answer(call) }
         do {
-            try await link.forward(call.forwarded(to: .holder), to: holder, answering: call.rpc.sink)
+            try await forward(call.forwarded(to: .holder), call.method, to: holder, answering: call.rpc.sink)
         } catch let failure as RPCFailure where elseHere && call.mayBeAnsweredElsewhere(after: failure) {
             // The nodes that had the job before give its output to a voter, and maybe not to this one.
             if call.method.scope == .output, case .at(let leader) = await routing.leader(), leader != holder {
@@ -269,13 +269,16 @@ package struct RoutingHandler: RPCHandler {
     /// there is another. It may carry the call out all the same, later: that is why it must be repeatable.
     private func pass(_ call: DeclaredCall, _ repeatable: RPCRequest?, to leader: NodeID) async throws {
         guard let repeatable else {
-            return try await link.forward(call.forwarded(to: .leader), to: leader, answering: call.rpc.sink)
+            return try await forward(call.forwarded(to: .leader), call.method, to: leader, answering: call.rpc.sink)
         }
+        let method = call.method
         let forwarded = ForwardedCall(request: repeatable, flow: .once, target: .leader, deadline: call.rpc.deadline)
         let held = HeldReply()
         do {
             try await withThrowingTaskGroup { group in
-                group.addTask(name: "call.forward") { try await link.forward(forwarded, to: leader, answering: held) }
+                group.addTask(name: "call.forward") {
+                    try await forward(forwarded, method, to: leader, answering: held)
+                }
                 group.addTask(name: "call.watch") {
                     var pause: Duration = .milliseconds(100)
                     repeat {
@@ -297,6 +300,17 @@ package struct RoutingHandler: RPCHandler {
             return call.rpc.sink.reply(bytes)
         }
         if let bytes = held.bytes { call.rpc.sink.reply(bytes) }
+    }
+
+    private func forward(
+        _ call: ForwardedCall,
+        _ method: MethodFacts,
+        to node: NodeID,
+        answering sink: any RPCSink
+    ) async throws {
+        var call = call
+        call.request = try await authenticator.forwardable(call.request, method, to: node)
+        try await link.forward(call, to: node, answering: sink)
     }
 
     private func answerForwarded(_ call: RPCCall) async throws {

@@ -33,6 +33,19 @@ extension ClusterState {
         return time < invitation.expires ? .open : .expired
     }
 
+    /// Why the user who made an invitation may not grant it now; nil when they may.
+    ///
+    /// The leader asks before it proposes, so that stored logs keep their effect.
+    package func refusal(ofMakerOf invitation: Invitation) -> Refusal? {
+        let needed: UserRole = if case .ownedNodes = invitation.grant { .submit } else { .admin }
+        if users.permissionLimit(of: invitation.by).allowRequests(of: needed.permissions) { return nil }
+        return Refusal(
+            .conflict,
+            "This invitation needs the role \(needed), which the login of user \(invitation.by) does not have now. Ask "
+                + "an administrator for a new one."
+        )
+    }
+
     /// Whether a user of this name has left a trace or has an open invitation.
     ///
     /// Users with certificates are in no list.

@@ -2,6 +2,9 @@ import JobModel
 
 // Tokens, logins, and what follows for accounts, Unix users and schedules.
 extension ClusterState {
+    /// Whether every node knows read-only keys that see only their user's work.
+    package var limitsReadKeys: Bool { objection(toVersion: 11) == nil }
+
     mutating func accept(_ command: UserCommand) throws(Refusal) -> Acceptance {
         // A command changes several tables, and a refusal by the last must leave the first as it was.
         var changed = self
@@ -153,7 +156,7 @@ extension ClusterState {
         // A repeated request finds its key, also on another leader.
         guard users.key(hash: login.keyHash, at: login.time) == nil else { return }
         let known = users.user(issuer: login.issuer, subject: login.subject)
-        let role = provider.mappings(of: login.groups).map(\.role).max()
+        let role = UserRole(mappings: provider.mappings(of: login.groups))
         guard known != nil || role != nil else { return }
         try users.spend(login)
         var record = if let known { known } else { try createUser(login, provider) }
@@ -178,7 +181,7 @@ extension ClusterState {
         )
         try users.add(key)
         // The limit on volumes must not keep anybody from logging in.
-        if role > .read { try? createHome(of: record.name, at: login.time) }
+        if role.permissions.contains(.run) { try? createHome(of: record.name, at: login.time) }
         let origin = login.address.isEmpty ? "" : " from \(login.address)"
         let what = "Logged in at \(provider.name)\(origin) with the role \(role), as \(key.kind) \(key.id)."
         auditLog.add(what, reason: Reason(.userLoggedIn), by: record.name.rawValue, at: login.time)

@@ -25,7 +25,9 @@ package enum UserCommand: SubsystemCommand {
         case disableUser, finishSetup
     }
 
-    package var requiredVersion: Int { 10 }
+    package var requiredVersion: Int {
+        if case .createKey(let key) = self, key.makerSeesAll != nil { 11 } else { 10 }
+    }
 
     package var time: Timestamp? {
         switch self {

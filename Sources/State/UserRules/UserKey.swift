@@ -1,11 +1,23 @@
 package import ClusterModel
 
-/// What a user may do; a role includes those before it.
-package enum UserRole: String, Sendable, Codable, CaseIterable, Comparable {
+/// The stored name of a set of permissions.
+package enum UserRole: String, Sendable, Codable, CaseIterable {
     case read, submit, admin
 
-    package static func < (left: Self, right: Self) -> Bool {
-        allCases.firstIndex(of: left) ?? 0 < allCases.firstIndex(of: right) ?? 0
+    /// The role of a member of several groups; nil without any.
+    package init?(mappings: [GroupMapping]) {
+        let precedence: [Self] = [.admin, .submit, .read]
+        guard let role = precedence.first(where: { mappings.map(\.role).contains($0) }) else { return nil }
+        self = role
+    }
+
+    /// What it allows.
+    package var permissions: UserPermissions {
+        switch self {
+        case .read: .read
+        case .submit: .submit
+        case .admin: .admin
+        }
     }
 }
 
@@ -54,6 +66,8 @@ package struct UserKey: Sendable, Codable, Equatable {
     package var grantLimit: Timestamp?
     /// What it was made with, directly or through other keys.
     package var origins: [Origin] = []
+    /// Of a token or link with the role `read`: whether the credential that made it saw all users' work; version 11.
+    package var makerSeesAll: Bool?
 
     /// Takes the values as they are; the table checks them.
     package init(hash: String, kind: Kind, user: UserID, role: UserRole, created: Timestamp, expires: Timestamp) {

@@ -54,8 +54,8 @@ package struct UserTable: Sendable, Codable, Equatable {
         provider(issuer: membership.issuer)?.mappings(of: membership.groups) ?? []
     }
 
-    /// The highest role that they give; nil when none applies.
-    package func role(of membership: LoginMembership) -> UserRole? { mappings(of: membership).map(\.role).max() }
+    /// The role that they give; nil when none applies.
+    package func role(of membership: LoginMembership) -> UserRole? { UserRole(mappings: mappings(of: membership)) }
 
     /// When a membership lapses without another login; nil when its provider was removed.
     package func lapse(of membership: LoginMembership) -> Timestamp? {
@@ -118,7 +118,8 @@ package struct UserTable: Sendable, Codable, Equatable {
         var key = key
         guard let membership = self[key.user]?.membership else { return key }
         guard let role = role(of: membership), let lapse = lapse(of: membership) else { return nil }
-        (key.role, key.expires) = (min(key.role, role), min(key.expires, lapse))
+        if !role.permissions.allowRequests(of: key.role.permissions) { key.role = role }
+        key.expires = min(key.expires, lapse)
         return key
     }
 
@@ -129,6 +130,36 @@ package struct UserTable: Sendable, Codable, Equatable {
 
     /// The keys that are valid at a time, in no order.
     package func keys(at time: Timestamp) -> [UserKey] { keys.keys.compactMap(current).filter { time < $0.expires } }
+
+    /// The given tokens of jobs and then the table's keys, as far as they are valid, with what their holders may do.
+    ///
+    /// Every token, link, session and login gets its permissions here: those that its role, the credential that made it
+    /// and its user's present role all allow.
+    package func credentials(
+        at time: Timestamp,
+        jobTokens: [UserKey] = []
+    ) -> [(key: UserKey, permissions: UserPermissions)] {
+        (jobTokens + Array(keys.values)).compactMap { stored in
+            guard let key = limited(stored), time < key.expires else { return nil }
+            var permissions = stored.role.permissions.intersection(permissionLimit(of: key.user))
+            if stored.role == .read, !makerSeesAll(stored) { permissions.remove(.viewAll) }
+            return (key, permissions)
+        }
+    }
+
+    /// The most that a user may pass on now; only a membership sets a limit, as certificates are not in the state.
+    package func permissionLimit(of user: UserID) -> UserPermissions {
+        guard let membership = self[user]?.membership else { return .admin }
+        return membership.isLapsed ? [] : role(of: membership)?.permissions ?? []
+    }
+
+    private func makerSeesAll(_ key: UserKey) -> Bool {
+        if let recorded = key.makerSeesAll { return recorded }
+        var makers: [UserRole?] = []
+        for case .token(let id) in key.origins { makers.append(keys[id]?.role) }
+        // Before version 11 the role of a certificate was not recorded, so it may have been a submitter's.
+        return !makers.contains(.submit) && (makers.contains(.admin) || self[key.user]?.membership != nil)
+    }
 
     /// Registers a key; the oldest link, session or login makes room when its user has too many.
     ///

@@ -144,7 +144,7 @@ extension Invitation.Grant {
             return .node(cluster: cluster, site: site, node: NodeID(rawValue: name), role: role)
         case .ownedNodes(let site): return .owned(cluster: cluster, site: site, node: NodeID(rawValue: name))
         case .user(let user, let role):
-            guard let right = UserRight(rawValue: role) else {
+            guard let right = UserRight(role: role) else {
                 throw RPCFailure(.invalid, "the role of a user is read, submit or admin")
             }
             return .user(cluster: cluster, user: user, right: right)

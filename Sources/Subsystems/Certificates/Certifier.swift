@@ -86,6 +86,7 @@ package struct Certifier: Sendable {
             guard let invitation, invitation.uri(of: use.name) == uri else {
                 throw RPCFailure(.conflict, "invitation \(id) is not for \(quoted(uri)); ask for a new one")
             }
+            if let refusal = await replica.state.refusal(ofMakerOf: invitation) { throw refusal }
             try await commitIfNew(.invitation(.redeemInvitation(id: id, use: use))) {
                 $0.invitations[id]?.use(by: use.name, key: use.key) != nil
             }

@@ -62,6 +62,7 @@ struct InvitationHandler: Sendable {
             )
         }
         if let refusal = trial.apply(.invitation(.createInvitation(invitation))).refusal { throw refusal }
+        if let refusal = trial.refusal(ofMakerOf: invitation) { throw refusal }
         invitation.authority = try await authority(for: invitation)
         return invitation
     }

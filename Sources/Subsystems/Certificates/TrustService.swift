@@ -114,19 +114,18 @@ package actor TrustService: Service {
         jobTokens.hasChanged = false
         let (moment, cluster) = (now(), tls.identity.cluster)
         // Of two keys with one hash the last in this list counts, so a job cannot displace a key that was there.
-        let ofJobs = jobTokens.all.values.compactMap(users.limited).filter { moment < $0.expires }
-        let keys = ofJobs.sorted { $0.created > $1.created } + users.keys(at: moment)
+        let keys = users.credentials(at: moment, jobTokens: jobTokens.all.values.sorted { $0.created > $1.created })
         var registered = RegisteredUsers()
-        for key in keys {
+        for (key, permissions) in keys {
             registered.keys[key.hash] =
                 key.kind == .link
                 ? .invitee(cluster: cluster, invitation: InvitationID(keyHash: key.hash))
-                : .user(cluster: cluster, user: key.user, right: UserRight(rawValue: key.role.rawValue) ?? .read)
+                : .user(cluster: cluster, user: key.user, right: UserRight(permissions))
         }
         registered.disabled = Set(users.records.values.filter(\.isDisabled).map(\.name))
         registered.admitsVisitors = !users.providers.isEmpty
         tls.revocations.bind(users: registered)
-        bound = (users, keys.map(\.expires).min())
+        bound = (users, keys.map(\.key.expires).min())
         return true
     }
 

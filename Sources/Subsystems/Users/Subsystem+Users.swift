@@ -66,7 +66,7 @@ struct UserStore: Sendable {
 extension RPCCall {
     /// The user who calls, with the role of this request; a node is refused.
     func requireUser() throws -> (name: UserID, role: UserRole) {
-        guard case .user(_, let name, let right) = peer, let role = UserRole(rawValue: right.rawValue) else {
+        guard case .user(_, let name, let right) = peer, let role = UserRole(rawValue: right.role.rawValue) else {
             throw RPCFailure(.forbidden, "\(peer) may not do this: it requires the identity of a user")
         }
         return (name, role)

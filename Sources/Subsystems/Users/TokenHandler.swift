@@ -21,7 +21,7 @@ struct TokenHandler: Sendable {
         guard let role = request.role.isEmpty ? caller.role : UserRole(rawValue: request.role) else {
             throw RPCFailure(.invalid, "the role of a token is read, submit or admin")
         }
-        guard role <= caller.role else {
+        guard caller.role.permissions.allowRequests(of: role.permissions) else {
             throw RPCFailure(.forbidden, "a token has at most its owner's role, which is \(caller.role)")
         }
         let maker = try await store.callers.grant(of: call, at: now)
@@ -36,6 +36,9 @@ struct TokenHandler: Sendable {
             expires: try Self.expiry(request, limit: request.isLink ? maker.expires : maker.limit, now: now)
         )
         (key.name, key.origins, key.grantLimit) = (request.name, maker.origins, key.expires)
+        if role == .read, await store.replica.state.limitsReadKeys {
+            key.makerSeesAll = call.peer.right?.permissions.contains(.viewAll) == true
+        }
         if request.isLink {
             (key.sessionExpires, key.grantLimit) = (key.expires, maker.limit)
             key.expires = min(key.expires, now + UserKey.linkLifetime)
@@ -72,7 +75,7 @@ struct TokenHandler: Sendable {
         let caller = try call.requireUser()
         guard let key = await store.replica.users.current(request.id), key.user == caller.name || caller.role == .admin
         else { throw RPCFailure(.notFound, "no token has this ID; `godwit token list` shows yours") }
-        guard key.role <= caller.role else {
+        guard caller.role.permissions.allowRequests(of: key.role.permissions) else {
             throw RPCFailure(.forbidden, "this token has the role \(key.role); revoking it requires that role")
         }
         try await store.commit(.revokeKey(id: key.id, by: caller.name, time: store.now()))

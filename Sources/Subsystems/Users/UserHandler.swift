@@ -30,7 +30,7 @@ struct UserHandler: Sendable {
         let (name, state) = (try call.user(named: request.name), await store.replica.state)
         var reply = reply(for: name, state, call)
         if name.rawValue == call.peer.commonName {
-            reply.user.role = call.peer.organizationalUnit
+            reply.user.role = try call.requireUser().role.rawValue
         } else if reply.tokens.isEmpty, !state.knows(user: name, at: store.now()) {
             throw RPCFailure(.notFound, "the cluster knows no such user; `godwit user list` shows them")
         }

@@ -149,7 +149,7 @@ struct UserInvite: GodwitCommand {
     @OptionGroup(title: "Global options") var options: ClusterOptions
 
     func validate() throws {
-        if UserRight(rawValue: role) == nil { throw ValidationError("The role of a user is read, submit or admin") }
+        if UserRight(role: role) == nil { throw ValidationError("The role of a user is read, submit or admin") }
         if !isLabel(name) { throw ValidationError("\(quoted(name)) cannot name a user: use 1 to 63 of a-z, 0-9 and -") }
     }
 

@@ -84,7 +84,7 @@ struct LoginCommand: GodwitCommand {
             let user = PeerIdentity.user(
                 cluster: endpoint.cluster,
                 user: UserID(rawValue: token.user),
-                right: UserRight(rawValue: token.role) ?? .read
+                right: UserRight(role: token.role) ?? .read
             )
             // A checked agent has named them, so the next login works after the CA has been replaced.
             let authorities = (try? readAuthorities(pem: Array(offered.caPem.utf8), place: "")) ?? endpoint.authorities

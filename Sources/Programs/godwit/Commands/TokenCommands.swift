@@ -46,7 +46,7 @@ struct TokenCreate: GodwitCommand {
     @OptionGroup(title: "Global options") var options: ClusterOptions
 
     func validate() throws {
-        if let role, UserRight(rawValue: role) == nil { throw ValidationError("The role is read, submit or admin") }
+        if let role, UserRight(role: role) == nil { throw ValidationError("The role is read, submit or admin") }
         if lifetime == .zero { throw ValidationError("A token is valid for 1s to 366d") }
     }
 

@@ -48,7 +48,7 @@ extension ClusterState {
 extension RPCCall {
     /// Whether it may call a function.
     func mayCall(_ function: JobRecord, in state: ClusterState) -> Bool {
-        peer.right != .read && (manages(function) || state.mayCall(function, as: user))
+        peer.right?.satisfies(.submit) == true && (manages(function) || state.mayCall(function, as: user))
     }
 
     /// Whether it comes from an administrator, or from the owner of a function or a call.
