@@ -5,6 +5,7 @@ import Glibc
 import LinuxSystem
 import Methods
 import Synchronization
+import TLS
 
 /// A new release comes to one node after the other, is taken back, and comes again, while everybody works.
 struct RollingUpgrade: Scenario {
@@ -33,7 +34,8 @@ struct RollingUpgrade: Scenario {
             work: work,
             old: old,
             changesForm: release != productVersion,
-            isFirstRelease: release == "0.1.0"
+            isFirstRelease: release == "0.1.0",
+            hasTokens: !["0.1.0", "0.4.0"].contains(release)
         )
         do {
             try await story.tell()
@@ -60,6 +62,8 @@ private final class OldStops: Sendable {
 private struct UpgradeStory {
     /// What 0.1.0 does not know of `godwit job restore`.
     static let newOption = "--from-beginning"
+    /// What no earlier release knows of a job file.
+    static let newKey = "checkpoint: {recovery: restore, onConflict: restart}"
 
     let run: ScenarioRun
     let cluster: AgentCluster
@@ -70,6 +74,8 @@ private struct UpgradeStory {
     let changesForm: Bool
     /// Whether they are 0.1.0, which has no signed requests and fewer commands.
     let isFirstRelease: Bool
+    /// Whether they have tokens, privacy and services, which came with 0.5.0.
+    let hasTokens: Bool
     let began = ContinuousClock.now
     let oldStops = OldStops()
 
@@ -84,6 +90,7 @@ private struct UpgradeStory {
         try await expectAllPresent()
         try await work.submitLasting(3) { $0.count == 3 }
         let count = try await leaveVeteran()
+        let token = hasTokens ? try await ReadToken(of: "bo", .submit, in: cluster) : nil
         try await tryCommands("old", n2, n3)
         chapter("three old agents have jobs, copies of a checkpoint and moves behind them")
         if changesForm { try await upgradeAlone() }
@@ -95,6 +102,7 @@ private struct UpgradeStory {
         try await replace(n2, by: new)
         try await replaceLeader(n3)
         try await expectNewRefused(naming: n3, asking: n2)
+        try await token?.check(shows: false, job: "veteran", asking: n2)
         try await tryCommands("two", n3, n2)
         chapter("two of three voters are new, and one of them has led")
 
@@ -104,6 +112,8 @@ private struct UpgradeStory {
         chapter("both are old again, with all that they stored meanwhile")
 
         try await replace(n3, by: new)
+        try await token?.check(shows: false, job: "veteran", asking: n3)
+        if changesForm { _ = try await refusalOfNewKey(asking: n3) }
         try await tryCommands("one", n1, n3)
         try await replace(n2, by: new)
         // The last one has been new before: the cluster must know that it is not any more.
@@ -111,6 +121,7 @@ private struct UpgradeStory {
         try await expectNewRefused(naming: n1, asking: n3)
         try await replace(n1, by: new)
         try await tryCommands("new", n3, n1)
+        try await token?.check(shows: false, job: "veteran", asking: n1)
         if isFirstRelease { try await closeGates() }
         try await resumeVeteran(after: count)
         try await work.finish()
@@ -200,18 +211,35 @@ private struct UpgradeStory {
     }
 
     private func expectNewRefused(naming older: AgentProcess, asking agent: AgentProcess) async throws {
-        if changesForm { try await expectServiceRefused(naming: older, asking: agent) }
-        guard isFirstRelease else { return }
-        let line = "job restore veteran \(Self.newOption)"
+        guard changesForm else { return }
+        if !hasTokens { try await expectServiceRefused(naming: older, asking: agent) }
         let before = try await cluster.agreedLeader(of: cluster.agents)
-        let answer = try await cluster.godwitInTime(line, asking: agent)
-        try expect(answer.status != 0, "`godwit \(line)` was done while \(older.name) is old")
-        run.note("  `godwit \(line)`: \(answer.text)")
+        var refusals = [try await refusalOfNewKey(asking: agent)]
+        if isFirstRelease {
+            refusals.append(try await refusal(of: "job restore veteran \(Self.newOption)", asking: agent))
+        }
         // An old leader refuses in words of its own.
         guard before.agent !== older, try await cluster.agreedLeader(of: cluster.agents).term == before.term else {
             return
         }
-        try expect(answer.text.contains("upgrade node \(older.name)"), "\(older.name) is not named: \(answer.text)")
+        for text in refusals {
+            try expect(text.contains("upgrade node \(older.name)"), "\(older.name) is not named: \(text)")
+        }
+    }
+
+    /// An older node would overlook a job key of the newest format.
+    private func refusalOfNewKey(asking agent: AgentProcess) async throws -> String {
+        let path = run.folder + "/early.yaml"
+        let image = "image: {rootfs: \(try await run.makeRoot())}"
+        try FileSystem.replace(path, with: "{name: early, \(image), command: [/counter], \(Self.newKey)}")
+        return try await refusal(of: "job submit \(path)", asking: agent)
+    }
+
+    private func refusal(of line: String, asking agent: AgentProcess) async throws -> String {
+        let answer = try await cluster.godwitInTime(line, asking: agent)
+        try expect(answer.status != 0, "`godwit \(line)` was done while a node is old")
+        run.note("  `godwit \(line)`: \(answer.text)")
+        return answer.text
     }
 
     /// An older node could not read a service in the log.
@@ -283,7 +311,7 @@ private struct UpgradeStory {
         }
         let plain = #"command: [/counter, "0"]"#
         _ = try await live(as: old, "a", plain)
-        let upgraded = try await live(as: new, "b", #"command: [/counter], arguments: ["0"]"#)
+        let upgraded = try await live(as: new, "b", #"command: [/counter], arguments: ["0"], \#(Self.newKey)"#)
         try expect(upgraded == ["a", "b"], "the upgraded agent knows \(upgraded)")
         let names = try FileSystem.list(agent.stateFolder)
         guard let copy = names.first(where: { $0.hasPrefix("state.before-version-") }) else {

@@ -58,10 +58,10 @@ def upgrade(setting: Setting) -> None:
     if node.has_package():
         node.purge()
     node.install(setting.before)
-    # Earlier releases had their CRIU from install-criu, which cannot download here.
+    # Releases before 0.5.0 had their CRIU from install-criu, which cannot download here.
     node.upload(setting.package, "new.deb")
     node.run(
-        "mkdir -p /opt/godwit; "
+        "test ! -e /usr/lib/godwit/criu || exit 0; mkdir -p /opt/godwit; "
         "dpkg-deb --fsys-tarfile new.deb | tar -x -C /opt/godwit --strip-components 4 ./usr/lib/godwit/criu"
     )
     node.found_cluster()
