@@ -51,25 +51,16 @@ final class RemoteMemory: PageSource {
         var offset: Int
     }
 
-    private enum Stage {
-        case wanted
-        case coming([Task<Void, Never>], isUrgent: Bool)
-        case here([UInt8], taken: Int)
-        /// All of it was handed out.
-        case gone
-    }
-
     private struct State {
-        var stages: [Stage]
-        /// Batches that are here, the one that came first at the beginning.
-        var here: [Int] = []
-        var coming = 0
-        /// The stretch that was read last by CRIU's transfer in the background.
-        var front = 0
+        /// Nil once it is closed.
+        var cache: PageCache?
+        var tasks: [Int: Task<Void, Never>] = [:]
+        var requestCount = 0
+        /// For each process, the batch that CRIU's background transfer read last.
+        var fronts: [UInt64: Int] = [:]
         var lastNews = ContinuousClock.now
         var sent: ByteCount = .zero
         var failure: RestoreProblem?
-        var isClosed = false
     }
 
     let byteCount: ByteCount
@@ -81,11 +72,6 @@ final class RemoteMemory: PageSource {
     private let places: [UInt64: [Place]]
     private let state: Mutex<State>
     private let news: ThreadEvent
-
-    /// Requests that are under way at once.
-    private static let requestLimit = 6
-    /// Batches that wait here to be asked for: 32 MiB at most.
-    private static let cacheLimit = 32
     private let pageBytes: UInt64
 
     /// Looks what `memory` lacks; `fetch` asks the source once, and nothing may come for `patience`.
@@ -124,7 +110,8 @@ final class RemoteMemory: PageSource {
         }
         (self.batches, self.places) = (batches, places)
         byteCount = .bytes(batches.reduce(0) { $0 + Int64($1.byteCount) })
-        state = Mutex(State(stages: batches.map { _ in .wanted }))
+        let pageCounts = batches.map { $0.byteCount / Int(pageBytes) }
+        state = Mutex(State(cache: PageCache(pageCounts: pageCounts, pageBytes: Int(pageBytes))))
         news = try ThreadEvent()
     }
 
@@ -141,40 +128,34 @@ final class RemoteMemory: PageSource {
         }
         let skipped = (address - place.run.address) / pageBytes
         let count = min(pageCount, place.run.pageCount - skipped)
-        let start = place.offset + Int(skipped * pageBytes)
-        let length = Int(count * pageBytes)
+        let first = place.offset / Int(pageBytes) + Int(skipped)
+        let pages = first..<first + Int(count)
+        // A single page is what a process waits for; the rest is asked for in order.
+        let isFault = pageCount == 1
         while true {
-            let isHere = try state.withLock { state in
+            let found: Int = try state.withLock { state in
                 if let failure = state.failure { throw failure }
-                guard !state.isClosed else { throw RestoreProblem.unavailable(reason: "the memory was closed") }
-                // A single page is what a process waits for; the rest is asked for in order.
-                if pageCount > 1 { state.front = place.batch }
-                guard case .here(let bytes, let taken) = state.stages[place.batch] else {
-                    ask(for: place.batch, isUrgent: pageCount == 1, &state)
-                    return false
+                guard let found = state.cache?.read(pages, of: place.batch, into: &output) else {
+                    throw RestoreProblem.unavailable(reason: "the memory was closed")
                 }
-                output += bytes[start..<start + length]
-                keep(bytes, of: place.batch, taken: taken + length, &state)
-                askAhead(&state)
-                return true
+                if !isFault { state.fronts[process] = place.batch }
+                if found == 0, let fetch = state.cache?.demand(pages, of: place.batch, isFault: isFault) {
+                    start(fetch, &state)
+                }
+                return found
             }
-            if isHere { return Int(count) }
+            if found > 0 { return found }
             // Whoever fetches it ends that, well or not, within its patience.
             _ = news.wait(within: .seconds(5))
         }
     }
 
-    func prefetch(process: UInt64, address: UInt64) { state.withLock { askAhead(&$0) } }
+    func prefetch(process: UInt64, address: UInt64) { state.withLock { readAhead(in: process, &$0) } }
 
     func close() {
         let tasks = state.withLock { state in
-            state.isClosed = true
-            state.here = []
-            return state.stages.indices.flatMap { index -> [Task<Void, Never>] in
-                defer { state.stages[index] = .gone }
-                if case .coming(let tasks, _) = state.stages[index] { return tasks }
-                return []
-            }
+            state.cache = nil
+            return Array(state.tasks.values)
         }
         for task in tasks { task.cancel() }
         news.signal()
@@ -191,81 +172,62 @@ final class RemoteMemory: PageSource {
 
     // MARK: Fetching
 
-    /// Forgets a batch of which every page was handed out; CRIU asks for each once.
-    private func keep(_ bytes: [UInt8], of batch: Int, taken: Int, _ state: inout State) {
-        guard taken >= bytes.count else {
-            state.stages[batch] = .here(bytes, taken: taken)
-            return
-        }
-        state.stages[batch] = .gone
-        state.here.removeAll { $0 == batch }
+    /// Keeps requests under way for what comes next; the processes share 48 batches.
+    private func readAhead(in process: UInt64, _ state: inout State) {
+        guard state.failure == nil, let first = places[process]?.first, let last = places[process]?.last else { return }
+        let front = state.fronts[process] ?? first.batch
+        let end = min(last.batch + 1, front + max(2, min(16, 48 / places.count)))
+        for fetch in state.cache?.readAhead(front..<end) ?? [] { start(fetch, &state) }
     }
 
-    /// Keeps requests under way for what comes next.
-    private func askAhead(_ state: inout State) {
-        guard !state.isClosed, state.failure == nil else { return }
-        var next = state.front
-        let end = min(batches.count, state.front + Self.cacheLimit / 2)
-        while next < end, state.coming < Self.requestLimit {
-            if case .wanted = state.stages[next] { ask(for: next, isUrgent: false, &state) }
-            next += 1
-        }
+    private func start(_ fetch: PageCache.Fetch, _ state: inout State) {
+        if state.tasks.isEmpty { state.lastNews = .now }
+        state.requestCount += 1
+        let id = state.requestCount
+        state.tasks[id] = Task(name: "migration.pages") { [weak self] in await self?.bring(fetch, id) }
     }
 
-    private func ask(for batch: Int, isUrgent: Bool, _ state: inout State) {
-        var tasks: [Task<Void, Never>] = []
-        switch state.stages[batch] {
-        case .here: return
-        // One that the bound of bandwidth may hold back is overtaken.
-        case .coming(let known, let wasUrgent):
-            guard isUrgent, !wasUrgent else { return }
-            tasks = known
-        case .wanted, .gone: break
+    private func runs(of fetch: PageCache.Fetch) -> [PageRun] {
+        var addresses: [UInt64] = []
+        for run in batches[fetch.batch].runs { addresses += (0..<run.pageCount).map { run.address + $0 * pageBytes } }
+        var runs: [PageRun] = []
+        for page in fetch.pages {
+            if let last = runs.last, last.address + last.pageCount * pageBytes == addresses[page] {
+                runs[runs.count - 1].pageCount += 1
+            } else {
+                runs.append(PageRun(address: addresses[page], pageCount: 1))
+            }
         }
-        if state.coming == 0 { state.lastNews = .now }
-        state.coming += 1
-        let wanted = batches[batch]
+        return runs
+    }
+
+    private func bring(_ wanted: PageCache.Fetch, _ id: Int) async {
+        let process = batches[wanted.batch].process
         let request = PagesRequest(
             job: job,
             number: number,
-            process: wanted.process,
-            runs: wanted.runs,
-            isUrgent: isUrgent
+            process: process,
+            runs: runs(of: wanted),
+            isUrgent: wanted.isUrgent
         )
-        tasks.append(
-            Task(name: "migration.pages") { [weak self] in await self?.bring(batch, request, wanted.byteCount) }
-        )
-        state.stages[batch] = .coming(tasks, isUrgent: isUrgent)
-    }
-
-    private func bring(_ batch: Int, _ request: PagesRequest, _ byteCount: Int) async {
         while !Task.isCancelled {
             do {
                 let pieces = try await fetch(request)
-                let bytes = try await PagePieces.decode(pieces, byteCount: byteCount)
-                return came(batch, bytes, sent: pieces.reduce(0) { $0 + $1.stored.count })
+                let bytes = try await PagePieces.decode(pieces, byteCount: wanted.pages.count * Int(pageBytes))
+                let sent = pieces.reduce(0) { $0 + $1.stored.count }
+                state.withLock { state in
+                    state.tasks[id] = nil
+                    state.lastNews = .now
+                    state.sent = state.sent + .bytes(Int64(sent))
+                    state.cache?.store(bytes, for: wanted)
+                    readAhead(in: process, &state)
+                }
+                return news.signal()
             } catch {
                 if let problem = judge(error) { return fail(problem) }
                 try? await Task.sleep(for: .milliseconds(100))
             }
         }
-    }
-
-    private func came(_ batch: Int, _ bytes: [UInt8], sent: Int) {
-        state.withLock { state in
-            guard !state.isClosed else { return }
-            state.coming -= 1
-            state.lastNews = .now
-            state.sent = state.sent + .bytes(Int64(sent))
-            if case .coming = state.stages[batch] {
-                state.stages[batch] = .here(bytes, taken: 0)
-                state.here.append(batch)
-            }
-            // Faults here and there have brought it, and the rest of it was not asked for yet: it comes again then.
-            while state.here.count > Self.cacheLimit { state.stages[state.here.removeFirst()] = .wanted }
-            askAhead(&state)
-        }
-        news.signal()
     }
 
     private func fail(_ problem: RestoreProblem) {

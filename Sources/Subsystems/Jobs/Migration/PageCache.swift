@@ -1,0 +1,138 @@
+/// Decides which pages a post-copy migration fetches, and keeps them until CRIU asks for them.
+///
+/// CRIU reads all processes in turn, with page faults in between, so the rest of a batch may be read much later than
+/// its first page. Unread pages are therefore never dropped: a full cache fetches only what is asked for.
+struct PageCache: Sendable {
+    /// Pages of one batch, by their positions in it.
+    struct Fetch: Sendable, Equatable {
+        var batch: Int
+        var pages: [Int]
+        var isUrgent: Bool
+        /// Whether they serve one read and bypass the cache.
+        var isExact = false
+    }
+
+    private struct Batch {
+        let pageCount: Int
+        /// Both are empty until they are needed.
+        var pages: [ArraySlice<UInt8>?] = []
+        var isRead: [Bool] = []
+        var readCount = 0
+        var coming: Fetch?
+        /// Whether it counts towards `unreadPages`.
+        var isReserved = false
+    }
+
+    private var batches: [Batch]
+    private let pageBytes: Int
+    private let pageLimit: Int
+    /// The size of the batches that are here or coming, and have unread pages.
+    private var unreadPages = 0
+    /// Batches that were read to their end, oldest first. A process that was forked meanwhile reads them again.
+    private var spent: [Int] = []
+    private var spentPages = 0
+    private var comingCount = 0
+    private var exact: (fetch: Fetch, bytes: [UInt8]?)?
+
+    /// Batches that are fetched ahead at once.
+    private static let requestLimit = 6
+
+    /// Holds up to `byteLimit` of unread batches, and a quarter as much of spent ones.
+    init(pageCounts: [Int], pageBytes: Int, byteLimit: Int = 128 << 20) {
+        batches = pageCounts.map { Batch(pageCount: $0) }
+        self.pageBytes = pageBytes
+        pageLimit = byteLimit / pageBytes
+    }
+
+    /// Appends as many of the first pages as are here, and returns their number.
+    mutating func read(_ pages: Range<Int>, of batch: Int, into output: inout [UInt8]) -> Int {
+        var count = 0
+        if let exact, let bytes = exact.bytes, exact.fetch.batch == batch, exact.fetch.pages.elementsEqual(pages) {
+            output += bytes
+            count = pages.count
+        } else if !batches[batch].pages.isEmpty {
+            while count < pages.count, let page = batches[batch].pages[pages.lowerBound + count] {
+                output += page
+                count += 1
+            }
+        }
+        guard count > 0 else { return 0 }
+        exact = nil
+        if batches[batch].isRead.isEmpty {
+            batches[batch].isRead = Array(repeating: false, count: batches[batch].pageCount)
+        }
+        for page in pages.prefix(count) where !batches[batch].isRead[page] {
+            batches[batch].isRead[page] = true
+            batches[batch].readCount += 1
+        }
+        retireIfRead(batch)
+        return count
+    }
+
+    /// What to fetch for a read that found nothing; nil when that is on its way.
+    mutating func demand(_ pages: Range<Int>, of batch: Int, isFault: Bool) -> Fetch? {
+        guard exact == nil else { return nil }
+        if let coming = batches[batch].coming, coming.pages.contains(pages.lowerBound) {
+            // A fault overtakes a request that the bandwidth limit may hold back.
+            if coming.isUrgent || !isFault { return nil }
+        } else if isUnread(pages.lowerBound, of: batch), let fetch = reserve(batch, isUrgent: isFault) {
+            return fetch
+        }
+        let fetch = Fetch(batch: batch, pages: Array(pages), isUrgent: isFault, isExact: true)
+        exact = (fetch, nil)
+        return fetch
+    }
+
+    /// What to fetch of the batches that are read next.
+    mutating func readAhead(_ next: Range<Int>) -> [Fetch] {
+        next.compactMap { comingCount < Self.requestLimit ? reserve($0, isUrgent: false) : nil }
+    }
+
+    /// Takes the answer to a fetch.
+    mutating func store(_ bytes: [UInt8], for fetch: Fetch) {
+        guard !fetch.isExact else {
+            if exact?.fetch == fetch { exact?.bytes = bytes }
+            return
+        }
+        var pages = [ArraySlice<UInt8>?](repeating: nil, count: batches[fetch.batch].pageCount)
+        for (index, page) in fetch.pages.enumerated() {
+            pages[page] = bytes[index * pageBytes..<(index + 1) * pageBytes]
+        }
+        batches[fetch.batch].pages = pages
+        batches[fetch.batch].coming = nil
+        comingCount -= 1
+        retireIfRead(fetch.batch)
+    }
+
+    private func isUnread(_ page: Int, of batch: Int) -> Bool {
+        batches[batch].isRead.isEmpty || !batches[batch].isRead[page]
+    }
+
+    /// Faults get only half of the cache, so that scattered ones leave room for reading ahead.
+    private mutating func reserve(_ batch: Int, isUrgent: Bool) -> Fetch? {
+        let count = batches[batch].pageCount
+        guard !batches[batch].isReserved, batches[batch].readCount < count,
+            unreadPages + count <= (isUrgent ? pageLimit / 2 : pageLimit)
+        else { return nil }
+        let fetch = Fetch(batch: batch, pages: (0..<count).filter { isUnread($0, of: batch) }, isUrgent: isUrgent)
+        batches[batch].isReserved = true
+        batches[batch].coming = fetch
+        unreadPages += count
+        comingCount += 1
+        return fetch
+    }
+
+    private mutating func retireIfRead(_ batch: Int) {
+        let count = batches[batch].pageCount
+        guard batches[batch].isReserved, batches[batch].coming == nil, batches[batch].readCount == count else { return }
+        batches[batch].isReserved = false
+        unreadPages -= count
+        spent.append(batch)
+        spentPages += count
+        while spentPages > pageLimit / 4 {
+            let oldest = spent.removeFirst()
+            spentPages -= batches[oldest].pageCount
+            batches[oldest].pages = []
+        }
+    }
+}
