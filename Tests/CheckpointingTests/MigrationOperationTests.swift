@@ -37,6 +37,21 @@ struct MigrationOperationTests {
         )
     }
 
+    @Test func aLockThatAppearsAtTheFreezeTurnsPostCopyOff() {
+        var request = Self.request
+        request.isLazy = true
+        var operation = MigrationSourceOperation(request, now: Self.start)
+        #expect(
+            tell(&operation, [.prepared, .frozenWithLocks]) == [
+                .prepare, .freeze, .cancelDump, .restoreQuota, .thaw, .removeWorkFiles,
+            ]
+        )
+        var cancelled = operation
+        #expect(tell(&cancelled, [.cancelled(reason: "stop"), .thawed]) == [.giveUp(reason: "stop")])
+        #expect(tell(&operation, [.thawed, .prepared, .frozenWithLocks]) == [.prepare, .freeze, .liftQuota, .dump])
+        #expect(!operation.request.isLazy)
+    }
+
     /// Each step may fail or never end before the hand-over was proposed: the container is thawed and the state hears
     /// of it.
     @Test(arguments: 0..<4, [true, false])

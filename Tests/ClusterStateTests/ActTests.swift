@@ -74,7 +74,7 @@ struct ActTests {
             "beginCheckpoint", "checkpointRecorded", "checkpointFailed", "checkpointDamaged", "checkpointRetired",
             "restoreFailed", "releaseCheckpoint",
             "copyHeld", "copyDeclined", "copyDamaged", "copyGone", "migrationPrepared", "abortMigration", "handOver",
-            "migrationFailed", "migrationDrained",
+            "migrationFailed", "migrationDrained", "releaseLocks",
         ]
         #expect(open.subtracting(expected).isEmpty && open.count >= 25)
     }

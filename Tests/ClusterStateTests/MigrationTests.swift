@@ -55,6 +55,8 @@ extension Bench {
         .migration(.migrationFailed(job: Self.id(1), number: number, reason: reason, time: Self.at(seconds)))
     }
 
+    func releaseLocks() -> Command { .migration(.releaseLocks(job: Self.id(1), number: number, time: Self.at(12.1))) }
+
     func task(_ node: Int) -> MigrationTask? { job.migrationTask(on: Self.nodeID(node)) }
 }
 
@@ -87,6 +89,51 @@ struct MigrationTests {
         let told = bench.decisions.filter { $0.kind == .migrated }.map(\.sentence)
         #expect(told.first == "Migrated from node n1 to node n2; the downtime was 0.50 s.")
         #expect(told.last?.contains("64 MiB of memory and files were sent as 20 MiB") == true)
+    }
+
+    @Test func theDowntimeIncludesTheWaitForPages() {
+        var bench = Bench.onThreeNodes()
+        bench.apply(bench.order(to: 2))
+        bench.apply(bench.prepared())
+        bench.apply(bench.handOver(isLazy: true))
+        #expect(bench.refusal(bench.releaseLocks()) != nil, "the source still has the memory")
+        bench.apply(.job(.started(job: Bench.id(1), incarnation: Self.two, time: Bench.at(12.3))))
+        let drained = MigrationCommand.migrationDrained(
+            job: Bench.id(1),
+            number: 1,
+            sent: .zero,
+            pageWait: .seconds(3),
+            time: Bench.at(20)
+        )
+        #expect(drained.requiredVersion == 11)
+        bench.apply(.migration(drained))
+        #expect(abs((bench.job.lastMove?.stoodStill.inSeconds ?? 0) - 3.5) < 0.001)
+        #expect(bench.decisions.last?.sentence.contains("total downtime was 3.5") == true)
+    }
+
+    @Test(arguments: [true, false])
+    func afterItsLocksAreReleasedTheSourceRestoresItsDump(succeeds: Bool) {
+        let three = Incarnation(rawValue: 3)
+        var bench = Bench.onThreeNodes()
+        bench.apply(bench.order(to: 2))
+        bench.apply(bench.prepared())
+        #expect(bench.refusal(bench.releaseLocks())?.code == .stale)
+        bench.apply(bench.handOver())
+        bench.apply(bench.releaseLocks())
+        let failure = bench.failed()
+        bench.apply(failure)
+        #expect(bench.task(1) == .receive(three) && bench.task(2) == nil)
+        #expect(bench.job.verdict(on: Self.one, at: Bench.nodeID(1), move: 1) == .released)
+        #expect(bench.refusal(failure)?.code == .stale)
+        if succeeds {
+            bench.apply(.job(.started(job: Bench.id(1), incarnation: three, time: Bench.at(14))))
+            #expect(bench.job.state == .running && bench.job.node == Bench.nodeID(1))
+            #expect(bench.job.ledger.total == .seconds(7) && bench.job.failedMigrations?.nodes == [Bench.nodeID(2)])
+        } else {
+            bench.apply(bench.failed(at: 14))
+            #expect(bench.job.state == .queued)
+        }
+        #expect(bench.job.migration == nil)
     }
 
     @Test func beforeTheHandOverAnybodyMayGiveItUp() {

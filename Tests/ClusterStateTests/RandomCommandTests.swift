@@ -154,6 +154,8 @@ private struct CommandSource {
             return .migration(
                 .beginMigration(MigrationOrder(job: job, to: node, by: by, reason: "Somebody asked.", time: now))
             )
+        case 2...5 where state.job(meant)?.migration?.phase == .handedOver && below(2) == 0:
+            return .migration(.releaseLocks(job: meant, number: number, time: now))
         case 2: return .migration(.migrationPrepared(job: meant, number: number, time: now))
         case 3:
             let decliner = below(2) == 0 ? node : nil
@@ -305,7 +307,7 @@ private func violations(_ state: ClusterState, after before: ClusterState) -> [S
             "\(id): between nodes while \(job.state)"
         )
         if let migration = job.migration {
-            hold(migration.source != migration.destination, "\(id): moves to where it is")
+            hold(!migration.isRollback || migration.phase == .handedOver, "\(id): moves to where it is")
             hold(job.node == (migration.isHandedOver ? migration.destination : migration.source), "\(id): is elsewhere")
             hold(migration.next == nil || migration.next == job.incarnation, "\(id): another container was handed over")
         }

@@ -46,7 +46,8 @@ package enum MigrationSourcePhase: String, Sendable, Codable, CaseIterable {
 package enum MigrationSourceEffect: Sendable, Equatable {
     /// Check that it can be dumped, make room in memory. Answer: `prepared`.
     case prepare
-    /// Hold what arrives for its address, write the cgroup's freezer and wait until all is still. Answer: `frozen`.
+    /// Hold what arrives for its address, write the cgroup's freezer and wait until all is still. Answer: `frozen`,
+    /// `frozenWithLocks`.
     case freeze
     /// Let CRIU's code inside the container run unthrottled. No answer.
     case liftQuota
@@ -106,6 +107,8 @@ package enum MigrationSourceOutcome: Sendable, Equatable {
 package enum MigrationSourceEvent: Sendable, Equatable {
     case prepared
     case frozen
+    /// It is frozen and holds file locks, so it must end before the destination resumes, and cannot serve pages.
+    case frozenWithLocks
     case dumped
     case layerCaptured
     case marked
@@ -134,7 +137,7 @@ package enum MigrationSourceEvent: Sendable, Equatable {
 /// and after that only when the replicated state has said that the job is here (`isOurs`). An answer that its phase
 /// does not wait for changes nothing.
 package struct MigrationSourceOperation: Sendable {
-    package let request: MigrationSourceRequest
+    package private(set) var request: MigrationSourceRequest
     package private(set) var phase: MigrationSourcePhase
     /// When `tick` must be called next; nil when only an answer leads on.
     package private(set) var deadline: ContinuousClock.Instant?
@@ -146,6 +149,8 @@ package struct MigrationSourceOperation: Sendable {
     private var mustGiveUp = false
     /// Whether the state says so, which may be known here before the answer to the hand-over.
     private var destinationRuns = false
+    /// Whether the thaw is followed by another dump, this time with the memory.
+    private var startsOver = false
     private var reason = ""
     private var attempts = 0
     private var effects: [MigrationSourceEffect] = []
@@ -199,7 +204,11 @@ package struct MigrationSourceOperation: Sendable {
         switch (phase, event) {
         case (.preparing, .prepared):
             enter(.freezing, until: now + limits.freeze, [.freeze])
-        case (.freezing, .frozen):
+        case (.freezing, .frozenWithLocks) where request.isLazy:
+            request.isLazy = false
+            startsOver = true
+            cancelDump(now: now)
+        case (.freezing, .frozen), (.freezing, .frozenWithLocks):
             frozenAt = now
             enter(.dumping, until: now + dumpLimit, [.liftQuota, .dump])
         case (.dumping, .dumped):
@@ -219,6 +228,9 @@ package struct MigrationSourceOperation: Sendable {
             keep(because: why, now: now)
         case (.handingOver, .released), (.holding, .released):
             release(now: now)
+        case (.thawing, .thawed) where startsOver && !mustGiveUp:
+            startsOver = false
+            enter(.preparing, until: now + limits.prepare, [.prepare])
         case (.thawing, .thawed):
             thawed()
         case (.givingUp, .isOurs):
@@ -265,6 +277,9 @@ package struct MigrationSourceOperation: Sendable {
     private mutating func cancel(_ why: String, now: ContinuousClock.Instant) {
         switch phase {
         case .preparing, .freezing, .dumping, .capturingLayer: undo(why, now: now)
+        case .thawing where startsOver:
+            reason = why
+            mustGiveUp = true
         // What the state will say is not ours to choose.
         case .handingOver, .holding, .thawing, .givingUp, .releasing, .finished: break
         }
@@ -277,6 +292,10 @@ package struct MigrationSourceOperation: Sendable {
             effects.append(.removeWorkFiles)
             return giveUp()
         }
+        cancelDump(now: now)
+    }
+
+    private mutating func cancelDump(now: ContinuousClock.Instant) {
         effects += [.cancelDump, .restoreQuota, .thaw, .removeWorkFiles]
         attempts = 1
         enter(.thawing, until: now + limits.thawAttempt, [])

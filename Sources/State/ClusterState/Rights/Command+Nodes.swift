@@ -78,6 +78,7 @@ extension CheckpointCommand {
         switch self {
         case .beginCheckpoint(let job, _, _), .checkpointFailed(let job, _, _, _, _): .job(job)
         case .barrierReached(let job, _, _, _), .stopForShutdown(let job, _): .job(job)
+        case .warnAboutFiles(let job, _, _): .job(job)
         case .restoreFailed(let failure): .job(failure.job)
         case .checkpointRecorded(let job, let entry, _): .jobOn(job, entry.node)
         case .checkpointDamaged(let job, let generation, _, _), .checkpointRetired(let job, let generation):
@@ -104,7 +105,7 @@ extension MigrationCommand {
         switch self {
         case .abortMigration(let job, _, _, let node?, _): .jobOn(job, node)
         case .migrationPrepared(let job, _, _), .abortMigration(let job, _, _, nil, _), .handOver(let job, _, _, _),
-            .migrationFailed(let job, _, _, _), .migrationDrained(let job, _, _, _):
+            .migrationFailed(let job, _, _, _), .migrationDrained(let job, _, _, _, _), .releaseLocks(let job, _, _):
             .job(job)
         default: nil
         }

@@ -27,14 +27,46 @@ extension JobEvent {
         )
     }
 
-    static func migrationCompleted(_ migration: Migration, in total: Duration, raw: ByteCount, sent: ByteCount) -> Self
-    {
-        Self(
+    static func migrationCompleted(
+        _ migration: Migration,
+        in total: Duration,
+        raw: ByteCount,
+        sent: ByteCount,
+        waited: (pages: Duration, downtime: Duration)?
+    ) -> Self {
+        let wait = waited.map {
+            " The job waited \($0.pages.text) for pages, so its total downtime was \($0.downtime.text)."
+        }
+        return Self(
             .migrated,
             reason: Reason(.migrationCompleted, node: migration.destination),
             "The whole migration to node \(migration.destination) took \(total.text): \(raw) of memory and files were sent as "
-                + "\(sent). Node \(migration.source) has released the job.",
-            ["totalSeconds": total.inSeconds, "rawBytes": Double(raw.rawValue), "sentBytes": Double(sent.rawValue)]
+                + "\(sent).\(wait ?? "") Node \(migration.source) has released the job.",
+            [
+                "totalSeconds": total.inSeconds, "rawBytes": Double(raw.rawValue), "sentBytes": Double(sent.rawValue),
+                "pageWaitSeconds": waited?.pages.inSeconds,
+            ]
+        )
+    }
+
+    static func locksReleased(_ migration: Migration) -> Self {
+        Self(.placed, "Its file locks are released until node \(migration.destination) has restored it.")
+    }
+
+    static func migrationRollsBack(_ migration: Migration, _ failure: String) -> Self {
+        Self(
+            .warned,
+            reason: migration.cause(.migrationFailed),
+            "\(failure) Node \(migration.source) restores the job as it was frozen."
+        )
+    }
+
+    static func migrationRolledBack(_ rollback: Migration, downtime: Duration) -> Self {
+        Self(
+            .restored,
+            reason: rollback.cause(.migrationFailed),
+            "The job continues on node \(rollback.source), after a downtime of \(downtime.text); nothing is lost.",
+            ["downtimeSeconds": downtime.inSeconds]
         )
     }
 

@@ -113,14 +113,29 @@ extension JobChange {
         enter(.migrating, "Is frozen while it migrates \(way).")
     }
 
+    /// From here on the source has only its dump to go back to.
+    mutating func releaseLocks(_ number: UInt64) throws(Refusal) {
+        let migration = try migration(number)
+        guard migration.phase == .handedOver, migration.handover?.isLazy == false else {
+            throw Refusal(.stale, "Job \(record.id) is not being handed over with all of its memory.")
+        }
+        if migration.releasesLocks == nil { decide(.locksReleased(migration)) }
+        record.migration?.releasesLocks = true
+    }
+
     /// It runs at the destination.
     mutating func migrationStarted() {
         guard let migration = record.migration, let handover = migration.handover else { return }
+        let downtime = max(handover.stoodStill, time - handover.frozen)
+        if migration.isRollback {
+            record.migration = nil
+            enter(.running, record.runningMessage)
+            return decide(.migrationRolledBack(migration, downtime: downtime))
+        }
         record.migration?.phase = .running
         record.migration?.phaseSince = time
         record.failedMigrations = nil
         record.failedCheckpoints = nil
-        let downtime = max(handover.stoodStill, time - handover.frozen)
         record.lastMove = MeasuredMove(
             at: time,
             stoodStill: downtime,
@@ -132,14 +147,22 @@ extension JobChange {
     }
 
     /// The destination has everything: the source's container may go.
-    mutating func migrationDrained(_ number: UInt64, sent: ByteCount) throws(Refusal) {
+    mutating func migrationDrained(_ number: UInt64, sent: ByteCount, pageWait: Duration?) throws(Refusal) {
         let migration = try migration(number)
         guard migration.phase == .running, let handover = migration.handover else {
             throw Refusal(.stale, "Job \(record.id) does not run at its destination yet.")
         }
         record.migration = nil
         let total = max(.zero, time - migration.began)
-        decide(.migrationCompleted(migration, in: total, raw: handover.bytes, sent: sent))
+        var waited: (pages: Duration, downtime: Duration)?
+        if let pageWait, var move = record.lastMove {
+            let wait = min(max(.zero, pageWait), total)
+            move.at = move.at + wait
+            move.stoodStill += wait
+            record.lastMove = move
+            waited = (wait, move.stoodStill)
+        }
+        decide(.migrationCompleted(migration, in: total, raw: handover.bytes, sent: sent, waited: waited))
     }
 
     /// The destination could not, and nothing of the job is left there.
@@ -156,12 +179,11 @@ extension JobChange {
     private mutating func goBack(because reason: String) {
         guard let migration = record.migration else { return }
         let destination = migration.destination
+        if migration.isRollback { return ended(.lost, cause: "Its migration failed, and \(reason).") }
         guard !migration.isSourceLost, nodes[migration.source]?.state.isLive == true else {
             let what = "It was migrating when node \(migration.source) was lost, and \(reason)."
             return ended(.lost, cause: what)
         }
-        record.lastIncarnation = record.incarnation
-        record.incarnation = migration.incarnation
         record.node = migration.source
         record.assignment = JobAssignment(
             node: migration.source,
@@ -169,12 +191,36 @@ extension JobChange {
             reason: "It came back from a failed migration."
         )
         record.assignment?.gpus = migration.sourceGPUs
+        noteFailedMigration(reason, declinedBy: destination)
+        if migration.releasesLocks == true { return rollBack(migration, because: reason) }
+        record.lastIncarnation = record.incarnation
+        record.incarnation = migration.incarnation
         (record.ledger.settled, record.ledger.current) = (migration.settled, migration.current)
         record.migration = nil
-        noteFailedMigration(reason, declinedBy: destination)
         let stood = migration.handover.map { max($0.stoodStill, time - $0.frozen) } ?? .zero
         enter(.running, record.runningMessage)
         decide(.migrationFailed(migration, reason, downtime: stood))
+    }
+
+    /// Hands the job over to its own source, which restores the dump as a destination would.
+    private mutating func rollBack(_ failed: Migration, because reason: String) {
+        let sentence = "The migration to node \(failed.destination) failed: \(reason)."
+        let order = MigrationOrder(job: record.id, to: failed.source, by: failed.by, reason: sentence, time: time)
+        var rollback = Migration(
+            order,
+            number: failed.number + 1,
+            source: failed.source,
+            incarnation: failed.incarnation
+        )
+        rollback.phase = .handedOver
+        rollback.handover = failed.handover
+        rollback.sourceGPUs = failed.sourceGPUs
+        rollback.destinationGPUs = failed.sourceGPUs
+        rollback.next = record.takeIncarnation()
+        record.lastMigration = rollback.number
+        record.migration = rollback
+        enter(.migrating, "Is being restored on node \(failed.source) after a failed migration.")
+        decide(.migrationRollsBack(failed, sentence))
     }
 
     /// Goes on after a node is gone that has part in the job's move; false when that is nothing particular.

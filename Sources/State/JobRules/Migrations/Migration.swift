@@ -67,6 +67,8 @@ package struct Migration: Sendable, Codable, Equatable {
     package internal(set) var next: Incarnation?
     /// Whether the source was lost after the hand-over: then nothing can go back, and what was not fetched is gone.
     package internal(set) var isSourceLost = false
+    /// Set when the source may kill its container to release the job's file locks; version 11.
+    package internal(set) var releasesLocks: Bool?
     /// The ledger's two parts as they were at the hand-over, for the way back.
     var settled: Duration = .zero
     var current: Duration = .zero
@@ -82,6 +84,9 @@ package struct Migration: Sendable, Codable, Equatable {
 
     /// Whether only the destination may have a running container.
     package var isHandedOver: Bool { phase == .handedOver || phase == .running }
+
+    /// Whether the source restores its own dump, because a migration failed after ``releasesLocks``.
+    package var isRollback: Bool { source == destination }
 
     /// How long the job may be on its way to the hand-over; it runs meanwhile, but for the freeze, which the source
     /// bounds closer.
@@ -106,9 +111,9 @@ package struct FailedMigrations: Sendable, Codable, Equatable {
 
 /// How a move went: what is known of the next one.
 package struct MeasuredMove: Sendable, Codable, Equatable {
-    /// When the job ran again.
+    /// When the job was frozen, plus `stoodStill`.
     package var at: Timestamp
-    /// How long it ran nowhere.
+    /// How long it was frozen or waited for pages.
     package var stoodStill: Duration
     /// Of images and writable layer that went across meanwhile.
     package var bytes: ByteCount
@@ -156,8 +161,8 @@ extension JobRecord {
         case (.preparing, migration.destination): return .prepare
         case (.prepared, migration.destination): return .await
         case (.prepared, migration.source): return state == .running ? .handOver(migration.incarnation) : nil
-        case (.handedOver, migration.source), (.running, migration.source): return .hold(migration.incarnation)
         case (.handedOver, migration.destination): return .receive(incarnation)
+        case (.handedOver, migration.source), (.running, migration.source): return .hold(migration.incarnation)
         case (.running, migration.destination): return .drain(incarnation)
         default: return nil
         }

@@ -20,19 +20,22 @@ package enum MigrationCommand: SubsystemCommand {
     case handOver(job: JobID, number: UInt64, handover: Migration.Handover, time: Timestamp)
     /// The destination could not go on with what was handed over, and nothing of it is left there. Version 6.
     case migrationFailed(job: JobID, number: UInt64, reason: String, time: Timestamp)
-    /// The destination runs and lacks nothing; `sent` is what went across. Version 6.
-    case migrationDrained(job: JobID, number: UInt64, sent: ByteCount, time: Timestamp)
+    /// The destination runs and lacks nothing; `sent` is what went across. Version 6, and 11 with `pageWait`.
+    case migrationDrained(job: JobID, number: UInt64, sent: ByteCount, pageWait: Duration? = nil, time: Timestamp)
+    /// The source is about to kill its frozen container, whose file locks the destination needs. Version 11.
+    case releaseLocks(job: JobID, number: UInt64, time: Timestamp)
 
     /// The names in the stored form.
     package enum CodingKeys: String, CodingKey, CaseIterable {
         case moveAway, preempt, beginMigration, migrationPrepared, abortMigration, handOver, migrationFailed
-        case migrationDrained, makeWay
+        case migrationDrained, makeWay, releaseLocks
     }
 
     package var requiredVersion: Int {
         switch self {
         case .moveAway: 4
         case .makeWay: 9
+        case .releaseLocks, .migrationDrained(_, _, _, .some, _): 11
         case .preempt, .beginMigration, .migrationPrepared, .abortMigration, .handOver, .migrationFailed,
             .migrationDrained:
             6
@@ -43,7 +46,7 @@ package enum MigrationCommand: SubsystemCommand {
         switch self {
         case .moveAway(_, let time), .preempt(_, _, _, let time), .migrationPrepared(_, _, let time),
             .abortMigration(_, _, _, _, let time), .handOver(_, _, _, let time), .migrationFailed(_, _, _, let time),
-            .migrationDrained(_, _, _, let time), .makeWay(_, _, _, let time):
+            .migrationDrained(_, _, _, _, let time), .makeWay(_, _, _, let time), .releaseLocks(_, _, let time):
             time
         case .beginMigration(let order): order.time
         }
@@ -78,9 +81,11 @@ extension JobTable {
             try change(job, at: time, in: cluster) { (change) throws(Refusal) in
                 try change.migrationFailed(number, reason: reason)
             }
-        case .migrationDrained(let job, let number, let sent, let time):
+        case .releaseLocks(let job, let number, let time):
+            try change(job, at: time, in: cluster) { (change) throws(Refusal) in try change.releaseLocks(number) }
+        case .migrationDrained(let job, let number, let sent, let pageWait, let time):
             try change(job, at: time, in: cluster) { (change) throws(Refusal) in
-                try change.migrationDrained(number, sent: sent)
+                try change.migrationDrained(number, sent: sent, pageWait: pageWait)
             }
         }
     }
