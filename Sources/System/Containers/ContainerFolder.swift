@@ -22,6 +22,8 @@ struct ContainerFolder: Sendable, Equatable {
     var skeleton: String { "\(path)/layer/skeleton" }
     /// Above the image: files that the container is given and shares with others; there only if it has any.
     var sharedFiles: String { "\(path)/layer/files" }
+    /// Has the mount points of further lower layers while a restore mounts the root; see ``KeptInodes``.
+    var inodeLayers: String { "\(path)/inodes" }
     /// Exists once the program of an attended container was started.
     var attendedMark: String { "\(path)/attended" }
     var record: String { "\(path)/container.json" }
@@ -152,11 +154,13 @@ struct ContainerFolder: Sendable, Equatable {
                 guard mayLackMap, error.code == EINVAL else { throw error }
             }
         }
+        let placeholders = ((try? FileSystem.list(inodeLayers)) ?? []).map { "\(inodeLayers)/\($0)" }
         // A layer that was copied must not refer to inodes of another file system, and a rename must not leave a
         // redirection.
         try Mounts.overlay(
             on: rootMount,
-            lower: (FileSystem.exists(sharedFiles) ? [layers.sharedFiles] : []) + [image, layers.skeleton],
+            lower: (FileSystem.exists(sharedFiles) ? [layers.sharedFiles] : []) + [image, layers.skeleton]
+                + placeholders,
             upper: layers.upper,
             work: layers.work,
             extraOptions: ["volatile", "index=off", "xino=off"]

@@ -9,13 +9,15 @@ internal import Synchronization
 extension ContainerRuntime {
     /// Looks for what would make a checkpoint fail; empty when nothing is known to.
     package func checkpointObstacles(of id: ContainerID, tcpEstablished: Bool) async throws -> [CheckpointObstacle] {
-        _ = try existingFolder(of: id)
+        let specification = try existingFolder(of: id).readSpecification()
+        try await waitForStartingCommands(in: id)
         let first = try folder(of: id).readProcess()?.identity.pid ?? 0
         // Of a socket only its own network namespace knows.
         let peers = try? await NetworkNamespace.run(at: "/proc/\(first)/ns/net") { UnixSocketPeers.all() }
         let search = ObstacleSearch(
             processes: try ownProcesses(of: id),
             tcpEstablished: tcpEstablished,
+            specification: specification,
             refusesStopped: try !isPortable(id) && cgroup(of: id).freezerHoldsTracers,
             peers: peers ?? nil
         )
@@ -48,6 +50,7 @@ extension ContainerRuntime {
                 remedy: "Run it without -i and -t."
             )
         }
+        _ = try await KeptInodes.find(among: processFiles(of: id), in: self.folder(of: id))
         var obstacles = try await checkpointObstacles(of: id, tcpEstablished: tcpEstablished)
         if withMemory { obstacles += try space(for: group(of: id), in: folder) }
         guard let first = obstacles.first else { return }
@@ -153,8 +156,10 @@ extension ContainerRuntime {
             let endsInCRIU = options.endsInCRIU && !isNetworkLocked(of: id) && !isPortable
             // A container that CRIU ends could not run on if what it then lacks were found out afterwards.
             let remapOption = endsInCRIU ? "" : "link-remap\n"
+            let container = try folder.readSpecification()
+            let locks = needsCRIULock(id, container)
             let dumpOptions =
-                try criuOptions(for: folder.readSpecification()) + options.lazyOptions + watchedOptions + yardOption
+                criuOptions(locksNetwork: locks) + options.lazyOptions + watchedOptions + yardOption
                 + maskOptions + remapOption
             try explaining("writing CRIU's options") { () throws(SystemError) in
                 try FileSystem.writePlain(Array(dumpOptions.utf8), to: folder.criuOptions)
@@ -173,6 +178,7 @@ extension ContainerRuntime {
                 try await group.freeze()
                 try patience.check()
                 try dumper.requireHeld(id)
+                try await recordDatabases(of: id, in: options.folder + "/images")
             } catch {
                 await dumper.abandon()
                 throw error
@@ -186,6 +192,7 @@ extension ContainerRuntime {
             let dumping: Duration
             do {
                 dumping = try await dumper.finish()
+                try await settleConnections(after: options, container, wasLocked: locks)
                 try requireKeptNames("\(options.folder)/images", of: id)
             } catch {
                 _ = try? await layer
@@ -245,7 +252,8 @@ extension ContainerRuntime {
         ]
         arguments.append("--file-locks")
         if !endsInCRIU, options.frozenMemory == nil { arguments.append("--leave-running") }
-        if options.tcpEstablished { arguments.append("--tcp-established") }
+        // Which connections a dump may have is checked before and after it.
+        arguments.append("--tcp-established")
         if let slot = options.frozenMemory {
             return try await dumpLazily(id, options.folder, arguments, into: slot)
         }
@@ -301,7 +309,7 @@ extension ContainerRuntime {
             [
                 "--create", "--file", archive, "--directory", upper, "--numeric-owner", "--sparse", "--xattrs",
                 "--xattrs-include=\(isPortable ? "user.*" : "*")", "--xattrs-exclude=*.overlay.origin",
-                "--warning=no-file-ignored",
+                "--warning=no-file-ignored", "--exclude=./\(KeptInodes.prefix)*",
             ] + criuFolders.map { "--exclude=.\($0)" } + ["."],
             timeout: configuration.checkpointTimeout
         )
@@ -346,10 +354,9 @@ extension ContainerRuntime {
     /// Options that runc's command line lacks; runc hands this file to CRIU (annotation `org.criu.config`).
     ///
     /// A connection that the program has not accepted yet is no part of it: its peer connects again.
-    func criuOptions(for specification: RuntimeSpecification) -> String {
-        // CRIU would lock a network that runc made with iptables; the bridge holds its frames instead.
+    func criuOptions(locksNetwork: Bool) -> String {
         "ghost-limit \(configuration.deletedFileLimit.rawValue)\nskip-in-flight\n"
-            + (specification.makesNetwork ? "network-lock skip\n" : "")
+            + (locksNetwork ? "" : "network-lock skip\n")
     }
 }
 

@@ -3,17 +3,21 @@ internal import JobModel
 internal import Glibc
 internal import LinuxSystem
 
-// Holds a container that runs as an account before its first instruction, for an `AccountInspection`.
+// Holds a container before its first instruction, for an `AccountInspection`, a check of its `MountedFiles`, or its
+// tracker.
 extension ContainerRuntime {
     /// Lets a container run that runc has only created, if it passes.
     func startInspected(
         _ created: RunningContainer,
-        as account: Account,
+        as account: Account?,
         _ user: RuntimeSpecification.Process.User
     ) async throws {
-        let inspection = try AccountInspection(of: created.process.pid, as: account)
-        try inspection.requireIdentity(user)
-        try inspection.requireDirectory()
+        if let account {
+            let inspection = try AccountInspection(of: created.process.pid, as: account)
+            try inspection.requireIdentity(user)
+            try inspection.requireDirectory()
+        }
+        try await attachTracker(in: folder(of: created.id), to: created.process.pid)
         let result = try await runc.run(
             ["--root", configuration.runcRoot, "start", created.id.rawValue],
             timeout: configuration.startTimeout
@@ -37,7 +41,10 @@ extension ContainerRuntime {
         _ folder: ContainerFolder,
         _ cgroup: Cgroup
     ) async throws -> RunningContainer {
-        guard let account else { return try await launchRestore(request, folder, cgroup) }
+        let mounted = MountedFiles.read(in: request.folder + "/images")
+        guard account != nil || mounted != nil || request.tracking != nil else {
+            return try await launchRestore(request, folder, cgroup)
+        }
         let script = folder.inspection
         try FileSystem.writePlain(Array(Self.question.utf8), to: script)
         try FileSystem.setMode(script, 0o700)
@@ -45,9 +52,14 @@ extension ContainerRuntime {
         try FileSystem.writePlain(options, to: folder.criuOptions)
         let inspecting = Task(name: "inspect \(request.id)") {
             while !FileSystem.exists("\(script).asked") { try await Task.sleep(for: .milliseconds(2)) }
-            let verdict = await onThread { Result { try Self.inspect(cgroup, folder, as: account) } }
-            try FileSystem.writePlain([], to: script + ((try? verdict.get()) == nil ? ".no" : ".yes"))
-            try verdict.get()
+            do {
+                try await tryOnThread { try Self.inspect(cgroup, folder, as: account, mounted) }
+                if request.tracking != nil { try await attachTracker(in: folder, to: Self.firstProcess(in: cgroup)) }
+            } catch {
+                try FileSystem.writePlain([], to: script + ".no")
+                throw error
+            }
+            try FileSystem.writePlain([], to: script + ".yes")
         }
         let running: RunningContainer
         do { running = try await launchRestore(request, folder, cgroup) } catch {
@@ -79,11 +91,28 @@ extension ContainerRuntime {
 
         """
 
-    private static func inspect(_ cgroup: Cgroup, _ folder: ContainerFolder, as account: Account) throws {
+    /// The restored process that has the number 1 in its own namespace.
+    private static func firstProcess(in cgroup: Cgroup) throws -> Int32 {
+        for pid in try cgroup.processes() {
+            let lines = (try? FileSystem.readText("/proc/\(pid)/status"))?.split(separator: "\n") ?? []
+            if lines.contains(where: { $0.hasPrefix("NSpid:") && $0.hasSuffix("\t1") }) { return pid }
+        }
+        throw SystemError("find the first restored process in", cgroup.path, code: ESRCH)
+    }
+
+    private static func inspect(
+        _ cgroup: Cgroup,
+        _ folder: ContainerFolder,
+        as account: Account?,
+        _ mounted: MountedFiles?
+    ) throws {
         let own = FileSystem.linkTarget("/proc/self/ns/mnt")
         // CRIU and its script are in the cgroup too, and what has ended has no namespace.
         let restored = try cgroup.processes().filter { FileSystem.linkTarget("/proc/\($0)/ns/mnt") ?? own != own }
         guard !restored.isEmpty else { throw SystemError("find the restored processes in", cgroup.path, code: ESRCH) }
+        // The processes hold their locks again, so what is unchanged now stays so.
+        try mounted?.verify(ProcessFile.all(of: restored, folder.readSpecification()))
+        guard let account else { return }
         for pid in restored {
             let inspection = try AccountInspection(of: pid, as: account)
             try inspection.requireDirectory()

@@ -116,10 +116,14 @@ extension ContainerRuntime {
         let pipes = try FileSystem.readText("\(images)/\(Self.pipesName)", limit: 256).split(separator: "\n")
         var arguments = ["restore", "--restore-detached", "--tcp-close"]
         for (descriptor, pipe) in zip([4, 5], pipes) { arguments += ["--inherit-fd", "fd[\(descriptor)]:\(pipe)"] }
-        try prepareOpenFiles("\(images)/files.img", folder.readSpecification())
+        try prepareOpenFiles("\(images)/files.img", folder.readSpecification(), in: folder)
         try lowerResourceLimits(in: images)
         let failure = "The checkpoint could not be restored"
-        try await runCRIU(arguments, in: id, images: images, work: folder.criuWork, .restoreFailed, failure)
+        let mounted = MountedFiles.read(in: images)
+        try await failingOnForeignLock(in: id) {
+            try await runCRIU(arguments, in: id, images: images, work: folder.criuWork, .restoreFailed, failure)
+        }
+        if let mounted { try await tryOnThread { try mounted.verify(self.processFiles(of: id)) } }
         // The processes come back stopped, as they were dumped.
         try await group.freeze()
         if let spent = try? group.makeReader()().cpuTime {

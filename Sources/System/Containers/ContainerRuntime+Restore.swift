@@ -1,4 +1,5 @@
 internal import Checkpointing
+internal import FileJournal
 internal import JobModel
 internal import Glibc
 internal import LinuxSystem
@@ -59,6 +60,8 @@ extension ContainerRuntime {
                 isIsolated: request.isolation != nil,
                 memberHosts: request.member?.hosts ?? ""
             )
+            try await prepareStreams(request.earlierOutput, in: folder)
+            try startTracker(request.tracking, in: folder)
             // What arrives before its sockets are there would be answered with a reset.
             if !specification.makesNetwork {
                 try await makeNetwork(request.network, of: request.id, isHeld: request.holdsFrames)
@@ -69,7 +72,10 @@ extension ContainerRuntime {
             try await LayerWriter(folder: folder, image: request.image.rootFolder, specification: specification).put(
                 request.files
             )
-            try paths.mountRoot(of: request.image, in: folder, mappedBy: map)
+            let databases = try await KeptInodes.restore(from: request.folder + "/images", in: folder) {
+                try paths.mountRoot(of: request.image, in: folder, mappedBy: map)
+            }
+            defer { withExtendedLifetime(databases) {} }
             let record = ContainerFolder.Record(
                 image: request.image,
                 cgroupPath: cgroup.path,
@@ -85,14 +91,16 @@ extension ContainerRuntime {
             try folder.write(
                 record,
                 specification,
-                criuOptions: criuOptions(for: specification) + maskOptions + placeOptions(cgroup)
+                criuOptions: criuOptions(locksNetwork: !specification.makesNetwork) + maskOptions + placeOptions(cgroup)
             )
             defer { clearSources(of: request.id) }
             try stage(specification, paths, of: request.id, hasNetworkHook: specification.makesNetwork, isRestore: true)
-            try prepareOpenFiles("\(request.folder)/images/files.img", specification)
+            try prepareOpenFiles("\(request.folder)/images/files.img", specification, in: folder)
             if map != nil { try openImages(in: request.folder) }
             func run() async throws -> RunningContainer {
-                try await restoreInspected(request, as: paths.account, folder, cgroup)
+                try await failingOnForeignLock(in: request.id) {
+                    try await restoreInspected(request, as: paths.account, folder, cgroup)
+                }
             }
             let running: RunningContainer
             do {
@@ -104,7 +112,7 @@ extension ContainerRuntime {
                         isHeld: request.holdsFrames,
                         during: run
                     )
-                    : try await run()
+                    : try await lockingConnections(in: "\(request.folder)/images", specification, during: run)
             } catch {
                 if CRIULog.mayHaveResumed("\(folder.criuWork)/restore.log") { noteRun(of: request.id) }
                 throw error
@@ -134,18 +142,23 @@ extension ContainerRuntime {
         return root + (hasAppArmor ? "lsm-profile none:\n" : "")
     }
 
-    /// Sets right what would keep the program from going on; see ``OpenFiles/prepareForRestore(sizeNow:)``.
-    func prepareOpenFiles(_ path: String, _ specification: RuntimeSpecification) throws {
+    /// Sets right what would keep the program from going on; see ``OpenFiles/prepareForRestore(sizeNow:isCompared:)``.
+    func prepareOpenFiles(_ path: String, _ specification: RuntimeSpecification, in folder: ContainerFolder) throws {
         // What is no such list, CRIU refuses with its own words.
         guard let bytes = try? FileSystem.read(path, limit: 256 << 20), var files = try? OpenFiles(bytes) else {
             return
         }
-        let isChanged = files.prepareForRestore { name in
-            let mount = specification.mounts.filter { $0.type == "bind" && name.hasPrefix($0.destination + "/") }
+        func mount(of name: String) -> RuntimeSpecification.Mount? {
+            specification.mounts.filter { $0.type == "bind" && name.hasPrefix($0.destination + "/") }
                 .max { $0.destination.count < $1.destination.count }
-            guard let mount else { return nil }
+        }
+        let isTracked = folder.tracker.exists
+        let isChanged = files.prepareForRestore { name in
+            guard let mount = mount(of: name) else { return nil }
             let place = mount.source + name.dropFirst(mount.destination.count)
             return FileSystem.status(place).map { UInt64(max(0, $0.size.rawValue)) }
+        } isCompared: { name in
+            isTracked && mount(of: name)?.options.contains("rw") == true
         }
         guard isChanged else { return }
         try explaining("preparing the restore") { () throws(SystemError) in

@@ -1,3 +1,4 @@
+internal import FileJournal
 internal import JobModel
 internal import Glibc
 package import LinuxSystem
@@ -114,6 +115,7 @@ package final class ContainerRuntime: Sendable {
         }
         // In a user namespace runc has no more rights than the account.
         let inspected = bundle.portable == nil ? paths.account : nil
+        let isHeld = inspected != nil || request.tracking != nil
         let specification = try bundle.specification(for: unlimited)
         let hasNetworkHook = specification.makesNetwork && request.network != nil
         try specification.process.requireRights(allowing: configuration.allowedCapabilities)
@@ -126,6 +128,7 @@ package final class ContainerRuntime: Sendable {
                 isIsolated: request.isNetworkIsolated,
                 memberHosts: request.member?.hosts ?? ""
             )
+            try await prepareStreams(request.earlierOutput, in: folder)
             let record = ContainerFolder.Record(
                 image: request.image,
                 cgroupPath: group.path,
@@ -139,6 +142,7 @@ package final class ContainerRuntime: Sendable {
             if let apptainer {
                 return try await start(request, specification, with: apptainer, record: record, in: folder)
             }
+            try startTracker(request.tracking, in: folder)
             if let initProgram, specification.process.args.first == InitProcess.path {
                 try InitProcess.install(initProgram, in: folder.upper)
             }
@@ -155,8 +159,11 @@ package final class ContainerRuntime: Sendable {
                 request.files
             )
             if !hasNetworkHook { try await makeNetwork(request.network, of: request.id, isHeld: false) }
-            try paths.mountRoot(of: request.image, in: folder, mappedBy: map)
-            try folder.write(record, specification, criuOptions: criuOptions(for: specification))
+            let databases = try await KeptInodes.restore(from: request.checkpoint.map { $0 + "/images" }, in: folder) {
+                try paths.mountRoot(of: request.image, in: folder, mappedBy: map)
+            }
+            defer { withExtendedLifetime(databases) {} }
+            try folder.write(record, specification, criuOptions: criuOptions(locksNetwork: true))
             defer { clearSources(of: request.id) }
             try stage(specification, paths, of: request.id, hasNetworkHook: hasNetworkHook)
             func run() async throws -> RunningContainer {
@@ -164,7 +171,7 @@ package final class ContainerRuntime: Sendable {
                     request.id,
                     folder,
                     group as? Cgroup,
-                    inspected == nil ? ["run", "--detach"] : ["create"],
+                    isHeld ? ["create"] : ["run", "--detach"],
                     operation: .start(request),
                     isFenced: request.isFenced,
                     keepsMoreLogs: request.keepsMoreLogs
@@ -175,9 +182,7 @@ package final class ContainerRuntime: Sendable {
                 ? try await settingUpNetwork(request.network, of: request.id, isHeld: false, during: run)
                 : try await run()
             if let cgroup = group as? Cgroup { try requirePlace(of: running, in: cgroup) }
-            if let account = inspected {
-                try await startInspected(running, as: account, specification.process.user)
-            }
+            if isHeld { try await startInspected(running, as: inspected, specification.process.user) }
             // runc converts v1's shares to v2's weight by another rule than ours.
             if (group as? Cgroup)?.hierarchy.mode == .v2 { try? group.setCPUWeight(request.cpuAllocation) }
             if let checkpoint = request.checkpoint {
@@ -263,7 +268,8 @@ package final class ContainerRuntime: Sendable {
         do { try group(of: id).killAll() } catch let error as SystemError {
             if !error.isAbsent { throw ContainerError(error, while: "killing \(id)") }
         }
-        try? FileSystem.removeAll(folder.freezeMark)
+        // The shim still needs to know it for the last line of output.
+        try? FileSystem.move(folder.freezeMark, to: folder.freezeMark + ".killed", durably: false)
     }
 
     /// Removes all that is left of a container, killing it first if it still runs; nothing there is no error.
@@ -275,6 +281,8 @@ package final class ContainerRuntime: Sendable {
             try await group.kill()
             if let shim = folder.readShim(), shim.isAlive { _ = await watch(id, folder).value }
         }
+        // A restore that follows needs the end of the journal.
+        await folder.tracker.waitForEnd(timeout: .seconds(folder.readProcess() == nil ? 0 : 30))
         clearSources(of: id)
         // Of one that has ended by itself runc would only remove folders, and run the hooks that devices may have.
         if case .code = folder.readExit()?.cause, let record = folder.readRecord(), record.devices == nil {

@@ -1,0 +1,127 @@
+internal import Glibc
+internal import JobModel
+internal import LinuxSystem
+
+// File locks and unwritten data in mounts, which a container shares with its successor.
+extension ContainerRuntime {
+    func processFiles(of id: ContainerID) throws -> [ProcessFile] {
+        ProcessFile.all(of: try ownProcesses(of: id), try folder(of: id).readSpecification())
+    }
+
+    /// Whether a container must end before its dump can be restored.
+    package func holdsLocks(_ id: ContainerID) -> Bool {
+        (try? processFiles(of: id).contains(where: \.hasExternalLock)) ?? false
+    }
+
+    /// The same for the container of a migration's dump.
+    package static func hasLocks(images: String) -> Bool { MountedFiles.read(in: images)?.hasLocks ?? false }
+
+    /// Throws if a migration would harm the container's locks or databases; returns ``holdsLocks(_:)``.
+    ///
+    /// `hasOlderNodes`: whether the cluster has agents that can keep neither.
+    package func requireMigratableFiles(of id: ContainerID, hasOlderNodes: Bool) async throws -> Bool {
+        try await tryOnThread { [self] in
+            let files = try processFiles(of: id)
+            if hasOlderNodes,
+                let file = files.first(where: { $0.hasExternalLock || $0.place == .layer && $0.database() == .certain })
+            {
+                throw ContainerError(
+                    .checkpointObstructed,
+                    "Older agents cannot migrate a job with a file lock or an SQLite database, such as \(file.path).",
+                    remedy: "Upgrade all nodes first."
+                )
+            }
+            guard files.contains(where: \.hasExternalLock) else { return false }
+            try requireUncontended(files, of: id)
+            return true
+        }
+    }
+
+    /// Makes what a frozen container has written visible to other nodes, and adds ``MountedFiles`` to its dump.
+    package func flushMounts(of id: ContainerID, images: String) async throws {
+        try await tryOnThread { [self] in
+            let files = try processFiles(of: id)
+            for file in files where file.place == .mount && file.isWritable && file.status() != nil {
+                if FileSystem.networkType(at: file.link) != nil { try file.flush() }
+            }
+            try MountedFiles(files).write(in: images)
+        }
+    }
+
+    /// Throws if somebody has begun to use a frozen container's locked files since it was dumped.
+    package func requireReleasableLocks(of id: ContainerID, images: String) async throws {
+        try await tryOnThread { [self] in
+            let files = try processFiles(of: id)
+            try requireUncontended(files, of: id)
+            try MountedFiles.read(in: images)?.verify(files)
+        }
+    }
+
+    private func requireUncontended(_ files: [ProcessFile], of id: ContainerID) throws {
+        let locks = FileLock.parse(try FileSystem.readText("/proc/locks", limit: 64 << 20))
+        let own = Set(try group(of: id).processes())
+        // A lock keeps the number of the flock(1) that took it for a shell, which has ended.
+        try MountedFiles.requireUncontended(files, among: locks) {
+            !own.contains($0) && FileSystem.exists("/proc/\($0)")
+        }
+    }
+
+    /// Runs a restore, and makes it fail if it waits for a file lock: CRIU would wait for ever.
+    func failingOnForeignLock<Value>(in id: ContainerID, _ restore: () async throws -> Value) async throws -> Value {
+        let group = try group(of: id)
+        let log = try folder(of: id).criuWork + "/restore.log"
+        let watch = Task(name: "restore.locks") { () async throws -> String? in
+            var earlier: Set<LockWait> = []
+            while true {
+                try await Task.sleep(for: .milliseconds(500))
+                let waits = Set(((try? group.processes()) ?? []).compactMap { LockWait(of: $0) })
+                if let wait = waits.intersection(earlier).first {
+                    // From then on it is the program that waits.
+                    guard !CRIULog.mayHaveResumed(log), !Task.isCancelled else { return nil }
+                    _ = Glibc.kill(wait.process, SIGKILL)
+                    return wait.path
+                }
+                earlier = waits
+            }
+        }
+        defer { watch.cancel() }
+        do { return try await restore() } catch {
+            watch.cancel()
+            let path = try? await watch.value
+            // CRIU does not wait for this kind.
+            let isOFD = (error as? ContainerError)?.details.map(CRIULog.saysLockIsTaken) ?? false
+            guard path != nil || isOFD else { throw error }
+            throw ContainerError(
+                .restoreObstructed,
+                "Another process holds the job's lock on \(path ?? "a file in a mounted folder").",
+                remedy: "End that process; it may be the job's frozen container on a lost node."
+            )
+        }
+    }
+}
+
+extension CRIULog {
+    fileprivate static func saysLockIsTaken(_ lines: String) -> Bool { lines.contains("Can not set ofd lock") }
+}
+
+/// A process that waits for a file lock, found by its system call: `/proc/locks` lacks waits for a file server.
+struct LockWait: Sendable, Hashable {
+    let process: Int32
+    let path: String
+
+    #if arch(x86_64)
+    private static let calls = (flock: 73, fcntl: 72)
+    #else
+    private static let calls = (flock: 32, fcntl: 25)
+    #endif
+
+    init?(of process: Int32) {
+        let words = ((try? FileSystem.readLine("/proc/\(process)/syscall")) ?? "").split(separator: " ")
+        guard words.count > 2, let call = Int(words[0]), let descriptor = Int32(words[1].dropFirst(2), radix: 16),
+            call == Self.calls.flock || call == Self.calls.fcntl && Int32(words[2].dropFirst(2), radix: 16) == F_SETLKW,
+            let path = FileSystem.linkTarget("/proc/\(process)/fd/\(descriptor)")
+        else { return nil }
+        self.process = process
+        self.path = path
+    }
+}

@@ -1,0 +1,51 @@
+internal import FoundationEssentials
+internal import JobModel
+internal import LinuxSystem
+
+/// The device numbers that open SQLite databases had at a dump, which no restore can choose.
+///
+/// SQLite matches the connections of one process by device and inode, so it takes a new one for that of another file.
+enum DatabaseDevices {
+    /// Beside CRIU's images, and in a restored container's folder until it has been checked.
+    fileprivate static let name = "godwit-database-devices.json"
+
+    static func write(_ files: [ProcessFile], in images: String) throws {
+        var devices: [String: UInt64] = [:]
+        for file in files where file.database() == .certain { devices[file.path] = file.status()?.device }
+        guard !devices.isEmpty else { return }
+        try FileSystem.writePlain(Array(try JSONEncoder().encode(devices)), to: "\(images)/\(name)")
+    }
+
+    static func copy(from images: String, to folder: ContainerFolder) throws {
+        guard let bytes = try? FileSystem.read("\(images)/\(name)", limit: 16 << 20) else { return }
+        try FileSystem.writePlain(bytes, to: "\(folder.path)/\(name)")
+    }
+}
+
+extension ContainerRuntime {
+    /// Adds to the dump of a frozen container what a restore must know about its SQLite databases.
+    func recordDatabases(of id: ContainerID, in images: String) async throws {
+        let files = try processFiles(of: id)
+        try await KeptInodes.find(among: files, in: folder(of: id)).write(in: images)
+        try await tryOnThread { try DatabaseDevices.write(files, in: images) }
+    }
+
+    /// The open databases whose device a restore has changed, each with whether it is in WAL mode; reported once.
+    package func takeMovedDatabases(of id: ContainerID) async -> [String: Bool] {
+        guard let path = try? "\(folder(of: id).path)/\(DatabaseDevices.name)",
+            let bytes = try? FileSystem.read(path, limit: 16 << 20),
+            let devices = try? JSONDecoder().decode([String: UInt64].self, from: Data(bytes)),
+            let files = try? processFiles(of: id)
+        else { return [:] }
+        try? FileSystem.removeAll(path)
+        return await onThread {
+            let paths = Set(files.map(\.path))
+            var moved: [String: Bool] = [:]
+            for file in files {
+                guard let before = devices[file.path], let now = file.status()?.device, now != before else { continue }
+                moved[file.path] = paths.contains(file.path + "-wal")
+            }
+            return moved
+        }
+    }
+}

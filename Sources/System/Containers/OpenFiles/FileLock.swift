@@ -1,0 +1,25 @@
+/// A file lock, or a request that waits for one, as `/proc/locks` and `fdinfo` list it (proc_locks(5)).
+struct FileLock: Sendable, Equatable {
+    /// `MAJOR:MINOR:INODE`.
+    var file: String
+    /// -1 for an OFD lock.
+    var process: Int32
+    var isExclusive: Bool
+    var isWaiting: Bool
+
+    /// The flock, POSIX and OFD locks among the lines of a text.
+    static func parse(_ text: String) -> [FileLock] {
+        text.split(separator: "\n").compactMap { line in
+            let words = line.split(whereSeparator: \.isWhitespace)
+            guard let kind = words.firstIndex(where: { $0 == "FLOCK" || $0 == "POSIX" || $0 == "OFDLCK" }),
+                words.count > kind + 4, let process = Int32(words[kind + 3])
+            else { return nil }
+            return FileLock(
+                file: String(words[kind + 4]),
+                process: process,
+                isExclusive: words[kind + 2] == "WRITE",
+                isWaiting: words.contains("->")
+            )
+        }
+    }
+}

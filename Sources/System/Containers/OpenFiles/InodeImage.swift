@@ -1,0 +1,47 @@
+/// An EROFS image with one folder of empty files that have chosen inode numbers.
+///
+/// An inode's number in EROFS is its position, in units of 32 bytes. So the image is a large, sparse file.
+struct InodeImage {
+    /// What is not zero.
+    private(set) var extents: [(offset: Int64, bytes: [UInt8])] = []
+
+    /// The entries of the folder fit one block.
+    static let fileLimit = 64
+    /// 0 is the folder's. Beyond the last, the image would be larger than a file on ext4 can be.
+    static let numbers: Range<UInt64> = 1..<1 << 38
+
+    /// Takes distinct `numbers` by names of at most 48 bytes. Older kernels need `blockBytes` to be the page size.
+    init(files: [String: UInt64], blockBytes: Int) {
+        // Block 0 has the superblock, block 1 the folder's entries, and the inodes follow.
+        let block = UInt64(blockBytes)
+        let blockCount = 3 + (files.values.max() ?? 0) * 32 / block
+        add([0], at: blockCount * block - 1)
+        var superblock = Self.fields((0xE0F5_E1E2, 4), (0, 8), (UInt64(block.trailingZeroBitCount), 1), (0, 3))
+        superblock += Self.fields((UInt64(files.count + 1), 8), (0, 12), (blockCount, 4), (2, 4))
+        add(superblock, at: 1024)
+
+        let entries = files.merging([".": 0, "..": 0]) { $1 }.sorted { $0.key < $1.key }
+        var table: [UInt8] = []
+        var names: [UInt8] = []
+        for (name, number) in entries {
+            let nameOffset = UInt64(12 * entries.count + names.count)
+            table += Self.fields((number, 8), (nameOffset, 2), (number == 0 ? 2 : 1, 2))
+            names += name.utf8
+        }
+        add(table + names, at: block)
+        add(Self.inode(mode: 0o040755, links: 2, size: table.count + names.count), at: 2 * block)
+        for number in files.values { add(Self.inode(mode: 0o100600, links: 1, size: 0), at: 2 * block + number * 32) }
+    }
+
+    private mutating func add(_ bytes: [UInt8], at offset: UInt64) { extents.append((Int64(offset), bytes)) }
+
+    /// A compact inode whose data, if any, is block 1.
+    private static func inode(mode: UInt64, links: UInt64, size: Int) -> [UInt8] {
+        fields((0, 4), (mode, 2), (links, 2), (UInt64(size), 4), (0, 4), (1, 4))
+    }
+
+    /// Little-endian values, each with its length in bytes.
+    private static func fields(_ values: (UInt64, Int)...) -> [UInt8] {
+        values.flatMap { value, length in (0..<length).map { UInt8(truncatingIfNeeded: value >> (8 * $0)) } }
+    }
+}

@@ -1,0 +1,175 @@
+internal import FoundationEssentials
+internal import Glibc
+internal import JobModel
+internal import LinuxSystem
+internal import Synchronization
+
+/// The inode numbers of the open SQLite databases in a writable layer, which a restore must keep.
+///
+/// SQLite refuses to write once the path of its database has another inode number. overlayfs reports a copied-up
+/// file under the number of its lower file, so each database is copied into a placeholder from an ``InodeImage``.
+struct KeptInodes: Sendable, Codable {
+    /// One database.
+    struct File: Sendable, Codable {
+        /// In the container.
+        var path: String
+        var inode: UInt64
+        /// A file that only may be a database stands in nobody's way.
+        var isRequired: Bool
+    }
+
+    var files: [File] = []
+
+    /// Begins the names of placeholders, whose whiteouts are no part of a checkpoint.
+    static let prefix = ".godwit-inode-"
+    /// Beside CRIU's images.
+    private static let name = "godwit-inodes.json"
+    private static let fileLimit = 512
+    private static let hasWorked = Atomic(false)
+
+    /// Finds the databases of a container; throws if one of them would not survive a restore.
+    static func find(among open: [ProcessFile], in folder: ContainerFolder) async throws -> KeptInodes {
+        var kept = KeptInodes()
+        var seen: Set<String> = []
+        for file in open where file.place == .layer || file.place == .memory {
+            guard let kind = file.database(), let inode = file.status()?.inode, seen.insert(file.path).inserted
+            else { continue }
+            let obstacle: String? =
+                if file.place == .memory { "it is in a tmpfs" } else if !file.hasOneName() {
+                    "it has several hard links"
+                } else if file.path.unicodeScalars.contains("\u{FFFD}") {
+                    "its name is not UTF-8"
+                } else if !InodeImage.numbers.contains(inode) {
+                    "its inode number is too large"
+                } else if kept.files.count == fileLimit { "more than \(fileLimit) are open" } else { nil }
+            if let obstacle {
+                if kind == .certain { throw refusal(.checkpointObstructed, file.path, because: obstacle) }
+            } else {
+                kept.files.append(File(path: file.path, inode: inode, isRequired: kind == .certain))
+            }
+        }
+        if let file = kept.files.first(where: \.isRequired), !hasWorked.load(ordering: .relaxed) {
+            defer { clear(folder) }
+            do { try await mount([:], as: 0, in: folder) } catch {
+                throw refusal(.checkpointObstructed, file.path, because: lack, error)
+            }
+        }
+        return kept
+    }
+
+    func write(in images: String) throws {
+        guard !files.isEmpty else { return }
+        try FileSystem.writePlain(Array(try JSONEncoder().encode(self)), to: "\(images)/\(Self.name)")
+    }
+
+    /// Has `mountRoot` mount a container's root, and gives the databases of a dump their numbers back.
+    ///
+    /// The kernel keeps such a number only while the file is in use, so the result must be held until CRIU is done.
+    static func restore(
+        from images: String?,
+        in folder: ContainerFolder,
+        mountRoot: () throws -> Void
+    ) async throws -> [HeldFile] {
+        if let images { try DatabaseDevices.copy(from: images, to: folder) }
+        guard let images, FileSystem.exists("\(images)/\(name)") else {
+            try mountRoot()
+            return []
+        }
+        let bytes = try FileSystem.read("\(images)/\(name)", limit: 16 << 20)
+        let listed = try JSONDecoder().decode(Self.self, from: Data(bytes)).files.prefix(fileLimit)
+        var files = listed.filter { InodeImage.numbers.contains($0.inode) && isPlainFile($0.path, in: folder.upper) }
+        // Random, so that the job cannot have a file of that name.
+        let stem = "\(prefix)\(UInt64.random(in: 0 ... .max))-"
+        // The overlay keeps its own references.
+        defer { clear(folder) }
+        do {
+            for (index, layer) in layers(of: files, stem: stem).enumerated() {
+                try await mount(layer, as: index, in: folder)
+            }
+        } catch {
+            if let file = files.first(where: \.isRequired) {
+                throw refusal(.restoreObstructed, file.path, because: lack, error)
+            }
+            clear(folder)
+            files = []
+        }
+        try mountRoot()
+        var held: [HeldFile] = []
+        for (index, file) in files.enumerated() {
+            held.append(try await replace(file, by: "\(folder.rootMount)/\(stem)\(index)", in: folder))
+        }
+        return held
+    }
+
+    /// After an earlier restore two files can have the same number, and then need an image each.
+    private static func layers(of files: [File], stem: String) -> [[String: UInt64]] {
+        var layers: [[String: UInt64]] = []
+        for (index, file) in files.enumerated() {
+            let free = layers.firstIndex { $0.count < InodeImage.fileLimit && !$0.values.contains(file.inode) }
+            if free == nil { layers.append([:]) }
+            layers[free ?? layers.count - 1]["\(stem)\(index)"] = file.inode
+        }
+        return layers
+    }
+
+    private static func replace(
+        _ file: File,
+        by placeholder: String,
+        in folder: ContainerFolder
+    ) async throws -> HeldFile {
+        let held = try HeldFile(placeholder)
+        let path = folder.rootMount + file.path
+        let result = try await Tool("cp", package: "coreutils").run(["-a", path, placeholder], timeout: .seconds(600))
+        guard result.isSuccess, held.status?.inode == file.inode else {
+            let why = result.isSuccess ? "this kernel does not keep its inode number" : "it could not be copied"
+            throw refusal(saysDiskIsFull(result.complaint) ? .diskFull : .restoreObstructed, file.path, because: why)
+        }
+        try FileSystem.move(placeholder, to: path, durably: false)
+        return held
+    }
+
+    /// A checkpoint can come from a user's own node, so its paths must not lead out of the layer.
+    private static func isPlainFile(_ path: String, in upper: String) -> Bool {
+        guard path.utf8.first == UInt8(ascii: "/"), !path.utf8.contains(0) else { return false }
+        var place = upper
+        for name in path.utf8.split(separator: UInt8(ascii: "/")).map({ String(decoding: $0, as: UTF8.self) }) {
+            guard name != "..", FileSystem.status(place)?.kind == .folder else { return false }
+            place += "/" + name
+        }
+        return FileSystem.status(place)?.kind == .file
+    }
+
+    private static func mount(_ files: [String: UInt64], as index: Int, in folder: ContainerFolder) async throws {
+        let target = "\(folder.inodeLayers)/\(index)"
+        guard Privileges.current.isRoot, index < 16 else { throw SystemError("mount", target, code: EPERM) }
+        let path = target + ".img"
+        try FileSystem.createFolder(target)
+        defer { try? FileSystem.removeAll(path) }
+        let image = try OwnedDescriptor(opening: path, O_WRONLY | O_CREAT | O_TRUNC, mode: 0o600)
+        for extent in InodeImage(files: files, blockBytes: Machine.pageBytes).extents {
+            try image.seek(to: extent.offset)
+            try image.write(extent.bytes, path: path)
+        }
+        let result = try await Tool("mount").run(["-t", "erofs", "-o", "loop,ro", path, target], timeout: .seconds(30))
+        guard result.isSuccess else { throw ContainerError(.toolMissing, result.complaint, remedy: "") }
+        hasWorked.store(true, ordering: .relaxed)
+    }
+
+    private static func clear(_ folder: ContainerFolder) { Mounts.removeMountPoints(in: folder.inodeLayers) }
+
+    private static let lack = "this node cannot mount an EROFS image, which needs root and the modules erofs and loop"
+
+    private static func refusal(
+        _ code: ContainerError.Code,
+        _ path: String,
+        because why: String,
+        _ cause: (any Error)? = nil
+    ) -> ContainerError {
+        ContainerError(
+            code,
+            "An open SQLite database would be read-only after a restore, because \(why): \(path).",
+            remedy: "Keep the database in a volume or a mounted folder.",
+            details: cause.map { "\($0)" }
+        )
+    }
+}

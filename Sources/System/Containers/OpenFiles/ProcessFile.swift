@@ -1,0 +1,121 @@
+internal import CLinux
+internal import Glibc
+internal import JobModel
+internal import LinuxSystem
+internal import ResourceSamples
+
+/// A file that a container's process has open, as `/proc` describes it.
+struct ProcessFile: Sendable {
+    /// What becomes of the file in a restore.
+    enum Place: Sendable {
+        /// It is made anew, in the writable layer or in a tmpfs of the container.
+        case layer, memory
+        /// It stays where it is.
+        case mount, readOnlyMount
+    }
+
+    /// Whether a file is an SQLite database that is open for writing.
+    enum Database: Sendable {
+        /// A new or encrypted one has no header, and is known only by how SQLite opens it.
+        case possible
+        case certain
+    }
+
+    let process: Int32
+    let descriptor: Int32
+    /// In the container.
+    let path: String
+    let place: Place
+    let flags: Int32
+    let locks: [FileLock]
+
+    var link: String { "/proc/\(process)/fd/\(descriptor)" }
+    var isWritable: Bool { flags & O_ACCMODE != O_RDONLY }
+
+    /// Whether its locks could be in the way of the job's next container; shared ones are if the job can write.
+    var hasExternalLock: Bool {
+        place == .mount ? !locks.isEmpty : place == .readOnlyMount && locks.contains(where: \.isExclusive)
+    }
+
+    /// The files that still have a name. It touches none of them, so a file server cannot hold it up.
+    static func all(of processes: [Int32], _ specification: RuntimeSpecification) -> [ProcessFile] {
+        let own = Set(specification.mounts.filter { $0.type != "bind" }.map(\.destination))
+        var places: [UInt64: Place] = [:]
+        for process in processes where places.isEmpty {
+            guard let text = try? FileSystem.read("/proc/\(process)/mountinfo", limit: 64 << 20) else { continue }
+            for mount in (try? MountEntry.parse(text.span)) ?? [] {
+                if mount.mountPoint == "/" {
+                    places[mount.id] = .layer
+                } else if own.contains(mount.mountPoint) || specification.isPortable && mount.mountPoint == "/dev/shm" {
+                    if mount.fileSystem == "tmpfs" { places[mount.id] = .memory }
+                } else {
+                    places[mount.id] = mount.options.contains("ro") ? .readOnlyMount : .mount
+                }
+            }
+        }
+        return processes.flatMap { process in
+            ((try? FileSystem.list("/proc/\(process)/fd")) ?? []).compactMap { find($0, of: process, places) }
+        }
+    }
+
+    private static func find(_ name: String, of process: Int32, _ places: [UInt64: Place]) -> ProcessFile? {
+        guard let descriptor = Int32(name), let path = FileSystem.linkTarget("/proc/\(process)/fd/\(name)"),
+            path.utf8.first == UInt8(ascii: "/"), !path.hasSuffix(" (deleted)"),
+            let text = try? FileSystem.readText("/proc/\(process)/fdinfo/\(name)", limit: 16 << 20)
+        else { return nil }
+        let words = text.prefix(200).split(whereSeparator: \.isWhitespace)
+        func value(_ key: String) -> Substring { words.drop { $0 != key }.dropFirst().first ?? "" }
+        guard let flags = Int32(value("flags:"), radix: 8), let mount = UInt64(value("mnt_id:")),
+            let place = places[mount]
+        else { return nil }
+        return ProcessFile(
+            process: process,
+            descriptor: descriptor,
+            path: path,
+            place: place,
+            flags: flags,
+            locks: FileLock.parse(text)
+        )
+    }
+
+    /// Nil unless it is a regular file.
+    func status() -> FileSystem.Status? {
+        FileSystem.status(link, followingLinks: true).flatMap { $0.kind == .file ? $0 : nil }
+    }
+
+    func hasOneName() -> Bool {
+        var raw = stat()
+        return unsafe stat(link, &raw) != 0 || raw.st_nlink <= 1
+    }
+
+    func database() -> Database? {
+        guard flags & O_ACCMODE == O_RDWR, let status = status(), status.size.rawValue % 512 == 0 else { return nil }
+        let magic = Array("SQLite format 3\0".utf8)
+        var head = [UInt8](repeating: 0, count: magic.count)
+        if let copy = duplicate() {
+            _ = unsafe pread(copy, &head, magic.count, 0)
+            close(copy)
+        }
+        if head == magic { return .certain }
+        let isCompanion = ["-wal", "-shm", "-journal"].contains { path.hasSuffix($0) }
+        // Python opens its temporary files in the same way.
+        let isTemporary = status.mode == 0o600 && status.size > .zero && locks.isEmpty
+        return flags & O_NOFOLLOW != 0 && !isCompanion && !isTemporary ? .possible : nil
+    }
+
+    /// Sends what the process has written to the file's server.
+    func flush() throws(SystemError) {
+        guard let copy = duplicate() else { return }
+        defer { close(copy) }
+        if fsync(copy) != 0, errno != EINVAL { throw .last("write back", path) }
+    }
+
+    /// The process's own open file: root may not be allowed to open it again on NFS.
+    private func duplicate() -> Int32? {
+        let owner = godwit_pidfd_open(process)
+        guard owner >= 0 else { return nil }
+        defer { close(owner) }
+        let copy = godwit_pidfd_getfd(owner, descriptor)
+        return copy >= 0 ? copy : nil
+    }
+}
