@@ -52,6 +52,14 @@ extension SimulatedContainerHost {
     /// Containers in memory have no agent that comes after.
     func markHeld(_ folders: CheckpointFolders, move: UInt64) throws {}
 
+    // They have no files.
+    func heldDumpsWithLocks() -> [ContainerKey] { [] }
+    func takeMovedDatabases(of key: ContainerKey) async -> [String: Bool] { [:] }
+    func holdsLocks(_ key: ContainerKey) -> Bool { false }
+    func requireMigratableFiles(of key: ContainerKey, hasOlderNodes: Bool) async throws -> Bool { false }
+    func flushMounts(of key: ContainerKey, _ folders: CheckpointFolders) async throws {}
+    func requireReleasableLocks(of key: ContainerKey, _ folders: CheckpointFolders) async throws {}
+
     /// No archive.
     func hasLayer(_ folders: CheckpointFolders) -> Bool { false }
 

@@ -67,6 +67,16 @@ struct MigrationEndpointTests {
         }
     }
 
+    @Test(arguments: [true, false])
+    func `A dump is complete only when the job's locks are released`(isReleased: Bool) async throws {
+        try await withDump { dump in
+            let endpoint = makeEndpoint()
+            endpoint.learn(Self.move, of: Self.key.job)
+            endpoint.offer(dump, memory: nil, Self.key) { isReleased }
+            #expect(await ask(endpoint) == (isReleased ? nil : .notFound))
+        }
+    }
+
     @Test func `A move that the state does not name in time is none`() async {
         #expect(await ask(makeEndpoint(knownWithin: .milliseconds(5))) == .notFound)
     }

@@ -89,6 +89,8 @@ final class ScenarioRun: Sendable {
     func run(_ scenario: any Scenario) async -> Outcome {
         do {
             try FileSystem.createFolder(folder, mode: 0o700)
+            // Jobs leave traces in mounts, which must show the work that a restore repeats.
+            if !(scenario is any ProgramScenario) { try FileSystem.replace(folder + "/.godwit-no-rollback", with: "") }
             try await scenario.run(self)
             await removeEverything()
             if !options.keepsFolders {
@@ -165,7 +167,7 @@ final class ScenarioRun: Sendable {
             return root
         }
         try FileSystem.createFolder(root)
-        for workload in ["counter", "echo", "ends", "serve", "traveller", "witness"] {
+        for workload in ["counter", "echo", "ends", "locker", "serve", "traveller", "witness"] {
             let result = try await ProcessRunner.run(
                 ProgramCommand(
                     "cc",

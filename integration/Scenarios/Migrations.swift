@@ -33,14 +33,19 @@ private struct MigrationStory {
     let cluster: AgentCluster
     let root: String
     let began = ContinuousClock.now
+    /// The file in which the job counts.
+    var counts = "counts"
+
+    private var record: String { "\(run.folder)/given/\(counts)" }
 
     private func chapter(_ text: String) { run.note("[\(began.duration(to: .now).text)] \(text)") }
-
-    private var record: String { run.folder + "/given/counts" }
 
     func tell() async throws {
         try await cluster.start()
         chapter("three agents in three network namespaces are members")
+        var locking = self
+        locking.counts = "locked"
+        try await locking.moveWithLocks()
         let job = try await submit("travelling", recovery: "restore")
         try await expectRefusals(job)
         try await moveAbout(job)
@@ -64,12 +69,13 @@ private struct MigrationStory {
 
     // MARK: Chapters
 
-    private func submit(_ name: String, recovery: String) async throws -> String {
+    private func submit(_ name: String, recovery: String, command: String? = nil) async throws -> String {
         try FileSystem.createFolder(run.folder + "/given")
+        let travel = "/traveller, /given/\(name == "travelling" ? "counts" : name), \"64\""
         let document = """
             name: \(name)
             image: {rootfs: \(root)}
-            command: [/traveller, /given/\(name == "travelling" ? "counts" : name), "64"]
+            command: [\(command ?? travel)]
             mounts: [{source: \(run.folder)/given, target: /given}]
             resources: {cpus: 0.5, memory: 256MiB}
             checkpoint: {replicas: 0, recovery: \(recovery)}
@@ -77,6 +83,29 @@ private struct MigrationStory {
         let job = try await cluster.agents[0].ask { try await $0.submit(document, folder: "/") }
         _ = try await home(of: job)
         return job
+    }
+
+    /// The job has no checkpoint, so only its dump can save it once the source has released its locks.
+    private func moveWithLocks() async throws {
+        let job = try await submit("locking", recovery: "restart", command: "/locker, /given")
+        _ = try await run.eventually("its first count") { try numbers().last }
+        let from = try await home(of: job)
+        let to = cluster.others(than: from)[0]
+        // It receives the dump, and then cannot unpack the job's files.
+        try await mount(to.folder + "/state/containers", size: "4k")
+        let failed = try? await move(job, to: to)
+        try await unmount(to.folder + "/state/containers")
+        let (place, told) = try await outcome(job, from)
+        try expect(failed == nil && place === from && told.contains("as it was frozen"), "no rollback: \(told)")
+        _ = try await move(job, to: to)
+        try await expectCounting(job)
+        let locks = try FileSystem.readText("/proc/locks")
+        for name in ["locked", "posix", "ofd"] {
+            let inode = FileSystem.status("\(run.folder)/given/\(name)")?.inode ?? 0
+            try expect(locks.contains(":\(inode) "), "the lock on \(name) is gone")
+        }
+        try await from.ask { try await $0.cancel(job) }
+        chapter("a job with file locks and a database survived a failed migration, and then migrated")
     }
 
     /// What cannot move says so before anything stands still.
@@ -119,6 +148,11 @@ private struct MigrationStory {
         try expectInTime(worst < 10, "it stood still for \(seconds(worst))")
         let text = try await cluster.done("job explain travelling", asking: cluster.agents[1])
         try expect(text.contains("the downtime was"), "the story does not tell of the moves: \(text)")
+        let waits = try await cluster.agents[0].ask { try await $0.decisions(job) }.compactMap {
+            $0.numbers["pageWaitSeconds"]
+        }
+        try expect(waits.contains { $0 > 0 }, "it never waited for a page: \(waits)")
+        try expect(zip(waits, downtimes).allSatisfy { $0 < $1 }, "the downtimes \(downtimes) lack the waits \(waits)")
         chapter("four moves of 64 MiB, downtime \(downtimes.sorted().map(seconds).joined(separator: ", "))")
     }
 

@@ -33,6 +33,10 @@ extension NodeController {
             await compareCatalog(await newestState, stored: stored)
         }
         await reconcile(jobsOfConcern(await newestState).map(\.id))
+        for key in host.migration?.heldDumpsWithLocks() ?? [] {
+            runner(for: key.job).keptDump = key
+            await reconcile([key.job])
+        }
     }
 
     /// Claims what the jobs of this node hold, and says what is to be done: containers to take over, containers to end,

@@ -43,8 +43,8 @@ struct MigrateHandler: Sendable {
             throw RPCFailure(.unavailable, "The migration of '\(name)' did not succeed. \(end.sentence)")
         }
         func figure(_ name: String) -> Double? { told.lazy.flatMap(\.numbers).first { $0.name == name }?.value }
-        reply.message = first.sentence
-        reply.downtimeSeconds = figure("downtimeSeconds") ?? 0
+        reply.message = figure("pageWaitSeconds") == nil ? first.sentence : told.map(\.sentence).joined(separator: " ")
+        reply.downtimeSeconds = (figure("downtimeSeconds") ?? 0) + (figure("pageWaitSeconds") ?? 0)
         reply.totalSeconds = figure("totalSeconds") ?? 0
         reply.rawBytes = UInt64(max(0, figure("rawBytes") ?? 0))
         reply.sentBytes = UInt64(max(0, figure("sentBytes") ?? 0))

@@ -59,7 +59,8 @@ extension NodeController {
             CallHook(),
             MemoryKillHook(),
             LateEndHook(),
-            HealthHook(), GangHook(),
+            DatabaseHook(),
+            HealthHook(), MountedFilesHook(), GangHook(),
         ]
     }
 }

@@ -33,6 +33,8 @@ package protocol CheckpointHost: ContainerHost {
     func mayHaveRun(_ key: ContainerKey) -> Bool
     /// Why containers cannot run before their memory is there on this node; nil when they can.
     var lazyRestoreObstacle: String? { get }
+    /// The open SQLite databases whose device number a restore has changed, and whether each is in WAL mode.
+    func takeMovedDatabases(of key: ContainerKey) async -> [String: Bool]
     /// Waits until a container's memory has arrived, or cannot; nil when it waits for none.
     func memoryArrival(of key: ContainerKey) async -> PostCopyResult?
 }
@@ -56,8 +58,6 @@ package struct PostCopyResult: Sendable, Equatable {
     var bytes: ByteCount
     /// From the beginning of the restore.
     var duration: Duration
-
-    init(end: End, bytes: ByteCount, duration: Duration) {
-        (self.end, self.bytes, self.duration) = (end, bytes, duration)
-    }
+    /// How long the container stood still waiting for pages.
+    var pageWait: Duration = .zero
 }

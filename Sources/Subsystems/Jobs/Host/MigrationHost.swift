@@ -28,6 +28,16 @@ package protocol MigrationHost: CheckpointHost {
     func markHeld(_ folders: CheckpointFolders, move: UInt64) throws
     /// What an agent before this one dumped and marked; nil when there is nothing.
     func heldFolders(_ key: ContainerKey) -> CheckpointFolders?
+    /// The containers of marked dumps that have file locks; such a dump outlives its container.
+    func heldDumpsWithLocks() -> [ContainerKey]
+    /// Whether a container holds file locks in a mount, so that it must end before another one resumes the job.
+    func holdsLocks(_ key: ContainerKey) -> Bool
+    /// Throws if a migration would harm the container's open files; returns ``holdsLocks(_:)``.
+    func requireMigratableFiles(of key: ContainerKey, hasOlderNodes: Bool) async throws -> Bool
+    /// Sends what a frozen container has written to its file servers, and notes its locked files in the dump.
+    func flushMounts(of key: ContainerKey, _ folders: CheckpointFolders) async throws
+    /// Throws if somebody has begun to use the locked files since then.
+    func requireReleasableLocks(of key: ContainerKey, _ folders: CheckpointFolders) async throws
     /// Whether a dump has an archive of the writable layer.
     func hasLayer(_ folders: CheckpointFolders) -> Bool
     /// Reads what the page maps of a dump say that it has, and what it lacks.

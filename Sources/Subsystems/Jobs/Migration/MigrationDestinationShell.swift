@@ -24,6 +24,8 @@ actor MigrationDestinationShell {
     private let plan: ContainerPlan
     private let number: UInt64
     private let source: NodeID
+    /// In a rollback, the container of this node whose dump is restored.
+    private let ownDump: ContainerKey?
     private let voice: Voice
     private let host: any MigrationHost
     private let link: any MigrationLink
@@ -56,6 +58,7 @@ actor MigrationDestinationShell {
         plan: ContainerPlan,
         move number: UInt64,
         from source: NodeID,
+        ownDump: ContainerKey?,
         voice: Voice,
         host: any MigrationHost,
         link: any MigrationLink,
@@ -65,6 +68,7 @@ actor MigrationDestinationShell {
         onRunning: @escaping @Sendable (RemoteMemory?, _ sent: ByteCount) async -> Void
     ) {
         self.core = core
+        self.ownDump = ownDump
         (self.plan, self.number, self.source, self.voice) = (plan, number, source, voice)
         (self.host, self.link, self.mayRun, self.logger) = (host, link, mayRun, logger)
         (self.isLazy, self.onRunning) = (isLazy, onRunning)
@@ -99,6 +103,7 @@ actor MigrationDestinationShell {
             await step?.value
         case .restore:
             begin(.restoring, then: .restored) { [self] in try await restore() }
+        case .takeFrames where ownDump != nil: events.send(.framesTaken)
         case .takeFrames:
             begin(.connecting, then: .framesTaken) { [self] in
                 let request = MigrationRequest(job: plan.key.job, number: number)
@@ -184,6 +189,16 @@ actor MigrationDestinationShell {
     }
 
     private func fetch() {
+        if let ownDump {
+            folders = host.heldFolders(ownDump)
+            guard let folders,
+                let dump = try? DumpReader(
+                    imagesFolder: folders.images,
+                    layerArchive: host.hasLayer(folders) ? folders.layer : nil
+                )
+            else { return events.send(.failed(during: .fetching, reason: "its dump is gone", isFinal: true)) }
+            return events.send(.fetched(bytes: dump.bytes))
+        }
         step = Task(name: "migration.fetch") { [step] in
             await step?.value
             do {

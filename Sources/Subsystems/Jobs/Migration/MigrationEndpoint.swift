@@ -111,6 +111,7 @@ package final class MigrationEndpoint: Sendable {
         /// Whether the destination can run the job before its memory is there.
         var isTakenLazily = false
         var stage = Stage.coming
+        var whenSent: (@Sendable () async -> Bool)?
     }
 
     /// What is here for the addresses of those jobs.
@@ -171,12 +172,16 @@ package final class MigrationEndpoint: Sendable {
     func takesLazily(_ key: Key) -> Bool { departure(key)?.isTakenLazily ?? false }
 
     /// Gives a dump from now on, and pages of the memory that is not in it.
-    func offer(_ dump: DumpReader, memory: (any HeldMemory)?, _ key: Key) {
+    ///
+    /// The destination restores when the stream ends. `whenSent` runs just before, and can make the stream fail.
+    func offer(_ dump: DumpReader, memory: (any HeldMemory)?, _ key: Key, whenSent: (@Sendable () async -> Bool)? = nil)
+    {
         departures.withLock { departures in
             let number = departures[key.job]?.number ?? 0
             guard number <= key.number else { return }
             if number < key.number { departures[key.job] = Departure(number: key.number) }
             departures[key.job]?.stage = .open(dump, memory: memory)
+            departures[key.job]?.whenSent = whenSent
         }
         waiting.wake(key)
     }
@@ -206,6 +211,7 @@ package final class MigrationEndpoint: Sendable {
             return try await sink(MigrationPart(facts: facts))
         }
         let dump = try await dump(key)
+        let whenSent = departure(key)?.whenSent
         var part = MigrationPart(facts: facts(request.job), files: dump.files, next: request.skip)
         try await sink(part)
         var at = max(0, request.skip)
@@ -222,6 +228,7 @@ package final class MigrationEndpoint: Sendable {
             let pause = rate.withLock { $0.pause(after: count, now: .now) }
             if pause > .zero { try await Task.sleep(for: pause) }
         }
+        if await whenSent?() == false { throw Self.notHere(key) }
     }
 
     /// Gives pages of a container that stands still until all of them are elsewhere.

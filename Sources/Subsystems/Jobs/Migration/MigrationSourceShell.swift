@@ -16,6 +16,8 @@ actor MigrationSourceShell {
         var cpuLimit: VCPUCount?
         /// Where it goes, as the state says; nil when an agent before this one knew.
         var destination: NodeID?
+        /// Whether some agents cannot migrate file locks and SQLite databases yet.
+        var hasOlderNodes: Bool
     }
 
     /// What the source says to the replicated state; each returns what is true when the answer to a proposal is known,
@@ -24,6 +26,10 @@ actor MigrationSourceShell {
         var handOver: @Sendable (Migration.Handover) async -> MigrationVerdict
         /// Ends what an agent before this one may have proposed.
         var settle: @Sendable () async -> MigrationVerdict
+        /// Ends the container for the sake of its file locks; false when the destination must not restore the job.
+        var releaseLocks: @Sendable () async -> Bool
+        /// Whether a rollback takes the dump over.
+        var keepDump: @Sendable () async -> Bool
         var giveUp: @Sendable (String) async -> Void
     }
 
@@ -50,6 +56,7 @@ actor MigrationSourceShell {
     private var frozen: Timestamp?
     private var consumed: Duration?
     private var step: Task<Void, Never>?
+    private var lockRelease: Task<Bool, Never>?
     private var outcome: MigrationSourceOutcome?
     /// What was given of the container's network.
     private var given = HeldFrames()
@@ -137,6 +144,7 @@ actor MigrationSourceShell {
         switch effect {
         case .prepare:
             begin(.preparing, then: .prepared) { [self] in
+                _ = try await host.requireMigratableFiles(of: key, hasOlderNodes: subject.hasOlderNodes)
                 let isLazy = await core.request.isLazy
                 await keep(
                     try await host.prepareMigration(key, specification: subject.specification, isLazy: isLazy)
@@ -144,10 +152,12 @@ actor MigrationSourceShell {
             }
         case .freeze:
             let early = beginDump()
-            begin(.freezing, then: .frozen) { [self] in
+            begin(.freezing) { [self] in
                 try await early.waitUntilReady()
                 try await host.freeze(key)
                 await stoodStill()
+                let hasLocks = try await host.requireMigratableFiles(of: key, hasOlderNodes: subject.hasOlderNodes)
+                return hasLocks ? .frozenWithLocks : .frozen
             }
         case .liftQuota:
             do { try host.setCPULimit(nil, of: key) } catch { warn("migration.quota.lift.failed", error) }
@@ -159,6 +169,7 @@ actor MigrationSourceShell {
             begin(.capturingLayer, then: .layerCaptured) { [self] in
                 guard let folders = await folders else { throw CancellationError() }
                 _ = try await host.captureLayer(key, into: folders)
+                try await host.flushMounts(of: key, folders)
                 try await open()
             }
         case .mark:
@@ -219,6 +230,7 @@ actor MigrationSourceShell {
             await early.take()?.cancel()
         case .removeWorkFiles:
             dump = nil
+            if await voice.keepDump() { break }
             // After a restart of the agent they are known only once they were served.
             if let folders = folders ?? host.heldFolders(key) { await host.removeFolders(folders) }
         case .warn(let text): logger.warning("migration.warning", metadata: ["job": "\(key.job)", "text": "\(text)"])
@@ -246,7 +258,22 @@ actor MigrationSourceShell {
             if host.lacksMemory(held) { return endpoint.withdraw(place) }
             do { try open() } catch { warn("migration.dump.unreadable", error) }
         }
-        if let dump { endpoint.offer(dump, memory: memory, place) }
+        guard let dump else { return }
+        guard host.heldDumpsWithLocks().contains(subject.key) else {
+            return endpoint.offer(dump, memory: memory, place)
+        }
+        // Locks can be released only after the hand-over, which is followed by another `serve`.
+        guard core.phase == .holding else { return }
+        endpoint.offer(dump, memory: memory, place) { [weak self] in await self?.releaseLocks() ?? false }
+    }
+
+    /// Once, however often the destination asks, and also if it hangs up.
+    private func releaseLocks() async -> Bool {
+        let task = lockRelease ?? Task(name: "migration.locks") { [voice] in await voice.releaseLocks() }
+        lockRelease = task
+        if await task.value { return true }
+        endpoint.withdraw(place)
+        return false
     }
 
     private func open() throws {
@@ -275,11 +302,20 @@ actor MigrationSourceShell {
         then event: MigrationSourceEvent,
         _ body: @escaping @Sendable () async throws -> Void
     ) {
+        begin(phase) {
+            try await body()
+            return event
+        }
+    }
+
+    private func begin(
+        _ phase: MigrationSourcePhase,
+        _ body: @escaping @Sendable () async throws -> MigrationSourceEvent
+    ) {
         step = Task(name: "migration.\(phase.rawValue)") { [events, step] in
             await step?.value
             do {
-                try await body()
-                events.send(.core(event))
+                events.send(.core(try await body()))
             } catch {
                 events.send(.core(.failed(during: phase, reason: "\(error)")))
             }

@@ -50,10 +50,20 @@ extension JobRunner {
             guard let status, status.key.incarnation == incarnation, status.exit == nil else { return false }
             // Its memory still comes: it is a job like any other until whoever follows that concludes.
             guard postCopy == nil else { return false }
-            let sent = migratedBytes.take() ?? migration.handover?.bytes ?? .zero
+            let measured = migrated.take()
+            let sent = measured?.sent ?? migration.handover?.bytes ?? .zero
             operate(.report) { [self] in
+                let wait = await newestState.migratesLocks ? measured?.pageWait : nil
                 await report([
-                    .migration(.migrationDrained(job: record.id, number: migration.number, sent: sent, time: now()))
+                    .migration(
+                        .migrationDrained(
+                            job: record.id,
+                            number: migration.number,
+                            sent: sent,
+                            pageWait: wait,
+                            time: now()
+                        )
+                    )
                 ])
             }
             return true
@@ -88,7 +98,7 @@ extension JobRunner {
             number: migration.number,
             incarnation: key.incarnation,
             isLazy: MigrationFacts.isLazy(memory, obstacle: host.lazyRestoreObstacle)
-                && controller.endpoint.takesLazily(place),
+                && controller.endpoint.takesLazily(place) && !host.holdsLocks(key),
             hasAddress: record.address != nil,
             expectedBytes: memory
         )
@@ -128,9 +138,10 @@ extension JobRunner {
                     key: key,
                     specification: record?.specification ?? unknown,
                     cpuLimit: cpuLimit,
-                    destination: destination
+                    destination: destination,
+                    hasOlderNodes: await !newestState.migratesLocks
                 ),
-                voice: voice(of: key, move: number),
+                voice: voice(of: key, move: number, host),
                 host: host,
                 endpoint: controller.endpoint,
                 logger: logger,
@@ -168,7 +179,11 @@ extension JobRunner {
         if container?.exit != nil { shell.containerEnded() }
     }
 
-    private func voice(of key: ContainerKey, move number: UInt64) -> MigrationSourceShell.Voice {
+    private func voice(
+        of key: ContainerKey,
+        move number: UInt64,
+        _ host: any MigrationHost
+    ) -> MigrationSourceShell.Voice {
         MigrationSourceShell.Voice(
             handOver: { [self] handover in
                 let command = Command.migration(
@@ -180,6 +195,8 @@ extension JobRunner {
                 let command = Command.job(.adopted(job: key.job, incarnation: key.incarnation, time: now()))
                 return await judge([command], key, move: number)
             },
+            releaseLocks: { [self] in await releaseLocks(of: key, move: number, host) },
+            keepDump: { [self] in await keepDump(of: key) },
             giveUp: { [self] reason in
                 await report([
                     .migration(
@@ -302,6 +319,7 @@ extension JobRunner {
                 plan: planned,
                 move: number,
                 from: migration.source,
+                ownDump: migration.isRollback ? ContainerKey(job: job, incarnation: migration.incarnation) : nil,
                 voice: voice(of: planned, move: number),
                 host: host,
                 link: controller.link,

@@ -81,7 +81,7 @@ extension JobRunner {
                     "duration": "\(duration.text)",
                 ]
             )
-            migratedBytes = sent + memory.sentBytes
+            migrated = (sent + memory.sentBytes, arrival?.pageWait ?? .zero)
             postCopy = nil
             await controller.reconcile([key.job])
         case .failed(let problem):

@@ -53,11 +53,13 @@ import Telemetry
     /// `QoS.JobView.width`, while the policy does not know the job.
     var width: VCPUCount?
     /// Whether the job has data whose file names must stay out of the replicated log.
-    private var redactsPaths = false
+    private(set) var redactsPaths = false
     /// Set while the container runs without all of its memory; ends when that has arrived or its loss is recorded.
     var postCopy: Task<Void, Never>?
     /// What was transferred in a migration that is about to be concluded.
-    var migratedBytes: ByteCount?
+    var migrated: (sent: ByteCount, pageWait: Duration)?
+    /// The container whose dump is kept for a rollback, after it was killed to release its file locks.
+    var keptDump: ContainerKey?
     /// Whether its checkpoint waits for those of other jobs to end.
     var isCheckpointWaiting = false
     /// Whether a restore found that only this node's copy of the checkpoint is damaged.
@@ -70,6 +72,7 @@ import Telemetry
     /// Whether it holds nothing, so that the controller can drop it.
     var isEmpty: Bool {
         container == nil && operation == nil && claim == nil && runtimeStatus == nil && width == nil && postCopy == nil
+            && keptDump == nil
     }
 
     /// Whether it has a container that has not ended.
@@ -97,6 +100,7 @@ import Telemetry
             if record?.state == .stopping { operation.giveUp?("the job is being stopped") }
             return
         }
+        dropUnneededDump(record)
         guard let record else { return forget() }
         if container == nil, !record.state.mayHaveContainer { claim = nil }
         carryOut(record, state)
@@ -162,6 +166,9 @@ import Telemetry
             }
         case .receive: break
         case .run(let incarnation):
+            if record.state == .checkpointing, !record.isMember, let open = record.openCheckpoint {
+                return closeOrphanedCheckpoint(open)
+            }
             guard let status, status.key.incarnation == incarnation else {
                 return reportLost(ContainerKey(job: record.id, incarnation: incarnation))
             }

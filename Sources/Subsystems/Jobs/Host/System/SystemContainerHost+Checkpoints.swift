@@ -16,6 +16,8 @@ extension SystemContainerHost: CheckpointHost {
         try await supplier.requireRoom(for: key.job, keeping: nil)
         let folders = try makeFolders(key, "checkpoint")
         do {
+            try await precopyStreams(of: key, into: folders)
+            try await runtime.waitForCommands(in: id(key))
             try await runtime.requireCheckpointable(
                 id(key),
                 tcpEstablished: specification.checkpoint.tcpEstablished,
@@ -78,11 +80,13 @@ extension SystemContainerHost: CheckpointHost {
         var options = CheckpointOptions(folder: folders.root, afterwards: .stayFrozen, tcpEstablished: keepsConnections)
         options.whenReady = whenReady
         _ = try await runtime.checkpoint(id(key), options)
-        try completeImages(of: key, in: folders)
+        try await captureStreams(of: key, into: folders)
+        try await completeImages(of: key, in: folders)
     }
 
     /// Puts beside CRIU's images what a restore needs besides them.
-    func completeImages(of key: ContainerKey, in folders: CheckpointFolders) throws {
+    func completeImages(of key: ContainerKey, in folders: CheckpointFolders) async throws {
+        if folders.root.hasSuffix(Self.migrationSuffix) { await exportJournals(of: key, to: folders.images) }
         try FileSystem.move("\(folders.root)/container.json", to: "\(folders.images)/\(Self.specificationName)")
         try saveGPUSuspension(of: key, in: folders.images)
         let image = jobImages.image(of: key.job)?.text ?? "\n"
@@ -92,6 +96,10 @@ extension SystemContainerHost: CheckpointHost {
     package func captureLayer(_ key: ContainerKey, into folders: CheckpointFolders) async throws -> Bool {
         // The runtime copies the layer while CRIU dumps: both read what stands still.
         FileSystem.exists(folders.layer)
+    }
+
+    package func takeMovedDatabases(of key: ContainerKey) async -> [String: Bool] {
+        await runtime.takeMovedDatabases(of: id(key))
     }
 
     package func removeFolders(_ folders: CheckpointFolders) async { try? FileSystem.removeAll(folders.root) }

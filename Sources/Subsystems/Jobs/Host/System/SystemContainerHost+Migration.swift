@@ -36,6 +36,8 @@ extension SystemContainerHost: MigrationHost {
     ) async throws -> CheckpointFolders {
         let folders = try makeFolders(key, "migration")
         do {
+            try await precopyStreams(of: key, into: folders)
+            try await runtime.waitForCommands(in: id(key))
             try await runtime.requireCheckpointable(
                 id(key),
                 tcpEstablished: specification.checkpoint.tcpEstablished,
@@ -62,7 +64,10 @@ extension SystemContainerHost: MigrationHost {
             tcpEstablished: specification.checkpoint.tcpEstablished,
             whenReady: whenReady
         )
-        do { try completeImages(of: key, in: folders) } catch {
+        do {
+            try await captureStreams(of: key, into: folders)
+            try await completeImages(of: key, in: folders)
+        } catch {
             await memory.abort()
             throw error
         }
@@ -82,6 +87,25 @@ extension SystemContainerHost: MigrationHost {
         return FileSystem.exists("\(folders.root)/\(Self.markName)") ? folders : nil
     }
 
+    package func heldDumpsWithLocks() -> [ContainerKey] {
+        heldMoves().keys.compactMap(\.parts).map { ContainerKey(job: $0.job, incarnation: $0.incarnation) }
+            .filter { key in heldFolders(key).map { ContainerRuntime.hasLocks(images: $0.images) } ?? false }
+    }
+
+    package func holdsLocks(_ key: ContainerKey) -> Bool { runtime.holdsLocks(id(key)) }
+
+    package func requireMigratableFiles(of key: ContainerKey, hasOlderNodes: Bool) async throws -> Bool {
+        try await runtime.requireMigratableFiles(of: id(key), hasOlderNodes: hasOlderNodes)
+    }
+
+    package func flushMounts(of key: ContainerKey, _ folders: CheckpointFolders) async throws {
+        try await runtime.flushMounts(of: id(key), images: folders.images)
+    }
+
+    package func requireReleasableLocks(of key: ContainerKey, _ folders: CheckpointFolders) async throws {
+        try await runtime.requireReleasableLocks(of: id(key), images: folders.images)
+    }
+
     package func hasLayer(_ folders: CheckpointFolders) -> Bool { FileSystem.exists(folders.layer) }
 
     package func dumpedMemory(in images: String) throws -> DumpedMemory {
@@ -95,7 +119,7 @@ extension SystemContainerHost: MigrationHost {
         return MigrationFacts(
             image: jobImages.image(of: job),
             memory: memory,
-            isLazy: MigrationFacts.isLazy(memory, obstacle: lazyRestoreObstacle)
+            isLazy: MigrationFacts.isLazy(memory, obstacle: lazyRestoreObstacle) && key.map(holdsLocks) != true
         )
     }
 

@@ -5,6 +5,7 @@ package import ClusterState
 package import Containers
 package import ControlMessages
 import Copies
+import FileJournal
 package import GPU
 import Glibc
 package import LinuxSystem
@@ -32,6 +33,7 @@ package final class SystemContainerHost: ContainerHost, LogSource {
     let jobImages: JobImages
     /// When the CPUs were last divided among containers without a cgroup.
     let lastSharing = Mutex<Int64>(0)
+    let isSweepingJournals = Mutex(false)
     let lateSupplier = Mutex<any JobSupplier>(NoSupplier())
     let lateDatasets = Mutex<(any DatasetSupplier)?>(nil)
     let lateMirroring = Mutex<Mirroring?>(nil)
@@ -134,7 +136,7 @@ package final class SystemContainerHost: ContainerHost, LogSource {
         let held = heldMoves()
         let adopted = try await runtime.adopt(holding: Set(held.keys))
         let standing = adopted.filter { if case .running = $0.state { held[$0.id] != nil } else { false } }
-        let kept = Set(standing.map { "\($0.id)\(Self.migrationSuffix)" })
+        let kept = Set((standing.map(\.id) + heldDumpsWithLocks().map(ownID)).map { "\($0)\(Self.migrationSuffix)" })
         // What a dump or restore left in memory belongs to an agent that is gone; and now that the runtime has adopted,
         // those that went on without their agent are over, too. Only what was handed over, or may have been, is still
         // wanted.
@@ -187,7 +189,9 @@ package final class SystemContainerHost: ContainerHost, LogSource {
         try plan.securityContext?.check(plan.specification)
         let image = if let image = plan.image { image } else { try await prepareImage(plan) }
         if try await startReusing(plan, image: image) { return }
-        try await start(startRequest(plan, image: image))
+        var request = try await startRequest(plan, image: image)
+        request.tracking = try await tracking(of: plan, images: nil)
+        try await start(request)
         try remember(plan.key)
     }
 
@@ -212,6 +216,7 @@ package final class SystemContainerHost: ContainerHost, LogSource {
         request.securityContext = plan.securityContext
         (request.mounts, request.member) = (mounts(of: plan), plan.member)
         (request.files, request.keepsMoreLogs) = (plan.files, plan.specification.files.output != nil)
+        request.earlierOutput = earlierOutput(of: plan)
         request.suppliedMounts += try await plan.volumeMounts()
         request.suppliedMounts += try await datasetMounts(of: plan.key.job, plan.specification)
         return request
@@ -232,7 +237,11 @@ package final class SystemContainerHost: ContainerHost, LogSource {
             throw RestoreProblem.unavailable(reason: "\(error)")
         }
         let volumes: [SuppliedMount]
-        do { volumes = try await plan.volumeMounts() } catch { throw RestoreProblem.unavailable(reason: "\(error)") }
+        let tracking: FileTracking?
+        do {
+            volumes = try await plan.volumeMounts()
+            tracking = try await self.tracking(of: plan, images: folder)
+        } catch { throw RestoreProblem.unavailable(reason: "\(error)") }
         let root = FileSystem.parent(of: folder)
         let pinned = PinnedImage(text: try FileSystem.readText("\(folder)/\(Self.imageKeyName)"))
         let (image, files, datasets): (PreparedImage, [ContainerFile], [SuppliedMount])
@@ -248,6 +257,8 @@ package final class SystemContainerHost: ContainerHost, LogSource {
         if plan.specification.isPortable {
             var request = try await startRequest(plan, image: image)
             (request.checkpoint, request.files) = (root, files)
+            request.tracking = tracking
+            request.earlierOutput = earlierOutput(of: plan, images: folder)
             do { _ = try await runtime.start(request) } catch let error as ContainerError { throw error.restoreProblem }
             return try remember(plan.key)
         }
@@ -262,7 +273,6 @@ package final class SystemContainerHost: ContainerHost, LogSource {
         request.memoryLimit = plan.memoryLimit
         request.killOrder = MemoryKillOrder(plan.specification)
         request.stopSignal = plan.specification.container.stopSignal
-        request.tcpEstablished = plan.specification.checkpoint.tcpEstablished
         (request.network, request.isolation) = (try network(of: plan), plan.isolation)
         (request.staysLocked, request.devices) = (plan.staysLocked, containerDevices(of: plan))
         // Requests wait in the proxy while an instance wakes. Only its migration has connections to keep.
@@ -271,7 +281,9 @@ package final class SystemContainerHost: ContainerHost, LogSource {
         (request.pages, request.member) = (pages, plan.member)
         (request.securityContext, request.mounts) = (plan.securityContext, mounts(of: plan))
         (request.files, request.keepsMoreLogs) = (files, plan.specification.files.output != nil)
+        request.earlierOutput = earlierOutput(of: plan, images: folder)
         request.suppliedMounts += volumes + datasets
+        request.tracking = tracking
         do { _ = try await runtime.restore(request) } catch let error as ContainerError {
             // It may be quicker with all of its memory in place.
             if pages != nil, error.code == .timedOut { throw RestoreProblem.refused(reason: "\(error)") }
@@ -289,6 +301,7 @@ package final class SystemContainerHost: ContainerHost, LogSource {
     /// Waits until a container's post-copy has ended; nil if it has none.
     package func memoryArrival(of key: ContainerKey) async -> PostCopyResult? {
         guard let arrival = runtime.arrival(of: id(key)) else { return nil }
+        let pageWait = await runtime.pageWait(of: id(key))
         let (result, duration) = await arrival.end()
         let end: PostCopyResult.End =
             switch result {
@@ -297,7 +310,7 @@ package final class SystemContainerHost: ContainerHost, LogSource {
             case .failed(let problem as RestoreProblem): .failed(problem)
             case .failed(let error): .failed(.unavailable(reason: "\(error)"))
             }
-        return PostCopyResult(end: end, bytes: arrival.bytesServed, duration: duration)
+        return PostCopyResult(end: end, bytes: arrival.bytesServed, duration: duration, pageWait: pageWait)
     }
 
     package func exit(of key: ContainerKey) async -> ClusterModel.ContainerExit {
@@ -382,6 +395,7 @@ package final class SystemContainerHost: ContainerHost, LogSource {
         let image = jobImages.image(of: job)?.key
         try jobImages.forget(job)
         try archive.remove(job)
+        try await removeJournals(of: job)
         if let image, !jobImages.needs(image) { await collectImages() }
     }
 
