@@ -161,7 +161,7 @@ struct GangCheckpointBench {
         )
     }
 
-    mutating func failRestore(_ number: Int, isOutside: Bool) {
+    mutating func failRestore(_ number: Int, isOutside: Bool, code: Reason.Code? = nil) {
         let member = members[number]
         guard let generation = member.resumption?.generation else { return }
         let failure = RestoreFailure(
@@ -171,6 +171,7 @@ struct GangCheckpointBench {
             reason: "It failed.",
             isDamaged: false,
             isOutside: isOutside,
+            code: code,
             time: now
         )
         apply(.checkpoint(.restoreFailed(failure)))

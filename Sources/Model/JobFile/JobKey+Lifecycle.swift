@@ -30,8 +30,19 @@ extension JobKey {
                     + "checkpoint, restart from the beginning, or fail"
             )
             .field(\.checkpoint.recovery, .choice, writtenIf: \.hasCheckpointRules),
+        JobKey("checkpoint.onConflict", "`restart`, `continue` or `wait`", default: "automatic").since(11)
+            .help(
+                "what happens when files in mounts or volumes have changed since the checkpoint and cannot be put "
+                    + "back: restart from the beginning or continue, both with a warning, or wait for you. By default "
+                    + "the job restarts if its own changes cannot be undone, and continues if only files of unknown "
+                    + "origin differ"
+            )
+            .optionalField(\.checkpoint.onConflict, .choice),
         JobKey("checkpoint.tcpEstablished", "`true` or `false`", default: "`false`")
-            .help("whether checkpoints preserve established TCP connections")
+            .help(
+                "whether checkpoints preserve TCP connections to other programs; those with both ends in the "
+                    + "container need no setting"
+            )
             .field(\.checkpoint.tcpEstablished, .flag, writtenIf: { $0.service != nil }),
         JobKey("checkpoint.portable", "`true` or `false`", default: "`false`").since(10)
             .help(

@@ -207,6 +207,16 @@ extension JobSpecification {
             case fail
         }
 
+        /// What a job does when files outside its container have changed since its checkpoint and cannot be put back.
+        package enum OnConflict: String, Sendable, Codable, CaseIterable {
+            /// It starts from the beginning, with a warning.
+            case restart
+            /// It is restored onto the files as they are, with a warning.
+            case `continue`
+            /// It stays queued until the files match again, or its user restarts it.
+            case wait
+        }
+
         /// Time between automatic checkpoints, at least 1 s; nil leaves it to what they cost.
         package var interval: Duration?
         /// Complete generations kept; 1...16, default 2.
@@ -221,6 +231,8 @@ extension JobSpecification {
         /// Bytes that the job's checkpoints may take on each node that keeps them, at least 1 MiB; nil: as much as
         /// there is room.
         package var spaceLimit: ByteCount?
+        /// Nil restarts if the job's own changes cannot be undone, and continues otherwise; version 11.
+        package var onConflict: OnConflict?
         package init() {}
 
         /// Most copies of a checkpoint beside the one of the node that took it.
@@ -236,7 +248,7 @@ extension JobSpecification {
         private enum CodingKeys: String, CodingKey {
             case interval, generations, recovery, tcpEstablished, spaceLimit
             case givenReplicas = "replicas"
-            case otherSite
+            case otherSite, onConflict
         }
     }
 }

@@ -112,7 +112,7 @@ extension JobChange {
     /// suspended.
     mutating func resume(from generation: CheckpointGeneration?, origin: Resumption.Origin) {
         record.restoreObstacle = nil
-        guard generation != .beginning else { return beginAnew() }
+        guard generation != .beginning else { return beginAnew(JobEvent.restartsOnRequest) }
         let entry = generation.flatMap { record.checkpoint($0) } ?? restorable(before: nil)
         guard let entry, entry.state == .complete, nodes.holds(entry) else {
             record.incarnationStarted = nil
@@ -136,13 +136,13 @@ extension JobChange {
 
     /// Puts the job into the queue to start from its beginning, because a user wants it to: nothing of before is needed
     /// any more.
-    private mutating func beginAnew() {
+    mutating func beginAnew(_ event: (LostWork) -> JobEvent) {
         let lost = lostWork(since: record.iterationBase, isTold: true)
         fallBack(to: record.iterationBase)
         record.resumption = nil
         record.failedRestores = []
         retireAll()
-        requeue(.restartsOnRequest(lost))
+        requeue(event(lost))
     }
 
     mutating func resize(_ resize: Resize) throws(Refusal) {

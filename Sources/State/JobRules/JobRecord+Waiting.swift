@@ -55,6 +55,10 @@ extension Reason.Code {
     package static let checkpointUnavailable = Self(rawValue: "checkpointUnavailable")
     /// Something on its node blocks the restore, such as a port in use or a missing file.
     package static let restoreBlocked = Self(rawValue: "restoreBlocked")
+    /// Files have changed since its checkpoint, and it has `checkpoint.onConflict: wait`.
+    package static let filesChanged = Self(rawValue: "filesChanged")
+    /// Files have changed since its checkpoint, so it starts from the beginning.
+    package static let checkpointOutdated = Self(rawValue: "checkpointOutdated")
     /// The restore of a checkpoint failed.
     package static let restoreFailed = Self(rawValue: "restoreFailed")
     /// Its queue is stopped.

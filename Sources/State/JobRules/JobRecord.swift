@@ -134,6 +134,8 @@ package struct JobRecord: Sendable, Codable, Equatable {
     var keptOutput: String?
     /// What is missing in its stored output; for a parent, the latest warning of a child.
     @Rare package internal(set) var outputWarning: String?
+    /// Doubts about its results that last to its end, oldest first; a parent has those of its children; version 11.
+    package internal(set) var fileWarnings: [String]?
     /// The batch job of a mirrored job's present or last incarnation; version 10.
     @Rare package internal(set) var mirror: MirrorStatus?
     /// Nil for a job without data sets, and before it is pinned to their versions; version 10.

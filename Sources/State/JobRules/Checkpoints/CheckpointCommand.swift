@@ -35,12 +35,14 @@ package enum CheckpointCommand: SubsystemCommand {
     case barrierReached(job: JobID, incarnation: Incarnation, generation: CheckpointGeneration, time: Timestamp)
     /// A member's machine shuts down: its gang stops with a checkpoint and returns to the queue. Version 10.
     case stopForShutdown(job: JobID, time: Timestamp)
+    /// Files of the job may be wrong; it carries the warning to its end. Version 11.
+    case warnAboutFiles(job: JobID, text: String, time: Timestamp)
 
     /// The names in the stored form.
     package enum CodingKeys: String, CodingKey, CaseIterable {
         case requestCheckpoint, requestRestore, importCheckpoint, removeCheckpoint, releaseCheckpoint, restoreFailed
         case beginCheckpoint, checkpointRecorded, checkpointFailed, checkpointDamaged, checkpointRetired, passOver
-        case barrierReached, stopForShutdown
+        case barrierReached, stopForShutdown, warnAboutFiles
     }
 
     package var requiredVersion: Int {
@@ -50,6 +52,8 @@ package enum CheckpointCommand: SubsystemCommand {
             return max(6, submission.requiredVersion)
         }
         return switch self {
+        case .warnAboutFiles: 11
+        case .restoreFailed(let failure) where failure.code == .checkpointOutdated: 11
         case .barrierReached, .stopForShutdown: 10
         case .requestRestore(_, .some(.beginning), _, _): 7
         case .restoreFailed(let failure) where failure.isOutside == true: 7
@@ -72,6 +76,7 @@ package enum CheckpointCommand: SubsystemCommand {
             .checkpointFailed(_, _, _, _, let time), .checkpointDamaged(_, _, _, let time),
             .passOver(_, _, _, let time), .barrierReached(_, _, _, let time), .stopForShutdown(_, let time):
             time
+        case .warnAboutFiles(_, _, let time): time
         case .importCheckpoint(let imported): imported.time
         case .removeCheckpoint(let removal): removal.time
         case .releaseCheckpoint(let release): release.time
@@ -134,6 +139,8 @@ extension JobTable {
             }
         case .stopForShutdown(let job, let time):
             try change(job, at: time, in: cluster) { (change) throws(Refusal) in try change.stopForShutdown() }
+        case .warnAboutFiles(let job, let text, let time):
+            try change(job, at: time, in: cluster) { (change) throws(Refusal) in try change.warnAboutFiles(text) }
         }
     }
 }
@@ -152,6 +159,8 @@ package struct RestoreFailure: Sendable, Codable, Equatable {
     /// Version 7; nil is false.
     package var isOutside: Bool?
     /// The kind of an outside cause; agents up to 0.4.0 send none.
+    ///
+    /// With `checkpointOutdated` the job does not wait, but starts from the beginning; version 11.
     package var code: Reason.Code?
     package var time: Timestamp
 

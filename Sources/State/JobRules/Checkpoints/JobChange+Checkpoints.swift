@@ -144,6 +144,7 @@ extension JobChange {
         }
         // Broken off for a drain, which says nothing against the checkpoint; earlier versions gave it up.
         if keepsWaitingRestores, case .move = record.request { return ended(.notStarted(reason: failure.reason)) }
+        if failure.code == .checkpointOutdated { return dropOutdatedCheckpoints(because: failure.reason) }
         guard failure.isOutside == true, !record.isReplaceable else {
             return next(after: resumption, because: event.sentence)
         }
@@ -151,6 +152,14 @@ extension JobChange {
         let assignment = nodes.isDraining(record.node) ? nil : record.assignment
         waitOut(failure.reason, .restorePostponed(record, resumption, failure.code ?? .restoreBlocked, failure.reason))
         record.assignment = assignment
+    }
+
+    /// Starts the job from the beginning, without using a retry, because its files no longer fit its checkpoints.
+    mutating func dropOutdatedCheckpoints(because why: String) {
+        trigger = Reason(.checkpointOutdated, node: record.node)
+        record.restoreObstacle = nil
+        if record.instance != nil { return startCold(because: why) }
+        beginAnew { .restartsForChangedFiles(because: why, $0) }
     }
 
     /// Requeues the job, with growing pauses, until an outside cause is gone.

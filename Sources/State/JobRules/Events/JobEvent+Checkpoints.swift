@@ -1,4 +1,4 @@
-import JobModel
+package import JobModel
 
 /// The work that a job loses when it falls back to a checkpoint or to its beginning.
 struct LostWork {
@@ -139,6 +139,9 @@ extension JobEvent {
         )
     }
 
+    /// Files of the job may differ from those of an undisturbed run.
+    package static func filesInDoubt(_ warning: String) -> Self { Self(.warned, code: "filesInDoubt", warning) }
+
     static func olderCheckpointNext(_ generation: CheckpointGeneration, because why: String) -> Self {
         Self(.warned, code: "checkpointUnusable", "\(why) Checkpoint \(generation) is tried next.")
     }
@@ -201,6 +204,10 @@ extension JobEvent {
 
     static func restartsWithoutOlderCheckpoint(because why: String, _ lost: LostWork) -> Self {
         restart("\(why) No older checkpoint is left, so it starts from the beginning.", lost)
+    }
+
+    static func restartsForChangedFiles(because why: String, _ lost: LostWork) -> Self {
+        restart("\(why) It starts from the beginning.", lost)
     }
 
     static func restartsElsewhere(because why: String, _ lost: LostWork) -> Self {

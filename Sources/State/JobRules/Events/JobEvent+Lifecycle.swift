@@ -154,9 +154,12 @@ extension JobEvent {
         )
     }
 
-    /// This final event, with the job's totals and the warning about its output.
+    /// This final event, with the job's totals and the warnings about its output and files.
     func ending(_ job: JobRecord, at time: Timestamp) -> Self {
-        let warning = job.outputWarning.map { sentence.hasSuffix($0) ? "" : " Warning: \($0)" } ?? ""
+        var warning = job.outputWarning.map { sentence.hasSuffix($0) ? "" : " Warning: \($0)" } ?? ""
+        if let all = job.fileWarnings, let last = all.last {
+            warning += all.count == 1 ? " Warning: \(last)" : " Warning (the latest of several): \(last)"
+        }
         return Self(
             kind,
             reason: reason,

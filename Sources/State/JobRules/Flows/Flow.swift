@@ -214,6 +214,7 @@ extension JobRecord {
             .queued, nil, nil, "Waits for its first start."
         )
         (child.number, child.outputWarning) = (nil, nil)
+        child.fileWarnings = nil
         child.specification.name += "[\(index)]"
         (child.specification.schedule, child.specification.after, child.specification.ifNever) = (nil, nil, nil)
         child.sealedEnvironment?.job = sealedEnvironment?.job ?? id

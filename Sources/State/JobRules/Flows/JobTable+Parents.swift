@@ -190,6 +190,7 @@ extension JobRecord {
         {
             flow?.service?.update?.progressed = max(progressed, ready)
         }
+        inheritWarnings(of: child)
         if child.state.isFinal, let warning = child.outputWarning {
             outputWarning = child.isParent ? warning : "\(child.specification.name): \(warning)"
         }

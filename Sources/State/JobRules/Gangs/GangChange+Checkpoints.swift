@@ -89,6 +89,11 @@ extension JobTable {
                 let reason = "\(change.members[number].record.memberTitle): \(reason)"
                 try change.failCheckpoint(generation, reason: reason, isInterrupted: isInterrupted)
             }
+        case .warnAboutFiles(let job, let text, let time):
+            try changeGang(of: job, at: time, in: cluster) { (change, number) throws(Refusal) in
+                try change.members[number].warnAboutFiles(text)
+                try change.gang.warnAboutFiles(text)
+            }
         case .releaseCheckpoint(let release):
             try changeGang(of: release.job, at: release.time, in: cluster) { (change, number) throws(Refusal) in
                 try change.evict(release, of: number)

@@ -19,7 +19,9 @@ extension GangChange {
             let obstacle = member.restoreObstacle
         else { return false }
         let reason = "\(member.memberTitle): \(obstacle.reason)"
-        if let code = obstacle.code {
+        if obstacle.code == .checkpointOutdated {
+            gang.dropOutdatedCheckpoints(because: reason)
+        } else if let code = obstacle.code {
             gang.waitOut(reason, .restorePostponed(gang.record, resumption, code, reason))
         } else {
             gang.next(after: resumption, because: JobEvent.restoreFailed(resumption.generation, reason).sentence)

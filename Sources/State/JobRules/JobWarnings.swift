@@ -1,0 +1,60 @@
+import JobModel
+import StateCore
+
+// What users must know about a job whatever its state: files in doubt, incomplete output, failing checkpoints.
+extension JobRecord {
+    /// The newest warnings about files that a record keeps; the history has all.
+    package static let fileWarningLimit = 8
+    /// Unicode scalars in one warning.
+    package static let warningLengthLimit = 1000
+
+    /// Every warning that holds now.
+    package var warnings: [String] { (fileWarnings ?? []) + [outputWarning, checkpointWarning].compactMap { $0 } }
+
+    /// Says that the job relies on checkpoints and that they keep failing; nil again after one succeeds.
+    package var checkpointWarning: String? {
+        guard let count = failedCheckpoints, count >= 2, state == .running || state == .checkpointing, !isMember,
+            specification.checkpoint.recovery == .restore
+        else { return nil }
+        // Such a job is known to have no checkpoints.
+        if specification.resources.hasUnsavableGPUs, specification.checkpoint.interval == nil { return nil }
+        let loss = newestGoodCheckpoint.map { "its work since checkpoint \($0.generation)" } ?? "all its work"
+        return "Its last \(count) checkpoints failed, so a crash would lose \(loss)."
+    }
+
+    /// Adds a warning; false if the record has it already.
+    @discardableResult
+    fileprivate mutating func addFileWarning(_ text: String) -> Bool {
+        let start = text.unicodeScalars.prefix(Self.warningLengthLimit)
+        let warning = start.endIndex == text.endIndex ? text : String(start.dropLast(3)) + "..."
+        let known = fileWarnings ?? []
+        guard !known.contains(warning) else { return false }
+        fileWarnings = Array(known.suffix(Self.fileWarningLimit - 1)) + [warning]
+        return true
+    }
+
+    /// Takes over the warnings of a task, a run or a step.
+    mutating func inheritWarnings(of child: JobRecord) {
+        guard let inherited = child.fileWarnings else { return }
+        // Running children would displace each other's warnings with every change.
+        for warning in inherited where child.state.isFinal || (fileWarnings?.count ?? 0) < Self.fileWarningLimit {
+            addFileWarning(child.isParent ? warning : "\(child.specification.name): \(warning)")
+        }
+    }
+
+    /// Gives a gang the warnings of its members.
+    mutating func collectWarnings(of members: [JobRecord]) {
+        fileWarnings = nil
+        for member in members {
+            for warning in member.fileWarnings ?? [] { addFileWarning(warning) }
+        }
+    }
+}
+
+extension JobChange {
+    mutating func warnAboutFiles(_ text: String) throws(Refusal) {
+        guard !record.state.isFinal else { throw Refusal(.stale, "Job \(record.id) has ended.") }
+        guard record.addFileWarning(text), let warning = record.fileWarnings?.last else { return }
+        decide(.filesInDoubt(warning))
+    }
+}

@@ -1,0 +1,53 @@
+import ClusterState
+import JobModel
+
+// What a node reports about the files that a job has outside its container.
+extension JobRunner {
+    /// Gives the job a warning that lasts to its end; returns when that is durable.
+    ///
+    /// Paths come last in the text, because a job with restricted data loses everything from the first path on.
+    func warnAboutFiles(_ text: String) async {
+        let state = await newestState
+        guard let incarnation = state.job(job)?.incarnation else { return }
+        let text = redactsPaths ? withoutPaths(text) : text
+        let commands: [Command] = [
+            .checkpoint(.warnAboutFiles(job: job, text: text, time: now())),
+            // During an upgrade: this one lasts as long as the container, and stays in the history.
+            .flow(.warnOfOutput(job: job, incarnation: incarnation, sentence: text, time: now())),
+        ]
+        guard let command = commands.first(where: { state.objection(to: $0) == nil }) else {
+            return await note(.filesInDoubt(text))
+        }
+        await report([command])
+    }
+
+    /// Records in the history that files were put back.
+    func noteFilesPutBack(_ sentence: String) async {
+        await note(.filesPutBack(redactsPaths ? withoutPaths(sentence) : sentence))
+    }
+
+    /// Ends a restore: the job, or its whole gang, drops its checkpoints and starts again without using a retry.
+    func restartFromBeginning(
+        _ key: ContainerKey,
+        insteadOf generation: CheckpointGeneration,
+        because why: String
+    ) async {
+        var failure = RestoreFailure(
+            job: job,
+            incarnation: key.incarnation,
+            generation: generation,
+            reason: why,
+            isDamaged: false,
+            isOutside: true,
+            code: .checkpointOutdated,
+            time: now()
+        )
+        if await newestState.objection(to: .checkpoint(.restoreFailed(failure))) != nil {
+            // During an upgrade only damage makes the state give a checkpoint up; older ones are then tried in turn.
+            failure.isDamaged = true
+            failure.isOutside = nil
+            failure.code = nil
+        }
+        await report([.checkpoint(.restoreFailed(failure))])
+    }
+}
