@@ -30,6 +30,15 @@ struct ExplanationTests {
         #expect(await list { $0.nodeSuspect = true }.contains("running (node suspect)"))
     }
 
+    @Test(arguments: ["running", "completed"])
+    func `A list shows the latest warning`(state: String) async {
+        let output = await list {
+            $0.state = state
+            $0.warnings = ["Old.", "New."]
+        }
+        #expect(output.contains("Warning: New."))
+    }
+
     @Test func `A list shows what an array waits for`() async {
         let output = await list {
             ($0.state, $0.message, $0.waitsFor) = ("queued", "2 tasks.", "Waits for GPUs.")

@@ -211,8 +211,7 @@ extension Presentation {
                 let spare = job.deadlineUnixSeconds - end
                 text += spare >= 0 ? ", \(length(spare)) before its deadline" : ", \(length(-spare)) after its deadline"
             }
-            let warning = job.outputWarning.isEmpty ? "" : "Warning: \(job.outputWarning)"
-            let reason = oneLine(job.state == "completed" ? warning : job.message)
+            let reason = oneLine(job.state == "completed" ? job.warningText : job.message)
             return text + "." + (reason.isEmpty ? "" : " \(reason)")
         }
         var text = job.state == "unknown" ? "Its state is unknown" : "It is \(printable(job.state))"
@@ -231,7 +230,7 @@ extension Presentation {
         if job.hasEstimate { text += "; \(estimateText(job.estimate))" }
         let reason =
             job.state == "running" && !job.hasCounts ? "" : oneLine(job.hasEstimate ? job.waitsFor : job.explanation)
-        return text + "." + (reason.isEmpty ? "" : " \(reason)")
+        return [text + ".", reason, oneLine(job.warningText)].filter { !$0.isEmpty }.joined(separator: " ")
     }
 }
 

@@ -17,10 +17,16 @@ extension WireJobSummary {
     /// How many CPU seconds the job is ahead of its plan, negative when behind; nil without a plan.
     package var lead: Double? { hasDeadline && desiredCpuSeconds > 0 ? consumedCpuSeconds - desiredCpuSeconds : nil }
 
+    /// Its warnings; agents up to 0.5.0 send only that about its output.
+    package var allWarnings: [String] { warnings.isEmpty && !outputWarning.isEmpty ? [outputWarning] : warnings }
+
+    /// Its warnings in one text, the latest first; empty if it has none.
+    package var warningText: String { allWarnings.reversed().map { "Warning: \($0)" }.joined(separator: " ") }
+
     /// What the state means to a reader.
     package var stateTone: Presentation.Tone {
         switch JobState(rawValue: state) {
-        case .running, .completed: halt.isEmpty && !nodeSuspect ? .good : .warning
+        case .running, .completed: halt.isEmpty && !nodeSuspect && allWarnings.isEmpty ? .good : .warning
         case .failed: .bad
         case .checkpointing, .migrating, .restoring, .starting, .stopping: .notice
         case .suspended, .queued: .warning
@@ -70,7 +76,11 @@ extension WireJobSummary {
     /// What a list says at the end of its row.
     package var note: String {
         // First, because a narrow table cuts the note.
-        if state == "completed", !outputWarning.isEmpty { return "Warning: \(outputWarning)" }
+        if ["running", "checkpointing", "completed"].contains(state) || hasCounts && !hasEnded,
+            let latest = allWarnings.last
+        {
+            return "Warning: \(latest)" + (hasCounts && !hasEnded ? " \(explanation)" : "")
+        }
         return estimate.overtakenBy.isEmpty
             ? explanation : "Overtaken by \(estimate.overtakenBy.joined(separator: ", ")). \(explanation)"
     }

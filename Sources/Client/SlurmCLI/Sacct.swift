@@ -160,6 +160,7 @@ package struct Sacct {
             .both("Start", 19) { clock.text($0.start, or: $0.state.isFinal ? "None" : "Unknown") },
             .both("State", 10, \.state.rawValue),
             .both("Submit", 19) { clock.text($0.submitted) },
+            .job("SystemComment", 15, \.systemComment),
             .job("Timelimit", 10) { $0.timeLimit.map(longDuration) ?? "UNLIMITED" },
             .job("TimelimitRaw", 10) { job in job.timeLimit.map { "\(($0 + 59) / 60)" } ?? "UNLIMITED" },
             .both("TotalCPU", 10) { cpuTime($0.cpuMilliseconds) },

@@ -74,6 +74,7 @@ extension Scontrol {
             job.reservation.isEmpty ? nil : "Reservation=\(job.reservation)",
             "Command=\(job.command.or("(null)"))", "WorkDir=\(job.folder)",
             job.comment.isEmpty ? nil : "Comment=\(job.comment)",
+            job.systemComment.isEmpty ? nil : "SystemComment=\(job.systemComment)",
             "StdErr=\(job.path(job.error))", "StdOut=\(job.path(job.output))",
         ])
     }

@@ -50,6 +50,8 @@ package struct SlurmJob: Sendable, Equatable {
     package var (partition, account, reservation) = ("", "", "")
     /// Empty where they are not known.
     package var (comment, command, folder, output, error) = ("", "", "", "", "")
+    /// Godwit's warnings about the job.
+    package var systemComment = ""
     /// What it is doing, or how it has ended.
     package var state = State.pending
     /// Why it waits or has failed, as one of Slurm's words.

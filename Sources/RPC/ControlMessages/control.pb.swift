@@ -1732,6 +1732,9 @@ package nonisolated struct WireAccessReply: Sendable {
 
   package var claims: [WireRouteClaim] = []
 
+  /// whether batch scripts recover from their checkpoints by default
+  package var restoresScripts: Bool = false
+
   /// none: every image is allowed
   package var imageRules: [WireImageRule] = []
 
@@ -1869,12 +1872,23 @@ package nonisolated struct WireAccessScriptsRequest: Sendable {
   /// Clears the value of `runsOnNodes`. Subsequent reads from it will return its default value.
   package mutating func clearRunsOnNodes() {self._runsOnNodes = nil}
 
+  /// whether batch scripts recover from their checkpoints by default
+  package var restores: Bool {
+    get {_restores ?? false}
+    set {_restores = newValue}
+  }
+  /// Returns true if `restores` has been explicitly set.
+  package var hasRestores: Bool {self._restores != nil}
+  /// Clears the value of `restores`. Subsequent reads from it will return its default value.
+  package mutating func clearRestores() {self._restores = nil}
+
   package var unknownFields = SwiftProtobuf.UnknownStorage()
 
   package init() {}
 
   fileprivate var _image: String? = nil
   fileprivate var _runsOnNodes: Bool? = nil
+  fileprivate var _restores: Bool? = nil
 }
 
 /// Where every user with the right submit may forward connections to.
@@ -2888,6 +2902,12 @@ package nonisolated struct WireJobSummary: @unchecked Sendable {
   package var outputWarning: String {
     get {_storage._outputWarning}
     set {_uniqueStorage()._outputWarning = newValue}
+  }
+
+  /// Files in doubt, `output_warning`, and checkpoints that keep failing; at most 10. Agents up to 0.5.0 send none.
+  package var warnings: [String] {
+    get {_storage._warnings}
+    set {_uniqueStorage()._warnings = newValue}
   }
 
   /// `message` of a running job, for programs; agents up to 0.4.0 send none
@@ -7220,7 +7240,7 @@ nonisolated extension WireAccessShowRequest: SwiftProtobuf.Message, SwiftProtobu
 
 nonisolated extension WireAccessReply: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
   package static let protoMessageName: String = _protobuf_package + ".AccessReply"
-  package static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{3}closed_gates\0\u{3}open_gates\0\u{1}paths\0\u{1}accounts\0\u{3}allowed_voters\0\u{3}unconfined_jobs\0\u{1}addresses\0\u{3}default_image\0\u{3}runs_on_nodes\0\u{1}claims\0\u{4}\u{a}image_rules\0\u{3}requests_per_second\0\u{2}\u{13}owners\0")
+  package static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{3}closed_gates\0\u{3}open_gates\0\u{1}paths\0\u{1}accounts\0\u{3}allowed_voters\0\u{3}unconfined_jobs\0\u{1}addresses\0\u{3}default_image\0\u{3}runs_on_nodes\0\u{1}claims\0\u{3}restores_scripts\0\u{4}\u{9}image_rules\0\u{3}requests_per_second\0\u{2}\u{13}owners\0")
 
   package mutating func decodeMessage<D: SwiftProtobuf.Decoder>(decoder: inout D) throws {
     while let fieldNumber = try decoder.nextFieldNumber() {
@@ -7238,6 +7258,7 @@ nonisolated extension WireAccessReply: SwiftProtobuf.Message, SwiftProtobuf._Mes
       case 8: try { try decoder.decodeSingularStringField(value: &self.defaultImage) }()
       case 9: try { try decoder.decodeSingularBoolField(value: &self.runsOnNodes) }()
       case 10: try { try decoder.decodeRepeatedMessageField(value: &self.claims) }()
+      case 11: try { try decoder.decodeSingularBoolField(value: &self.restoresScripts) }()
       case 20: try { try decoder.decodeRepeatedMessageField(value: &self.imageRules) }()
       case 21: try { try decoder.decodeSingularUInt32Field(value: &self.requestsPerSecond) }()
       case 40: try { try decoder.decodeRepeatedMessageField(value: &self.owners) }()
@@ -7277,6 +7298,9 @@ nonisolated extension WireAccessReply: SwiftProtobuf.Message, SwiftProtobuf._Mes
     if !self.claims.isEmpty {
       try visitor.visitRepeatedMessageField(value: self.claims, fieldNumber: 10)
     }
+    if self.restoresScripts != false {
+      try visitor.visitSingularBoolField(value: self.restoresScripts, fieldNumber: 11)
+    }
     if !self.imageRules.isEmpty {
       try visitor.visitRepeatedMessageField(value: self.imageRules, fieldNumber: 20)
     }
@@ -7300,6 +7324,7 @@ nonisolated extension WireAccessReply: SwiftProtobuf.Message, SwiftProtobuf._Mes
     if lhs.defaultImage != rhs.defaultImage {return false}
     if lhs.runsOnNodes != rhs.runsOnNodes {return false}
     if lhs.claims != rhs.claims {return false}
+    if lhs.restoresScripts != rhs.restoresScripts {return false}
     if lhs.imageRules != rhs.imageRules {return false}
     if lhs.owners != rhs.owners {return false}
     if lhs.requestsPerSecond != rhs.requestsPerSecond {return false}
@@ -7503,7 +7528,7 @@ nonisolated extension WireAccessClaimRequest: SwiftProtobuf.Message, SwiftProtob
 
 nonisolated extension WireAccessScriptsRequest: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
   package static let protoMessageName: String = _protobuf_package + ".AccessScriptsRequest"
-  package static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}image\0\u{3}runs_on_nodes\0")
+  package static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}image\0\u{3}runs_on_nodes\0\u{1}restores\0")
 
   package mutating func decodeMessage<D: SwiftProtobuf.Decoder>(decoder: inout D) throws {
     while let fieldNumber = try decoder.nextFieldNumber() {
@@ -7513,6 +7538,7 @@ nonisolated extension WireAccessScriptsRequest: SwiftProtobuf.Message, SwiftProt
       switch fieldNumber {
       case 1: try { try decoder.decodeSingularStringField(value: &self._image) }()
       case 2: try { try decoder.decodeSingularBoolField(value: &self._runsOnNodes) }()
+      case 3: try { try decoder.decodeSingularBoolField(value: &self._restores) }()
       default: break
       }
     }
@@ -7529,12 +7555,16 @@ nonisolated extension WireAccessScriptsRequest: SwiftProtobuf.Message, SwiftProt
     try { if let v = self._runsOnNodes {
       try visitor.visitSingularBoolField(value: v, fieldNumber: 2)
     } }()
+    try { if let v = self._restores {
+      try visitor.visitSingularBoolField(value: v, fieldNumber: 3)
+    } }()
     try unknownFields.traverse(visitor: &visitor)
   }
 
   package static func ==(lhs: WireAccessScriptsRequest, rhs: WireAccessScriptsRequest) -> Bool {
     if lhs._image != rhs._image {return false}
     if lhs._runsOnNodes != rhs._runsOnNodes {return false}
+    if lhs._restores != rhs._restores {return false}
     if lhs.unknownFields != rhs.unknownFields {return false}
     return true
   }
@@ -8821,7 +8851,7 @@ nonisolated extension WireAdmission.Verdict: SwiftProtobuf._ProtoNameProviding {
 
 nonisolated extension WireJobSummary: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
   package static let protoMessageName: String = _protobuf_package + ".JobSummary"
-  package static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}id\0\u{1}name\0\u{1}kind\0\u{1}state\0\u{1}node\0\u{1}policy\0\u{3}submitted_unix_seconds\0\u{3}started_unix_seconds\0\u{3}ended_unix_seconds\0\u{3}deadline_unix_seconds\0\u{3}predicted_end_unix_seconds\0\u{3}slack_seconds\0\u{1}progress\0\u{3}consumed_cpu_seconds\0\u{3}desired_cpu_seconds\0\u{3}allocation_vcpus\0\u{3}usage_vcpus\0\u{3}memory_bytes\0\u{1}condition\0\u{1}message\0\u{1}incarnation\0\u{1}user\0\u{3}completed_iterations\0\u{3}total_iterations\0\u{3}checkpoint_count\0\u{1}retries\0\u{1}address\0\u{3}waits_for\0\u{2}\u{c}estimate\0\u{2}\u{a}account\0\u{1}queue\0\u{1}reservation\0\u{1}priority\0\u{3}longest_run_seconds\0\u{3}run_seconds\0\u{1}halt\0\u{2}\u{e}counts\0\u{3}parent_id\0\u{4}\u{13}output_warning\0\u{4}\u{a}wait_reason\0\u{3}member_count\0\u{3}member_nodes\0\u{3}is_member\0\u{4}\u{7}state_reason\0\u{4}\u{a}node_suspect\0\u{2}\u{a}number\0\u{4}<gpu_use\0")
+  package static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}id\0\u{1}name\0\u{1}kind\0\u{1}state\0\u{1}node\0\u{1}policy\0\u{3}submitted_unix_seconds\0\u{3}started_unix_seconds\0\u{3}ended_unix_seconds\0\u{3}deadline_unix_seconds\0\u{3}predicted_end_unix_seconds\0\u{3}slack_seconds\0\u{1}progress\0\u{3}consumed_cpu_seconds\0\u{3}desired_cpu_seconds\0\u{3}allocation_vcpus\0\u{3}usage_vcpus\0\u{3}memory_bytes\0\u{1}condition\0\u{1}message\0\u{1}incarnation\0\u{1}user\0\u{3}completed_iterations\0\u{3}total_iterations\0\u{3}checkpoint_count\0\u{1}retries\0\u{1}address\0\u{3}waits_for\0\u{2}\u{c}estimate\0\u{2}\u{a}account\0\u{1}queue\0\u{1}reservation\0\u{1}priority\0\u{3}longest_run_seconds\0\u{3}run_seconds\0\u{1}halt\0\u{2}\u{e}counts\0\u{3}parent_id\0\u{4}\u{13}output_warning\0\u{1}warnings\0\u{4}\u{9}wait_reason\0\u{3}member_count\0\u{3}member_nodes\0\u{3}is_member\0\u{4}\u{7}state_reason\0\u{4}\u{a}node_suspect\0\u{2}\u{a}number\0\u{4}<gpu_use\0")
 
   fileprivate class _StorageClass {
     var _id: String = String()
@@ -8870,6 +8900,7 @@ nonisolated extension WireJobSummary: SwiftProtobuf.Message, SwiftProtobuf._Mess
     var _nodeSuspect: Bool = false
     var _gpuUse: [WireDeviceUse] = []
     var _outputWarning: String = String()
+    var _warnings: [String] = []
     var _stateReason: WireReason? = nil
 
       // This property is used as the initial default value for new instances of the type.
@@ -8927,6 +8958,7 @@ nonisolated extension WireJobSummary: SwiftProtobuf.Message, SwiftProtobuf._Mess
       _nodeSuspect = source._nodeSuspect
       _gpuUse = source._gpuUse
       _outputWarning = source._outputWarning
+      _warnings = source._warnings
       _stateReason = source._stateReason
     }
   }
@@ -8985,6 +9017,7 @@ nonisolated extension WireJobSummary: SwiftProtobuf.Message, SwiftProtobuf._Mess
         case 70: try { try decoder.decodeSingularMessageField(value: &_storage._counts) }()
         case 71: try { try decoder.decodeSingularStringField(value: &_storage._parentID) }()
         case 90: try { try decoder.decodeSingularStringField(value: &_storage._outputWarning) }()
+        case 91: try { try decoder.decodeRepeatedStringField(value: &_storage._warnings) }()
         case 100: try { try decoder.decodeSingularMessageField(value: &_storage._waitReason) }()
         case 101: try { try decoder.decodeSingularUInt32Field(value: &_storage._memberCount) }()
         case 102: try { try decoder.decodeRepeatedStringField(value: &_storage._memberNodes) }()
@@ -9122,6 +9155,9 @@ nonisolated extension WireJobSummary: SwiftProtobuf.Message, SwiftProtobuf._Mess
       if !_storage._outputWarning.isEmpty {
         try visitor.visitSingularStringField(value: _storage._outputWarning, fieldNumber: 90)
       }
+      if !_storage._warnings.isEmpty {
+        try visitor.visitRepeatedStringField(value: _storage._warnings, fieldNumber: 91)
+      }
       try { if let v = _storage._waitReason {
         try visitor.visitSingularMessageField(value: v, fieldNumber: 100)
       } }()
@@ -9201,6 +9237,7 @@ nonisolated extension WireJobSummary: SwiftProtobuf.Message, SwiftProtobuf._Mess
         if _storage._nodeSuspect != rhs_storage._nodeSuspect {return false}
         if _storage._gpuUse != rhs_storage._gpuUse {return false}
         if _storage._outputWarning != rhs_storage._outputWarning {return false}
+        if _storage._warnings != rhs_storage._warnings {return false}
         if _storage._stateReason != rhs_storage._stateReason {return false}
         return true
       }

@@ -20,6 +20,7 @@ package struct Notifier: Sendable {
         var exitCode: Int32?
         var metDeadline: Bool?
         var submittedUnixSeconds, endedUnixSeconds: Double
+        var warnings: [String]?
     }
 
     private static let timeLimit = Duration.seconds(20)
@@ -55,6 +56,7 @@ package struct Notifier: Sendable {
 
     private func headline(of job: JobRecord) -> String {
         "Job \(job.specification.name) \(job.state == .cancelled ? "was cancelled" : "has \(job.state.rawValue)")"
+            + (job.fileWarnings == nil ? "" : " with a warning")
     }
 
     private func call(_ url: String, about job: JobRecord, key: String) async -> Outcome {
@@ -69,6 +71,7 @@ package struct Notifier: Sendable {
             endedUnixSeconds: job.ended?.seconds ?? 0
         )
         if case .exited(let code) = job.lastExit { body.exitCode = code }
+        if !job.warnings.isEmpty { body.warnings = job.warnings }
         do {
             let headers = ["Content-Type": "application/json", "Idempotency-Key": key]
             let text = String(decoding: try JSONEncoder().encode(body), as: UTF8.self)

@@ -23,8 +23,10 @@ function stateOf(job) {
 }
 
 /** @param {Wire.JobSummary} job */
-export const stateBadge = (job) =>
-  job.nodeSuspect ? badge(`${stateOf(job)}, node suspect`, "warning") : badge(stateOf(job));
+export function stateBadge(job) {
+  const note = job.nodeSuspect ? "node suspect" : job.warnings && "warning";
+  return note ? badge(`${stateOf(job)}, ${note}`, "warning") : badge(stateOf(job));
+}
 
 /** @type {Record<string, [string, Tone]>} */
 const conditions = {

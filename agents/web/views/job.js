@@ -78,7 +78,7 @@ function batchJob({stateReason: {code, names = {}, numbers = {}} = {}}) {
  * @param {Wire.JobShowReply} reply
  */
 function situation({job = {}, migration, exit}) {
-  const {estimate, waitsFor, outputWarning} = job;
+  const {estimate, waitsFor, outputWarning, warnings = [outputWarning]} = job;
   const waits = !hasEnded(job) && (waitsFor || (job.state === "queued" && !job.counts?.nextTurnUnixSeconds));
   const outlook = estimate && [
     `Position ${estimate.position} in the queue. Expected start: `,
@@ -100,7 +100,7 @@ function situation({job = {}, migration, exit}) {
       ),
     migration &&
       notice("notice", `Migrating from ${migration.from} to ${migration.to}`, capitalized(words(migration.phase))),
-    outputWarning && notice("warning", "Some output was not stored", message(outputWarning)),
+    warnings[0] && notice("warning", "Warning", ...warnings.map(sentence)),
   ];
 }
 

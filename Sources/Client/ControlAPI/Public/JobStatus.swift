@@ -39,6 +39,8 @@ public struct JobStatus: Sendable, Hashable, Identifiable {
     public let message: String
     /// What is missing in its stored output; for an array, schedule or workflow, the latest warning of its jobs.
     public let outputWarning: String?
+    /// Files in doubt after a recovery, ``outputWarning``, and checkpoints that keep failing.
+    public let warnings: [String]
     /// What holds up its start, or what was asked of it; nil when nothing does.
     public let waitsFor: String?
     /// Why the job is queued, for programs; agents up to 0.4.0 give none.
@@ -78,6 +80,7 @@ public struct JobStatus: Sendable, Hashable, Identifiable {
         (waitsFor, node) = (wire.waitsFor.unlessEmpty, wire.node.unlessEmpty)
         (memberCount, memberNodes) = (wire.memberCount > 0 ? Int(wire.memberCount) : nil, wire.memberNodes)
         outputWarning = wire.outputWarning.unlessEmpty
+        warnings = wire.warnings.isEmpty ? [wire.outputWarning].filter { !$0.isEmpty } : wire.warnings
         state = State(rawValue: wire.state) ?? .unknown
         condition = Condition(rawValue: wire.condition)
         submitted = Date(timeIntervalSince1970: wire.submittedUnixSeconds)

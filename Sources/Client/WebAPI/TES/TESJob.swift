@@ -2,6 +2,7 @@ import ClusterModel
 import ControlMessages
 import FoundationEssentials
 import HTTPClient
+import Reports
 
 /// A job that was submitted as a task, as an agent has shown it to the caller.
 struct TESJob {
@@ -74,7 +75,7 @@ struct TESJob {
         task.logs = [log]
         guard view == .full else { return task }
         let history = shown.recentDecisions.map(\.sentence)
-        let present = [shown.job.outputWarning, shown.job.waitsFor].filter { !$0.isEmpty && !history.contains($0) }
+        let present = (shown.job.allWarnings + [shown.job.waitsFor]).filter { !$0.isEmpty && !history.contains($0) }
         task.logs?[0].systemLogs = (submitted.logs?.first?.systemLogs ?? []) + history + present
         let texts = Dictionary((specification.files ?? []).map { ($0.to, $0.text ?? "") }) { $1 }
         for (index, input) in (submitted.inputs ?? []).enumerated() where input.url == nil {

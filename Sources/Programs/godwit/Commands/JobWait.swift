@@ -87,10 +87,12 @@ extension JobFollower {
         return status
     }
 
-    /// Tells what is missing in the output of a job that completed; that of any other is part of its failure.
+    /// Tells the warnings of a job that has ended, except those that are part of its failure.
     static func warn(of job: WireJobSummary, in context: CommandContext) {
-        guard job.state == JobState.completed.rawValue, !job.outputWarning.isEmpty else { return }
-        context.diagnostics.write("godwit: warning: \(printable(job.name)): \(oneLine(job.outputWarning))\n")
+        for warning in job.allWarnings where job.state == JobState.completed.rawValue || !job.message.contains(warning)
+        {
+            context.diagnostics.write("godwit: warning: \(printable(job.name)): \(oneLine(warning))\n")
+        }
     }
 
     /// The job, which is known to exist, as soon as it is as wanted; outlasts restarts of agents and elections.

@@ -51,7 +51,10 @@ extension Presentation {
                 ),
                 .init(length(max(0, now - job.submittedUnixSeconds).rounded())),
                 .init(job.endedUnixSeconds > 0 ? distance(to: job.endedUnixSeconds) : ""),
-                .init(job.state == "running" && !job.hasCounts ? "" : message(job.note), .faint),
+                .init(
+                    job.state == "running" && !job.hasCounts && job.allWarnings.isEmpty ? "" : message(job.note),
+                    .faint
+                ),
             ]
         }
         return table
@@ -71,7 +74,9 @@ extension Presentation {
             job.message.isEmpty || job.hasPlainMessage
             ? job.stateText : "\(job.stateText): \(message(job.explanation))"
         fields.add("state", says, job.stateTone)
-        fields.add("output", oneLine(job.outputWarning), .warning)
+        for warning in job.allWarnings {
+            fields.add(warning == job.outputWarning ? "output" : "warning", oneLine(warning), .warning)
+        }
         fields.add("queue position", estimateText(job.estimate))
         fields.add("node", job.node.isEmpty ? "" : job.node + dot + "incarnation \(job.incarnation)")
         if job.memberCount > 0 {

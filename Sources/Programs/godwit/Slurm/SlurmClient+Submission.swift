@@ -213,7 +213,11 @@ extension SlurmClient {
             pause = min(pause * 1.3, .seconds(10))
         }
         selection.endedSince = 0
-        let codes = try await jobs(selection).map { $0.state == .completed ? 0 : max(1, $0.exitCode) }
+        let ended = try await jobs(selection)
+        for job in ended.filter({ !$0.systemComment.isEmpty }).prefix(10) {
+            context.diagnostics.write("sbatch: job \(job.number): \(oneLine(job.systemComment))\n")
+        }
+        let codes = ended.map { $0.state == .completed ? 0 : max(1, $0.exitCode) }
         return ExitStatus(rawValue: Int32(codes.max() ?? 1))
     }
 }

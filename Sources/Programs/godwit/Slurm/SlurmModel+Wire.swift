@@ -1,5 +1,6 @@
 import ControlMessages
 import JobModel
+import Reports
 import SlurmCLI
 import Transport
 
@@ -31,6 +32,7 @@ extension SlurmJob {
             row.labels[Label.name.rawValue] ?? (array != nil && !row.isGroup ? splitIndex(job.name)?.parent : nil)
             ?? job.name
         (comment, command, output, error) = (label(.comment), label(.command), label(.output), label(.error))
+        systemComment = job.warningText
         partition = job.queue.isEmpty ? SlurmCluster.implicitPartition : job.queue
         (account, reservation, folder, requeues) = (
             job.account, job.reservation, row.workingDirectory, row.restartsWhenLost

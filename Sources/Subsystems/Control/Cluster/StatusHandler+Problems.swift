@@ -5,6 +5,7 @@ import Methods
 import Peers
 import Placement
 import Raft
+import Replication
 
 // What is wrong anywhere in the cluster.
 extension StatusHandler {
@@ -60,6 +61,21 @@ extension StatusHandler {
                 names: ["nodes": unavailable.map(\.rawValue).joined(separator: ",")]
             )
         )
+    }
+
+    /// The caller's visible jobs whose checkpoints keep failing.
+    ///
+    /// They are no problems, because one user's program must not make the cluster degraded.
+    static func checkpointWarnings(_ state: ClusterState) -> [String] {
+        let viewer = state.visibility(for: .present)
+        let lines = state.jobs(in: .active).compactMap { job -> String? in
+            guard let warning = job.checkpointWarning, viewer.includes(job) else { return nil }
+            return "Job '\(job.specification.name)': \(warning) `godwit job explain \(job.id)` says why."
+        }
+        guard lines.count > 5 else { return lines }
+        return lines.prefix(4) + [
+            "The checkpoints of \(lines.count - 4) more jobs keep failing; see `godwit job list`."
+        ]
     }
 
     /// The jobs that keep draining nodes from becoming empty.

@@ -90,6 +90,7 @@ struct JobDetailHandler: Sendable {
             // The members of the largest gang must fit into one frame.
             var member = row
             (member.message, member.waitsFor, member.outputWarning) = (String(row.message.prefix(200)), "", "")
+            member.warnings = []
             return member
         }
         reply.memoryLimitBytes = min(reply.memoryLimitBytes, 1 << 52) * UInt64(gang.specification.memberCount)

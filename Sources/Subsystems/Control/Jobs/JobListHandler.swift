@@ -84,6 +84,7 @@ struct JobListHandler: Sendable {
         var room = isPaged ? Self.pageLimits.bytes : Int.max
         for (rank, row) in rows.enumerated() {
             room -= 400 + row.summary.message.utf8.count + row.summary.waitsFor.utf8.count
+            room -= row.summary.warnings.joined().utf8.count
             guard rank == 0 || room >= 0 && rank < limit - 1 else {
                 reply.nextPageToken = JobOrder.Key(mark: rows[rank - 1].mark).token
                 break

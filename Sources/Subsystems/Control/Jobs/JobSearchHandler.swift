@@ -47,6 +47,7 @@ struct JobSearchHandler: Sendable {
         var room = Self.pageLimits.bytes
         for (rank, row) in rows.enumerated() {
             room -= 600 + 2 * (row.summary.message.utf8.count + row.summary.waitsFor.utf8.count)
+            room -= 2 * row.summary.warnings.joined().utf8.count
             guard rank == 0 || room >= 0 && rank < size else {
                 reply.nextPageToken = rows[rank - 1].key.token
                 break

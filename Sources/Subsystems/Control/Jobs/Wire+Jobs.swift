@@ -23,6 +23,7 @@ extension JobRecord {
         if specification.isMirrored { summary.stateReason = Reason(.mirrored).wire }
         if let stateReason { summary.stateReason = stateReason.wire }
         summary.outputWarning = outputWarning ?? ""
+        summary.warnings = warnings
         summary.incarnation = incarnation.rawValue
         summary.user = submitter.rawValue
         addTerms(to: &summary, at: now)
