@@ -94,12 +94,13 @@ final class Bench: Sendable {
         link: any MigrationLink = NoMigrations(),
         host otherHost: (any ContainerHost)? = nil,
         hooks: [any JobHook] = NodeController.standardHooks,
+        replicaClock: @escaping @Sendable () -> ContinuousClock.Instant = { .now },
         unsealed: @escaping @Sendable (JobRecord) async throws -> JobSpecification = { $0.specification }
     ) async throws {
         // However long a test holds the disk, the node goes on leading.
         var raft = RaftConfiguration()
         raft.persistTimeout = .seconds(3600)
-        let replica = try await Replica(store: disk, raft: raft, metrics: metrics, logger: logger)
+        let replica = try await Replica(store: disk, raft: raft, metrics: metrics, logger: logger, clock: replicaClock)
         let hub = ChangeHub()
         await replica.listen { jobs in hub.publish(jobs) }
         let time = time

@@ -19,15 +19,25 @@ extension JobRunner {
         // CRIU cannot dump pages that are not there; ``follow(_:)`` looks at the job again.
         guard postCopy == nil else { return }
         operate(.checkpoint) { [self] in
-            let outcome = await report([
+            await report([
                 .checkpoint(.beginCheckpoint(job: key.job, incarnation: key.incarnation, time: now()))
             ])
             // The state has begun it for the whole gang, and `checkpointMember` follows.
             if record.isMember { return }
-            guard outcome.first?.acceptance != nil, let begun = await newestState.job(key.job),
-                let open = begun.openCheckpoint
+            // The record decides: a write that is repeated after an unknown outcome is refused although it counted.
+            guard let begun = await newestState.job(key.job), begun.state == .checkpointing,
+                begun.incarnation == key.incarnation, let open = begun.openCheckpoint
             else { return }
             await take(open, of: begun, key)
+        }
+    }
+
+    /// Closes a checkpoint that the record has open and nobody is taking, as after a write that was applied late.
+    ///
+    /// A user's request stays, and is served next.
+    func closeOrphanedCheckpoint(_ open: OpenCheckpoint) {
+        operate(.report) { [self] in
+            await checkpointFailed(open.generation, "its node did not learn that it had begun", isInterrupted: true)
         }
     }
 
@@ -84,7 +94,8 @@ extension JobRunner {
                 key: key,
                 specification: record.specification,
                 cpuLimit: record.cpuLimit,
-                settled: record.ledger.settled
+                settled: record.ledger.settled,
+                oldestSegment: record.catalog.first?.segment
             ),
             limits: settings.checkpointLimits,
             host: host,

@@ -37,6 +37,13 @@ extension JobRunner {
         if !record.specification.volumes.isEmpty {
             plan.volumes = await newestState.volumeFolders(of: record, on: node)
         }
+        plan.storesStreams =
+            record.specification.files.output != nil && record.specification.outputDataset == nil && record.call == nil
+        plan.completedIterations = record.completedIterations
+        if record.specification.tracksFiles, !settings.missingFeatures.contains(record.specification.checkpointFeature)
+        {
+            plan.trackedAttempt = await newestState.attemptOwner(of: record).attemptName
+        }
         if record.isMember { plan.member = await newestState.containerMember(record) }
         // A user's services call each other `db`, as they do under Compose and Kubernetes.
         if record.specification.service != nil || plan.isolation != nil { plan.nameOwner = record.submitter }
@@ -135,12 +142,18 @@ extension JobRunner {
             for hook in controller.hooks { await hook.running(plan.key, of: record, since: moment, in: self) }
             return await report([.job(.started(job: job, incarnation: plan.key.incarnation, time: moment))])
         }
-        if let refusal = outcomes?.last?.refusal {
+        if let refusal = outcomes?.last?.refusal, await !isStartRecorded(plan.key) {
             // Somebody else's word is newer; this container has no right to run.
             logger.warning("job.start.stale", metadata: ["job": "\(plan.key)", "reason": "\(refusal)"])
             try? await host.stop(plan.key, grace: .zero)
         }
         await controller.decideNow()
+    }
+
+    /// A report that is repeated after an unknown outcome is refused although the first one counted.
+    private func isStartRecorded(_ key: ContainerKey) async -> Bool {
+        guard let record = await newestState.job(job) else { return false }
+        return record.incarnation == key.incarnation && record.incarnationStarted != nil
     }
 
     func watch(_ key: ContainerKey, allocation: VCPUCount, cpuLimit: VCPUCount?, memoryLimit: ByteCount?) {
