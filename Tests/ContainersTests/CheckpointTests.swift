@@ -181,7 +181,7 @@ struct CheckpointTests {
         }
     }
 
-    @Test func `An established connection is refused before, or kept when that is allowed`() async throws {
+    @Test func `A connection to the outside is refused beforehand, unless it is allowed`() async throws {
         try await TestNode.run { node in
             let running = try await node.runtime.start(node.request("a-1", ["/probe", "tcp"]))
             _ = try await node.line(of: running.id) { $0 == "ready" }
@@ -193,13 +193,68 @@ struct CheckpointTests {
             }
             #expect(refused?.code == .checkpointObstructed)
             #expect(try await node.runtime.checkpointObstacles(of: running.id, tcpEstablished: true).isEmpty)
-            var options = CheckpointOptions(folder: folder, tcpEstablished: true)
-            options.afterwards = .kill
-            _ = try await node.runtime.checkpoint(running.id, options)
-            var request = RestoreRequest(id: ContainerID(rawValue: "a-2"), image: node.image, folder: folder)
-            request.tcpEstablished = true
-            let second = try await node.runtime.restore(request)
-            #expect(second.process.isAlive)
+        }
+    }
+
+    @Test(arguments: ["node", "node, ended by CRIU", "address", "isolated"])
+    func `A connection within the container is kept with the data in its queues`(network: String) async throws {
+        try await TestBridges.run { bridges in
+            try await TestNode.run(bridge: bridges.first) { node in
+                let start = node.request("a-1", ["/probe", "tcp", "both"]) {
+                    if network == "address" { $0.network = NetworkTests.network }
+                    if network == "isolated" { $0.isolation = .init(owner: UserID(rawValue: "ada"), diskLimit: nil) }
+                }
+                let first = try await node.runtime.start(start).id
+                _ = try await node.line(of: first) { $0 == "flows" }
+                var options = CheckpointOptions(folder: try node.memoryFolder(), afterwards: .kill)
+                options.tcpEstablished = network.hasSuffix("CRIU")
+                _ = try await node.runtime.checkpoint(first, options)
+                try await node.runtime.remove(first)
+                var request = RestoreRequest(
+                    id: ContainerID(rawValue: "a-2"),
+                    image: node.image,
+                    folder: options.folder
+                )
+                request.network = start.network
+                request.isolation = start.isolation
+                try await expectFlow(in: node.runtime.restore(request).id, on: node)
+            }
+        }
+    }
+
+    @Test func `An aborted lazy dump leaves no connection locked on the node`() async throws {
+        try await TestNode.run { node in
+            let id = try await node.runtime.start(node.request("a-1", ["/probe", "tcp", "both"])).id
+            _ = try await node.line(of: id) { $0 == "flows" }
+            try await node.runtime.dumpLazily(id, folder: node.memoryFolder()).memory.abort()
+            try await node.runtime.thaw(id)
+            try await expectFlow(in: id, on: node)
+        }
+    }
+
+    /// Waits until the probe has checked more data than the queues of its sockets hold.
+    private func expectFlow(in id: ContainerID, on node: TestNode) async throws {
+        var left = try node.runtime.logs(of: id).tail(10_000).lines.count + 3
+        let last = try await node.line(of: id) { _ in
+            left -= 1
+            return left == 0
+        }
+        #expect(last == "flows")
+    }
+
+    @Test func `A program that is just being added is no obstacle, and is awaited`() async throws {
+        try await TestNode.run { node in
+            let id = try await node.runtime.start(node.request("a-1", ["/probe", "wait"])).id
+            _ = try await node.line(of: id) { $0 == "ready" }
+            let began = ContinuousClock.now
+            let command = try node.runtime.run(["/probe", "wait"], in: id, terminal: nil)
+            defer { command.end() }
+            async let waiting: Void = node.runtime.waitForCommands(in: id)
+            for _ in 1...100 {
+                #expect(try await node.runtime.checkpointObstacles(of: id, tcpEstablished: false).isEmpty)
+            }
+            try await waiting
+            #expect(began.duration(to: .now) > .seconds(4))
         }
     }
 

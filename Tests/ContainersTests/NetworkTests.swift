@@ -238,7 +238,7 @@ struct NetworkTests {
                     _ = try await one.runtime.checkpoint(id, options)
                     try await bridges.send(texts[1...10], to: Self.network.address.address)
                     var request = RestoreRequest(id: next, image: two.image, folder: folder)
-                    (request.tcpEstablished, request.network, request.staysLocked) = (true, Self.network, true)
+                    (request.network, request.staysLocked) = (Self.network, true)
                     _ = try await two.runtime.restore(request)
                     let held = try await one.runtime.handOverNetwork(of: id)
                     try await two.runtime.inject(held, into: next)
@@ -271,7 +271,7 @@ struct NetworkTests {
                         try await client.flow()
                         let folder = try from.memoryFolder()
                         var request = RestoreRequest(id: next, image: to.image, folder: folder)
-                        (request.tcpEstablished, request.network, request.staysLocked) = (true, Self.network, true)
+                        (request.network, request.staysLocked) = (Self.network, true)
                         var memory: FrozenMemory?
                         if isLazy {
                             memory = try await from.runtime.dumpLazily(id, folder: folder, tcpEstablished: true).memory

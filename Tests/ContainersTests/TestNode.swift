@@ -383,10 +383,26 @@ enum ProbeProgram {
                 getsockname(listening, (struct sockaddr *)&address, &size);
                 int out = socket(AF_INET, SOCK_STREAM, 0);
                 connect(out, (struct sockaddr *)&address, size);
-                int in = accept(listening, NULL, NULL);
-                (void)in;
-                say("ready");
-                for (;;) pause();
+                // Without "both", no process of the container holds the other end.
+                if (count < 3) { say("ready"); for (;;) pause(); }
+                // Sends more than it reads, in both directions, so that data always waits to be sent.
+                int ends[2] = {out, accept(listening, NULL, NULL)};
+                long sent[2] = {0}, received[2] = {0};
+                static unsigned char bytes[65536];
+                for (int round = 1;; round++) {
+                    for (int e = 0; e < 2; e++) {
+                        for (int i = 0; i < 65536; i++) bytes[i] = (sent[e] + i) % 251;
+                        long count = send(ends[e], bytes, 65536, MSG_DONTWAIT);
+                        if (count > 0) sent[e] += count;
+                    }
+                    for (int e = 0; e < 2; e++) {
+                        long count = read(ends[e], bytes, 32768);
+                        if (count <= 0) return 1;
+                        for (int i = 0; i < count; i++) if (bytes[i] != received[e]++ % 251) return 2;
+                    }
+                    if (round % 200 == 0) say("flows");
+                    usleep(1000);
+                }
             }
             if (!strcmp(what, "echo")) {
                 /* Sends back what comes over one connection, and ends with it. */

@@ -19,10 +19,15 @@ package struct OpenFiles: Sendable {
         var content: Range<Int>
     }
 
-    /// Numbers of fields in CRIU's `fdinfo.proto`, `regfile.proto` and `timerfd.proto`.
+    /// Numbers of fields in CRIU's `fdinfo.proto`, `regfile.proto`, `sk-inet.proto` and `timerfd.proto`.
     private enum Number {
         static let regular: UInt64 = 3
         static let (flags, name, size): (UInt64, UInt64, UInt64) = (2, 6, 8)
+        static let socket: UInt64 = 4
+        static let transport: UInt64 = 5
+        static let state: UInt64 = 6
+        static let local: (port: UInt64, address: UInt64) = (7, 11)
+        static let remote: (port: UInt64, address: UInt64) = (8, 12)
         static let timer: UInt64 = 12
         static let ticks: UInt64 = 5
         static let value: (seconds: UInt64, nanoseconds: UInt64) = (7, 8)
@@ -122,6 +127,23 @@ package struct OpenFiles: Sendable {
         }
     }
 
+    /// The connected TCP sockets.
+    package var tcpSockets: [TCPSocket] {
+        entries.joined().filter { $0.number == Number.socket }.compactMap { message -> TCPSocket? in
+            let socket = (try? fields(in: message.content)) ?? []
+            func values(_ number: UInt64) -> [UInt64] { socket.filter { $0.number == number }.map(\.value) }
+            func endpoint(_ numbers: (port: UInt64, address: UInt64)) -> TCPSocket.Endpoint? {
+                TCPSocket.Endpoint(
+                    words: values(numbers.address).map { UInt32(clamping: $0) },
+                    port: UInt16(clamping: values(numbers.port).last ?? 0)
+                )
+            }
+            // IPPROTO_TCP.
+            guard values(Number.transport) == [6], let state = values(Number.state).last else { return nil }
+            return TCPSocket(local: endpoint(Number.local), remote: endpoint(Number.remote), state: state)
+        }
+    }
+
     // MARK: Before a restore
 
     /// Sets right what would keep the program from going on as it was; returns whether there was anything.
@@ -130,9 +152,13 @@ package struct OpenFiles: Sendable {
     ///   it expires at once.
     /// - A file that the program only writes may have grown since: it writes the same again from where it was. CRIU
     ///   would refuse it for its size.
+    /// - A file that the caller has compared with the checkpoint may have any size: the job has been warned of it.
     ///
     /// `sizeNow` says how large a file is, by its path in the container; nil when that is not known.
-    package mutating func prepareForRestore(sizeNow: (String) -> UInt64?) -> Bool {
+    package mutating func prepareForRestore(
+        sizeNow: (String) -> UInt64?,
+        isCompared: (String) -> Bool = { _ in false }
+    ) -> Bool {
         var isChanged = false
         for timer in messages(Number.timer) {
             func value(_ number: UInt64) -> UInt64 { timer[number]?.value ?? 0 }
@@ -145,8 +171,9 @@ package struct OpenFiles: Sendable {
         }
         for file in messages(Number.regular) {
             // O_WRONLY of the access modes.
-            guard let flags = file[Number.flags]?.value, flags & 3 == 1, let size = file[Number.size],
-                let now = sizeNow(name(file)), now > size.value
+            guard let flags = file[Number.flags]?.value, let size = file[Number.size],
+                let now = sizeNow(name(file)), now != size.value,
+                flags & 3 == 1 && now > size.value || isCompared(name(file))
             else { continue }
             bytes[size.key] = Number.unused << 3
             isChanged = true

@@ -1,3 +1,4 @@
+internal import Checkpointing
 internal import JobModel
 internal import Glibc
 internal import LinuxSystem
@@ -6,6 +7,7 @@ internal import LinuxSystem
 struct ObstacleSearch {
     let processes: [Int32]
     let tcpEstablished: Bool
+    let specification: RuntimeSpecification
     /// Whether a process that has been stopped cannot be dumped, `Cgroup.freezerHoldsTracers`.
     let refusesStopped: Bool
     /// The Unix sockets of the container's network namespace and their peers; nil when the kernel does not say.
@@ -77,26 +79,52 @@ struct ObstacleSearch {
         )
     }
 
-    /// A TCP socket of the container that is neither listening nor closed (proc_net_tcp.txt).
+    /// A TCP connection that a restore could not bring back.
     private func connection(_ sockets: [UInt64: Int32]) -> CheckpointObstacle? {
-        guard !sockets.isEmpty, let first = processes.first else { return nil }
+        let all = Self.tcpSockets(among: sockets)
+        let inner = TCPSocket.inner(of: all.map(\.socket), hasOwnNetwork: specification.hasOwnNetwork)
+        // CRIU runs without privileges for a portable container, and can only close connections then.
+        guard let found = all.first(where: { specification.isPortable || !inner.contains($0.socket) }) else {
+            return nil
+        }
+        let isPaired = TCPSocket.inner(of: all.map(\.socket), hasOwnNetwork: true).contains(found.socket)
+        let usesNodeAddress = isPaired && !specification.isPortable
+        return CheckpointObstacle(
+            kind: .establishedTCP,
+            process: found.process,
+            reason: "Process \(found.process) has an established TCP connection"
+                + (usesNodeAddress ? " within the job, but on an address that only this node has." : "."),
+            remedy: usesNodeAddress
+                ? "Let the program use `localhost`, or give the job its own address with `network.address`."
+                : "Allow it with `checkpoint.tcpEstablished: true`, or let the program close its connections first."
+        )
+    }
+
+    /// The connected TCP sockets of these processes.
+    static func tcpSockets(of processes: [Int32]) -> [TCPSocket] {
+        var sockets: [UInt64: Int32] = [:]
+        for process in processes {
+            for inode in descriptors(of: process).compactMap(socketInode) { sockets[inode] = process }
+        }
+        return tcpSockets(among: sockets).map(\.socket)
+    }
+
+    /// Looks the inodes of sockets up in the kernel's tables (proc_net_tcp.txt).
+    private static func tcpSockets(among sockets: [UInt64: Int32]) -> [(socket: TCPSocket, process: Int32)] {
+        guard let first = sockets.values.min() else { return [] }
+        var found: [(socket: TCPSocket, process: Int32)] = []
         for file in ["tcp", "tcp6"] {
             guard let text = try? FileSystem.readText("/proc/\(first)/net/\(file)", limit: 64 << 20) else { continue }
             for line in text.split(separator: "\n").dropFirst() {
                 let words = line.split(separator: " ")
-                guard words.count > 9, words[3] != "0A", words[3] != "07", let inode = UInt64(words[9]),
-                    let process = sockets[inode]
+                guard words.count > 9, let inode = UInt64(words[9]), let process = sockets[inode],
+                    let state = UInt64(words[3], radix: 16),
+                    let socket = TCPSocket(local: .init(hex: words[1]), remote: .init(hex: words[2]), state: state)
                 else { continue }
-                return CheckpointObstacle(
-                    kind: .establishedTCP,
-                    process: process,
-                    reason: "Process \(process) has an established TCP connection.",
-                    remedy:
-                        "Allow it with `checkpoint.tcpEstablished: true`, or let the program close its connections first."
-                )
+                found.append((socket, process))
             }
         }
-        return nil
+        return found
     }
 
     private func externalSocket(_ sockets: [UInt64: Int32]) -> CheckpointObstacle? {

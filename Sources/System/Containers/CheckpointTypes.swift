@@ -17,7 +17,7 @@ package struct CheckpointOptions: Sendable {
     /// `layer.tar`.
     package var folder: String
     package var afterwards: Afterwards
-    /// Whether established TCP connections are kept.
+    /// Whether TCP connections to other programs are kept; those within the container always are.
     ///
     /// They can go on after a restore only if `afterwards` is `kill`; otherwise their peers have seen them go on, or
     /// end, meanwhile.

@@ -72,6 +72,17 @@ extension ContainerFolder {
     /// Ends an attended container as a shell ends whose terminal is gone, unless it has heard of another end.
     fileprivate func hangUp() { tellInit(InitProcess.endedSignal, 128 + SIGHUP) }
 
+    /// Waits, at most for `limit`, while a command that is younger than that meets the condition.
+    fileprivate func waitForCommands(within limit: Duration, where isAwaited: (String) -> Bool) async throws {
+        let deadline = ContinuousClock.now + limit
+        func isYoung(_ command: String) -> Bool {
+            FileSystem.status(command).map { WallClock.now() - $0.modified < limit } ?? false
+        }
+        while ContinuousClock.now < deadline, commands.contains(where: { isYoung($0) && isAwaited($0) }) {
+            try await Task.sleep(for: .milliseconds(20))
+        }
+    }
+
     var commands: [String] {
         ((try? FileSystem.list(path)) ?? []).filter { $0.hasPrefix("command-") }.map { "\(path)/\($0)" }
     }
@@ -127,6 +138,20 @@ extension ContainerRuntime {
         let attended = arguments.isEmpty ? container : nil
         attended?.tellInit(InitProcess.attachedSignal)
         return ContainerCommand(program: program, group: try group(of: id), folder: folder, attended: attended)
+    }
+
+    /// Lets further programs finish before a checkpoint, which does not include them; waits at most 5 s.
+    ///
+    /// One that has run for longer, such as an open shell, delays nothing.
+    package func waitForCommands(in id: ContainerID) async throws {
+        let container = try folder(of: id)
+        guard !FileSystem.exists(container.attendedMark) else { return }
+        try await container.waitForCommands(within: .seconds(5)) { _ in true }
+    }
+
+    /// Until runc has started a program, its process looks like one of the job's with a socket to the outside.
+    func waitForStartingCommands(in id: ContainerID) async throws {
+        try await folder(of: id).waitForCommands(within: .seconds(2)) { ContainerCommand.session($0) == nil }
     }
 
     /// The processes of a container without those of further programs, which no checkpoint takes.

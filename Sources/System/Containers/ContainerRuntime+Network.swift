@@ -32,9 +32,9 @@ extension ContainerRuntime {
 
     /// Deletes the rules with which CRIU drops all packets of a container; an aborted lazy dump leaves them.
     func removeLazyDumpRules(of id: ContainerID) async throws {
-        guard let (link, _) = try link(of: id),
-            try FileSystem.readText(folder(of: id).criuOptions, limit: 64 << 20).contains(FrozenMemory.criuOption)
+        guard try FileSystem.readText(folder(of: id).criuOptions, limit: 64 << 20).contains(FrozenMemory.criuOption)
         else { return }
+        guard let (link, _) = try link(of: id) else { return await unlock(tcpSockets(of: id)) }
         for program in ["iptables-restore", "ip6tables-restore"] {
             // It fails and changes nothing if the rules are not there.
             _ = try await Tool("ip", package: "iproute2").run(

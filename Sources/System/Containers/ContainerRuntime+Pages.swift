@@ -52,7 +52,7 @@ extension ContainerRuntime {
     ) async throws -> RunningContainer {
         let images = "\(request.folder)/images"
         var verb = ["restore", "--detach", "--image-path", images, "--work-path", folder.criuWork, "--file-locks"]
-        if request.tcpEstablished { verb.append("--tcp-established") }
+        verb.append("--tcp-established")
         let running: RunningContainer
         if let pages = request.pages {
             verb.append("--lazy-pages")

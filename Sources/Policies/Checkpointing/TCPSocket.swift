@@ -1,0 +1,50 @@
+package import ClusterModel
+
+/// One end of a TCP connection that a container holds.
+package struct TCPSocket: Sendable, Hashable {
+    /// An address and a port.
+    package struct Endpoint: Sendable, Hashable {
+        package var address: IPAddress
+        package var port: UInt16
+
+        /// Takes the address in little-endian words, as /proc and CRIU give it; a mapped one becomes IPv4.
+        package init?(words: [UInt32], port: UInt16) {
+            let words = words.starts(with: [0, 0, 0xFFFF_0000]) ? Array(words.dropFirst(3)) : words
+            let bytes = words.flatMap { word in (0..<4).map { UInt8(truncatingIfNeeded: word >> (8 * $0)) } }
+            guard let address = IPAddress(bytes: bytes) else { return nil }
+            self.address = address
+            self.port = port
+        }
+
+        /// Reads `0100007F:1F90` of `/proc/net/tcp`, or the longer form of `tcp6`.
+        package init?(hex: Substring) {
+            let parts = hex.split(separator: ":")
+            guard parts.count == 2, let port = UInt16(parts[1], radix: 16) else { return nil }
+            let starts = stride(from: 0, to: parts[0].count, by: 8)
+            self.init(words: starts.compactMap { UInt32(parts[0].dropFirst($0).prefix(8), radix: 16) }, port: port)
+        }
+
+        fileprivate var isLoopback: Bool { address.isIPv6 ? address == IPAddress("::1") : address.bytes[0] == 127 }
+    }
+
+    package var local: Endpoint
+    package var remote: Endpoint
+
+    /// Nil unless the socket is connected; `state` is the kernel's number.
+    package init?(local: Endpoint?, remote: Endpoint?, state: UInt64) {
+        // 7 is closed, and 10 listening.
+        guard let local, let remote, state != 7, state != 10 else { return nil }
+        self.local = local
+        self.remote = remote
+    }
+
+    /// The sockets whose connection can be restored on any node, because the container holds the other end too.
+    ///
+    /// On the node's network that holds only for loopback addresses: the others stay with the node.
+    package static func inner(of sockets: [TCPSocket], hasOwnNetwork: Bool) -> Set<TCPSocket> {
+        let ends = Set(sockets.map { [$0.local, $0.remote] })
+        return Set(sockets).filter {
+            ends.contains([$0.remote, $0.local]) && (hasOwnNetwork || $0.local.isLoopback && $0.remote.isLoopback)
+        }
+    }
+}
