@@ -5,7 +5,7 @@ extension ProgramScenario {
     static var folder: String { "programs" }
     static var layout: [String] { ["north:public"] }
     static var nodes: [String] { ["north1", "north3"] }
-    static var settings: [String] { ["limits.schedulesJobs=true", "cluster.partitionTimeout=20s", "qos.capacity=64"] }
+    static var settings: [String] { ["limits.schedulesJobs=true", "cluster.partitionTimeout=20s"] }
 }
 
 /// A few programs that need nothing but a shell.

@@ -63,7 +63,13 @@ CORE = (
     ),
     Case("java", "java -Xmx32m -XX:+UseSerialGC Chain", "javac -d . $SOURCES/Chain.java"),
     Case("ffmpeg", "ffmpeg -nostdin -v error -f lavfi -i testsrc2=duration=5 -threads 1 -crf 10 -bitexact film.mp4"),
-    Case("lammps-mpi", f"mpirun {LAMMPS} -var steps 1 -var pause $PAUSE", gauge="melt.0.dump", members=2),
+    Case(
+        "lammps-mpi",
+        f"mpirun --mca mpi_yield_when_idle 1 -x LD_PRELOAD=$PWD/idle.so {LAMMPS} -var steps 1 -var pause $PAUSE",
+        "cc -shared -fPIC -o idle.so $SOURCES/sleep-when-idle.c",
+        gauge="melt.0.dump",
+        members=2,
+    ),
 )
 
 FURTHER = (

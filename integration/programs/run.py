@@ -18,7 +18,7 @@ from places import SOURCES, Place, home, unix_user
 # The job outlives its program until this file is emptied, so that no fault comes too late. The file has the times at
 # which the program began and ended, which show whether the fault hit it and whether it began anew.
 TIMES = "tmp/program-times"
-WRAPPER = """export PATH=$PATH:/usr/bin HOME=/tmp SOURCES=/sources PAUSE={pause} OMP_NUM_THREADS=1 OMPI_MCA_mpi_yield_when_idle=1
+WRAPPER = """export PATH=$PATH:/usr/bin HOME=/tmp SOURCES=/sources PAUSE={pause} OMP_NUM_THREADS=1
 began=$EPOCHREALTIME
 bash -eo pipefail -c {script} || exit
 echo $began $EPOCHREALTIME >/{times}
@@ -61,7 +61,7 @@ class Run:
             self.job = self._sbatch(script)
             return
         if self.case.members > 1:
-            keys |= {"nodes": self.case.members, "launch": "mpi"}
+            keys |= {"nodes": self.case.members, "launch": "mpi", "resources": {"cpus": 0.2}}
         if self.case.stores_stdout:
             self.output.mkdir()
             os.chown(self.output, unix_user(), unix_user())
