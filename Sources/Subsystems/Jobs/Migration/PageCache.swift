@@ -28,7 +28,7 @@ struct PageCache: Sendable {
     private let pageLimit: Int
     /// The size of the batches that are here or coming, and have unread pages.
     private var unreadPages = 0
-    /// Batches that were read to their end, oldest first. A process that was forked meanwhile reads them again.
+    /// Batches that were read to their end, oldest first: a process that was forked meanwhile reads them again.
     private var spent: [Int] = []
     private var spentPages = 0
     private var comingCount = 0

@@ -7,10 +7,10 @@ struct InodeImage {
 
     /// The entries of the folder fit one block.
     static let fileLimit = 64
-    /// 0 is the folder's. Beyond the last, the image would be larger than a file on ext4 can be.
+    /// 0 is the folder's; beyond the last, the image would be larger than a file on ext4 can be.
     static let numbers: Range<UInt64> = 1..<1 << 38
 
-    /// Takes distinct `numbers` by names of at most 48 bytes. Older kernels need `blockBytes` to be the page size.
+    /// Takes distinct `numbers` by names of at most 48 bytes; older kernels need `blockBytes` to be the page size.
     init(files: [String: UInt64], blockBytes: Int) {
         // Block 0 has the superblock, block 1 the folder's entries, and the inodes follow.
         let block = UInt64(blockBytes)

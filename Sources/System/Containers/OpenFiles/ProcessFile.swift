@@ -37,7 +37,7 @@ struct ProcessFile: Sendable {
         place == .mount ? !locks.isEmpty : place == .readOnlyMount && locks.contains(where: \.isExclusive)
     }
 
-    /// The files that still have a name. It touches none of them, so a file server cannot hold it up.
+    /// The files that still have a name; it touches none of them, so a file server cannot hold it up.
     static func all(of processes: [Int32], _ specification: RuntimeSpecification) -> [ProcessFile] {
         let own = Set(specification.mounts.filter { $0.type != "bind" }.map(\.destination))
         var places: [UInt64: Place] = [:]
