@@ -58,6 +58,9 @@ struct ScriptKeys {
         guard !Self.reserved.contains(names[0]) else {
             return refuse("a \(Self.mark) line cannot set this; use the scheduler's own option, or a job file")
         }
+        guard names[0] != "schedule" || draft.submitter.sbatch == nil else {
+            return refuse("squeue would not show a schedule; submit this script with 'godwit job submit'")
+        }
         guard documents.count < Self.countLimit else {
             return refuse("a script sets at most \(Self.countLimit) keys; use a job file")
         }
