@@ -49,15 +49,15 @@ def lost_node(cluster: Cluster, trials: list[Trial]) -> None:
 
 
 def inflict(cluster: Cluster, fault: Fault, plans: Sequence[Plan], seconds: float = PACE) -> list[Trial]:
-    """Repeats at a slower pace the trials whose programs ended too soon, as they do on a busy machine."""
+    """On a busy machine a program can end before its fault. It is then repeated more slowly, with an earlier one."""
     home(cluster)
     with ThreadPoolExecutor(AT_ONCE) as pool:
         # One that fails is repeated and reported by its trials.
         for case in {plan.case for plan in plans}:
             pool.submit(reference, cluster, case)
     trials: dict[Plan, Trial] = {}
-    for factor in (1, 2, 8):
+    for attempt in (1, 2, 3):
         if pending := [plan for plan in plans if plan not in trials or trials[plan].outcome == Outcome.MISSED]:
-            trials |= {plan: Trial(cluster, plan, seconds * factor, must_pause=factor > 1) for plan in pending}
+            trials |= {plan: Trial(cluster, plan, seconds, attempt) for plan in pending}
             fault(cluster, [trials[plan] for plan in pending])
     return list(trials.values())

@@ -17,6 +17,8 @@ def is_identical(trial: Trial) -> bool:
 def is_acceptable(trial: Trial) -> bool:
     """Where others may write too, a warning can be the best that is possible."""
     case, place, fault = trial.plan
+    if trial.outcome == Outcome.FAILED_WARNED:
+        return (place, fault) == ("mount", "lost node")
     may_warn = fault != "migration" and (place == "mount" or case.has_neighbour)
     return is_identical(trial) or (may_warn and trial.outcome in (Outcome.WARNED, Outcome.RESTARTED))
 

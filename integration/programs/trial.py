@@ -2,7 +2,6 @@
 
 import contextlib
 import enum
-import json
 import os
 import random
 import signal
@@ -31,6 +30,8 @@ class Outcome(enum.StrEnum):
     RESTARTED = "restarted"
     # The files differ, and a warning names them.
     WARNED = "warned"
+    # The program failed over files that could not be put back.
+    FAILED_WARNED = "failed, warned"
     WRONG = "WRONG"
     FAILED = "FAILED"
     STUCK = "STUCK"
@@ -50,17 +51,17 @@ class Plan(NamedTuple):
 class Trial:
     run: Run
 
-    def __init__(self, cluster: Cluster, plan: Plan, seconds: float, must_pause: bool) -> None:
+    def __init__(self, cluster: Cluster, plan: Plan, seconds: float, attempt: int) -> None:
         """The program is slowed down to take `seconds`, so that it gets little further while a command is under way."""
         self.cluster = cluster
         self.plan = plan
-        self.seconds = seconds
+        self.seconds = seconds * 2 ** (attempt - 1)
         draw = random.Random(f"{SEED} {plan}")
-        self.first_moment = draw.uniform(0.1, 0.7)
+        self.first_moment = draw.uniform(0.1, 0.7 / attempt)
         # Of the work that is left after the checkpoint.
         self.second_moment = draw.uniform(0.2, 1)
         # A paused job keeps its moment however busy the agent is, but a running one is the usual case.
-        self.pauses = must_pause or draw.random() < 0.5
+        self.pauses = attempt > 1 or draw.random() < 0.5
         self.neighbour: Neighbour | None = None
         self.outcome: Outcome | None = None
         self.must_continue = False
@@ -181,7 +182,14 @@ class Trial:
             self.cluster.attempt(*resize, user="ada")
 
     def judge(self) -> None:
-        began, ended = self.run.job.watch("the end of the program", self.run.times)
+        try:
+            began, ended = self.run.job.watch("the end of the program", self.run.times)
+        except Failure:
+            self.summary = self.run.job.summary()
+            if self.summary["state"] != "failed" or not self.warnings():
+                raise
+            self.outcome = Outcome.FAILED_WARNED
+            return
         self.summary = self.run.complete()
         if self.neighbour:
             self.neighbour.check_and_remove()
@@ -196,7 +204,7 @@ class Trial:
             self.run.place.remove()
 
     def warnings(self) -> str:
-        return "\n".join(json.dumps(warning) for warning in self.summary.get("warnings", []))
+        return " ".join(self.summary.get("warnings", []))
 
     def evidence(self) -> str:
         lines = [*self.events, *[f"{name}: {text}" for name, text in self.differences.items()][:8]]
