@@ -28,11 +28,13 @@ struct MigrationSourceShellTests {
         let request = MigrationSourceRequest(job: Self.key.job, number: 7, incarnation: Self.key.incarnation)
         let shell = MigrationSourceShell(
             MigrationSourceOperation(resuming: request, now: .now),
-            of: .init(key: Self.key, specification: specification),
+            of: .init(key: Self.key, specification: specification, hasOlderNodes: false),
             voice: .init(
                 handOver: { _ in .undecided },
                 // The destination has all already: nobody asked this agent for anything before it knew.
                 settle: { .released },
+                releaseLocks: { false },
+                keepDump: { false },
                 giveUp: { _ in }
             ),
             host: host,
