@@ -177,10 +177,10 @@ struct SecretsTests {
         let bench = try await Bench.started()
         await bench.stop()
         let answers = Mutex<[RPCFailure.Code?]>([.notFound, nil, .unavailable, .unavailable])
-        try await bench.start { record in
+        try await bench.start(unsealed: { record in
             if case let code?? = answers.withLock({ $0.popLast() }) { throw RPCFailure(code, "no key") }
             return record.specification
-        }
+        })
         #expect(try await bench.job(bench.running()).incarnation.rawValue == 1)
         let lost = try await bench.submit(Bench.specification("lost") { $0.retries.limit = 0 })
         #expect(try await bench.until(lost, "it fails") { $0.state == .failed }.message.contains("no key"))
