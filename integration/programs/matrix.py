@@ -3,6 +3,7 @@
 import atexit
 import functools
 import os
+import subprocess
 from collections.abc import Collection
 from pathlib import Path
 
@@ -11,7 +12,8 @@ from cluster import Cluster, Node
 from expectations import eventually, expect, expect_in_time, note
 from faults import PACE, crash, early_crash, inflict, lost_node, migration, perform
 from goals import differing_core, expect_all, is_acceptable, is_identical, print_table
-from places import PLACES
+from job import Job
+from places import PLACES, SOURCES, Place
 from trial import Plan, Trial
 
 DEADLINE = 300
@@ -113,4 +115,15 @@ def deadline(cluster: Cluster) -> None:
 
 
 atexit.register(lambda: finished and print_table(finished))
-CHECKS = (crashes, early_crashes, migrations, bytes_sent, deadline, node_loss)
+def vforks(cluster: Cluster) -> None:
+    """A job can be checkpointed although it is nearly always starting a process."""
+    place = Place(cluster, "mount", "vforks")
+    subprocess.run(["cc", "-o", place.folder / "vforks", SOURCES / "vforks.c"], check=True)
+    job = Job.submit(cluster, "vforks", "./vforks", place.keys)
+    job.watch("its start", (place.folder / "started").exists)
+    for _ in range(3):
+        job.command("checkpoint")
+    job.cancel()
+
+
+CHECKS = (crashes, early_crashes, migrations, vforks, bytes_sent, deadline, node_loss)

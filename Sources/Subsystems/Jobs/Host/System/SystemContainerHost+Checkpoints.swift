@@ -55,9 +55,34 @@ extension SystemContainerHost: CheckpointHost {
         // A throttled process can be frozen only when its next period begins, so the quota goes first.
         let group = try runtime.group(of: id(key))
         try? group.setCPULimit(nil)
-        do { try await group.freeze() } catch {
+        do { try await freezeOutsideVfork(key) } catch {
             try? await unlockNetwork(key)
             throw error
+        }
+    }
+
+    /// CRIU cannot stop a thread that waits in vfork(2) for a frozen child, so the child is given time to get on.
+    private func freezeOutsideVfork(_ key: ContainerKey) async throws {
+        let group = try runtime.group(of: id(key))
+        let deadline = ContinuousClock.now + .seconds(5)
+        repeat {
+            try await group.freeze()
+            guard (try? runtime.ownProcesses(of: id(key)))?.contains(where: Self.waitsInVfork) == true else { return }
+            try runtime.unfreeze(id(key))
+            try await Task.sleep(for: .milliseconds(5))
+        } while ContinuousClock.now < deadline
+        throw ContainerError(
+            .checkpointObstructed,
+            "For 5 s the program was in the middle of starting another one (vfork), where it cannot be saved.",
+            remedy: "Try again."
+        )
+    }
+
+    private static func waitsInVfork(_ process: Int32) -> Bool {
+        // The kernel's function, whose name depends on the version and on inlining.
+        let names = ["kernel_clone", "_do_fork", "wait_for_vfork_done"]
+        return ((try? FileSystem.list("/proc/\(process)/task")) ?? []).contains { thread in
+            names.contains((try? FileSystem.readLine("/proc/\(process)/task/\(thread)/wchan")) ?? "")
         }
     }
 
