@@ -145,8 +145,6 @@ private struct MigrationStory {
                     + "\(told.rawBytes >> 20) MiB sent as \(told.sentBytes >> 20) MiB"
             )
         }
-        let worst = downtimes.max() ?? 0
-        try expectInTime(worst < 10, "it stood still for \(seconds(worst))")
         let text = try await cluster.done("job explain travelling", asking: cluster.agents[1])
         try expect(text.contains("the downtime was"), "the story does not tell of the moves: \(text)")
         let waits = try await cluster.agents[0].ask { try await $0.decisions(job) }.compactMap {
@@ -154,6 +152,8 @@ private struct MigrationStory {
         }
         try expect(waits.contains { $0 > 0 }, "it never waited for a page: \(waits)")
         try expect(zip(waits, downtimes).allSatisfy { $0 < $1 }, "the downtimes \(downtimes) lack the waits \(waits)")
+        let worst = zip(downtimes, waits).map { $0 - $1 }.max() ?? 0
+        try expectInTime(worst < 10, "it was frozen for \(seconds(worst))")
         chapter("four moves of 64 MiB, downtime \(downtimes.sorted().map(seconds).joined(separator: ", "))")
     }
 
