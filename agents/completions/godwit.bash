@@ -7756,7 +7756,7 @@ _godwit_access_ports_remove() {
 
 _godwit_access_scripts() {
     repeating_flags=()
-    non_repeating_flags=(--on-nodes --no-on-nodes --raw --version -h --help)
+    non_repeating_flags=(--on-nodes --no-on-nodes --restore --no-restore --raw --version -h --help)
     repeating_options=(--agent)
     non_repeating_options=(--image --identity --timeout -o --output --color)
     __godwit_offer_flags_options 0

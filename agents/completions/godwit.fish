@@ -526,7 +526,7 @@ function __godwit_parse_tokens -S
                     __godwit_parse_subcommand 1 'user=' 'agent=+' 'identity=' 'timeout=' 'o/output=' 'color=' 'raw' 'version' 'h/help'
                 end
             case 'scripts'
-                __godwit_parse_subcommand 0 'image=' 'on-nodes' 'no-on-nodes' 'agent=+' 'identity=' 'timeout=' 'o/output=' 'color=' 'raw' 'version' 'h/help'
+                __godwit_parse_subcommand 0 'image=' 'on-nodes' 'no-on-nodes' 'restore' 'no-restore' 'agent=+' 'identity=' 'timeout=' 'o/output=' 'color=' 'raw' 'version' 'h/help'
             case 'images'
                 __godwit_parse_subcommand 0 'version' 'h/help'
                 switch $unparsed_tokens[1]
@@ -2711,7 +2711,7 @@ complete -c 'godwit' -n '__godwit_should_offer_completions_for_positional "godwi
 complete -c 'godwit' -n '__godwit_should_offer_completions_for_positional "godwit access" -eq 1' -fa 'addresses' -d 'Control the addresses to which users may forward connections.'
 complete -c 'godwit' -n '__godwit_should_offer_completions_for_positional "godwit access" -eq 1' -fa 'hosts' -d 'Control which host names the services of users may claim.'
 complete -c 'godwit' -n '__godwit_should_offer_completions_for_positional "godwit access" -eq 1' -fa 'ports' -d 'Control which TCP ports of the ingress nodes the services of users may claim.'
-complete -c 'godwit' -n '__godwit_should_offer_completions_for_positional "godwit access" -eq 1' -fa 'scripts' -d 'Set where job files of other systems run when they name no image.'
+complete -c 'godwit' -n '__godwit_should_offer_completions_for_positional "godwit access" -eq 1' -fa 'scripts' -d 'Set the defaults for job files of other systems.'
 complete -c 'godwit' -n '__godwit_should_offer_completions_for_positional "godwit access" -eq 1' -fa 'images' -d 'Restrict the registries that jobs may use, and require signatures.'
 complete -c 'godwit' -n '__godwit_should_offer_completions_for_positional "godwit access" -eq 1' -fa 'rate' -d 'Limit the requests per second of each user.'
 complete -c 'godwit' -n '__godwit_should_offer_completions_for_positional "godwit access" -eq 1' -fa 'owners' -d 'Set who may bring nodes of their own.'
@@ -2857,6 +2857,8 @@ complete -c 'godwit' -n '__godwit_should_offer_completions_for_flags_or_options 
 complete -c 'godwit' -n '__godwit_should_offer_completions_for_flags_or_options "godwit access scripts" image' -l 'image' -d 'The default image: a registry reference, a path on the nodes (with a trailing / for a root file system), or none.' -rfka ''
 complete -c 'godwit' -n '__godwit_should_offer_completions_for_flags_or_options "godwit access scripts" on-nodes' -l 'on-nodes' -d 'Whether jobs may run with the node\'s own software.'
 complete -c 'godwit' -n '__godwit_should_offer_completions_for_flags_or_options "godwit access scripts" no-on-nodes' -l 'no-on-nodes' -d 'Whether jobs may run with the node\'s own software.'
+complete -c 'godwit' -n '__godwit_should_offer_completions_for_flags_or_options "godwit access scripts" restore' -l 'restore' -d 'Whether lost Slurm and PBS scripts resume from their checkpoints by default.'
+complete -c 'godwit' -n '__godwit_should_offer_completions_for_flags_or_options "godwit access scripts" no-restore' -l 'no-restore' -d 'Whether lost Slurm and PBS scripts resume from their checkpoints by default.'
 complete -c 'godwit' -n '__godwit_should_offer_completions_for_flags_or_options "godwit access scripts"' -l 'agent' -d 'Connect to this agent; may be repeated, and the first that answers is used. Default: GODWIT_AGENT, then the lines of ~/.config/godwit/agent, then 127.0.0.1:7420.' -rfka ''
 complete -c 'godwit' -n '__godwit_should_offer_completions_for_flags_or_options "godwit access scripts" identity' -l 'identity' -d 'Certificate, key and CA in one PEM file. Default: GODWIT_IDENTITY, then ~/.config/godwit/identity.pem.' -rF
 complete -c 'godwit' -n '__godwit_should_offer_completions_for_flags_or_options "godwit access scripts" timeout' -l 'timeout' -d 'The request timeout, such as 5s or 2min. Default: 30s; 15min for checkpoint and restore.' -rfka ''
