@@ -19,7 +19,9 @@ def is_acceptable(trial: Trial) -> bool:
     case, place, fault = trial.plan
     if trial.outcome == Outcome.FAILED_WARNED:
         return (place, fault) == ("mount", "lost node")
-    may_warn = fault != "migration" and (place == "mount" or case.has_neighbour)
+    # xz does not delete an open input that has come back under another inode number.
+    keeps_input = case.name == "xz-each" and len(trial.differences) == 1 and "as copies" in trial.warnings()
+    may_warn = fault != "migration" and (place == "mount" or case.has_neighbour or keeps_input)
     return is_identical(trial) or (may_warn and trial.outcome in (Outcome.WARNED, Outcome.RESTARTED))
 
 

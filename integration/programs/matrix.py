@@ -36,7 +36,7 @@ def plans(fault: str, names: Collection[str] = CASES, places: Collection[str] = 
 
 
 def crashes(cluster: Cluster) -> None:
-    """After a killed container, all files are identical on a volume, and for 14 of the 16 core programs in a mount."""
+    """After a killed container, the files of at most two core trials differ, and a warning names them."""
     finished.extend(trials := inflict(cluster, crash, plans("crash")))
     expect_all(trials, is_acceptable)
     expect(len(differing_core(trials)) <= 2, f"these differ: {differing_core(trials)}")
@@ -114,7 +114,6 @@ def deadline(cluster: Cluster) -> None:
         note(f"{trial.plan}: identical after {took:.0f} s of {DEADLINE} s")
 
 
-atexit.register(lambda: finished and print_table(finished))
 def vforks(cluster: Cluster) -> None:
     """A job can be checkpointed although it is nearly always starting a process."""
     place = Place(cluster, "mount", "vforks")
@@ -126,4 +125,5 @@ def vforks(cluster: Cluster) -> None:
     job.cancel()
 
 
+atexit.register(lambda: finished and print_table(finished))
 CHECKS = (crashes, early_crashes, migrations, vforks, bytes_sent, deadline, node_loss)

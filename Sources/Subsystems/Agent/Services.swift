@@ -72,6 +72,7 @@ struct MaintenanceService: Service {
             }
             await replica.replaceOversizedSnapshot()
             try await releaseImages()
+            host.fileRollback?.sweepJournals(at: now()) { await hasEnded($0) }
             try await expire()
             if sweeps { try await sweep() }
             try await store.maintain(now: now())
@@ -96,6 +97,12 @@ struct MaintenanceService: Service {
         // A job that neither state nor archive has may be one that this replica has yet to hear of.
         let archived = absent.isEmpty ? [] : Set(absent).subtracting(try await replica.forgotten(among: absent))
         await host.releaseImages(of: holders.filter { state.job($0)?.state.isFinal ?? archived.contains($0) })
+    }
+
+    /// False for a job that this replica has yet to hear of.
+    private func hasEnded(_ job: JobID) async -> Bool {
+        if let record = await replica.state.job(job) { return record.state.isFinal }
+        return (try? await replica.forgotten(among: [job]))?.isEmpty == true
     }
 
     /// Forgets archived jobs, few in one write: the log waits for each.

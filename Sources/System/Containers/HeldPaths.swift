@@ -104,6 +104,14 @@ extension ContainerRuntime {
         }
     }
 
+    /// Opens the source of a mount that a job may write.
+    package func openWritable(
+        _ mount: JobSpecification.Mount,
+        under securityContext: SecurityContext?
+    ) throws -> HeldFile {
+        try pathGuard(securityContext).require(mount.source, for: .mount(isWritten: true))
+    }
+
     /// Opens a folder that a job may read; nil if there is none.
     package func openFolder(_ path: String, under securityContext: SecurityContext?) throws -> HeldFile? {
         try pathGuard(securityContext).open(path, for: .mount(isWritten: false))

@@ -1,5 +1,6 @@
 package import AccessRules
 package import Checkpointing
+package import FileJournal
 package import JobModel
 package import LinuxSystem
 
@@ -50,12 +51,16 @@ package struct StartRequest: Sendable {
     package var user: String?
     package var mounts: [JobSpecification.Mount]
     package var suppliedMounts: [SuppliedMount] = []
+    /// Nil if nothing journals its writable mounts.
+    package var tracking: FileTracking?
     /// Put in place in this order.
     package var files: [ContainerFile] = []
     /// The paths and patterns of `output`, which must be writable.
     package var outputPaths: [String] = []
     /// Whether its log is a result, of which far more is kept than usual.
     package var keepsMoreLogs = false
+    /// Nil when its streams are not recorded; see ``RecordedStreams``.
+    package var earlierOutput: EarlierOutput?
     /// nil means no limit.
     package var memoryLimit: ByteCount?
     /// Processes and threads that it may have at once (pids controller); 4,096 unless told otherwise.
@@ -155,8 +160,6 @@ package struct RestoreRequest: Sendable {
     package var killOrder = MemoryKillOrder.withoutDeadline
     /// The job's, which a checkpoint does not hold; nil means the image's.
     package var stopSignal: Int32?
-    /// Whether established TCP connections are restored; as in the options that the dump was taken with.
-    package var tcpEstablished: Bool
     /// The network of its own: with the address that the dumped container had, or its connections are not restored.
     ///
     /// nil means the node's.
@@ -183,15 +186,18 @@ package struct RestoreRequest: Sendable {
     package var mounts: [JobSpecification.Mount] = []
     /// They replace the dumped container's mounts with the same targets.
     package var suppliedMounts: [SuppliedMount] = []
+    /// Nil if nothing journals its writable mounts.
+    package var tracking: FileTracking?
     /// Those that the dumped container shared; the checkpoint holds the others.
     package var files: [ContainerFile] = []
     /// Whether its log is a result, of which far more is kept than usual.
     package var keepsMoreLogs = false
+    /// Nil when its streams are not recorded; see ``RecordedStreams``.
+    package var earlierOutput: EarlierOutput?
 
     package init(id: ContainerID, image: PreparedImage, folder: String) {
         (self.id, self.image, self.folder) = (id, image, folder)
         cpuAllocation = 1
-        tcpEstablished = false
     }
 }
 

@@ -95,7 +95,7 @@ import Testing
         try await job.run(commands[2].replacing("cp -p", with: "ln").replacing("sed -i", with: "sed -n"))
         try await job.crash(losingNode: losesNode)
         let theirs = try await job.outside("grep -r other | sort")
-        let rollback = try job.compare(hasNeighbours: true)
+        let rollback = try job.compare(neighbours: .unknown)
         let named = job.relative(rollback.doubts + rollback.conflicts + (try rollback.apply().failed))
         let note: Comment = "\(commands), \(other), named \(named)"
         #expect(try await job.outside("grep -r other | sort") == theirs, note)
@@ -145,10 +145,36 @@ import Testing
         try await job.checkpoint()
         try await job.run("echo 2 >>log; echo 1 >new")
         try await job.crash(losingNode: true)
-        let rollback = try job.compare(hasNeighbours: hasNeighbours)
+        let rollback = try job.compare(neighbours: hasNeighbours ? .unknown : .jobs([]))
         #expect(job.relative(rollback.doubts) == (hasNeighbours ? ["log", "new"] : ["new"]))
         _ = try rollback.apply()
         #expect(try await job.outside("cat log new") == (hasNeighbours ? "1\n2\n1\n" : "1\n1\n"))
+    }
+
+    @Test(
+        "on a volume, the journals of other jobs say which files they write",
+        arguments: ["idle", "job", "untracked"]
+    )
+    func neighboursOnVolume(neighbour: String) async throws {
+        let job = try await TrackedShell(isVolume: true)
+        try await job.outside("cd ../data.recovery; cp -r journal-job-* journal-idle-0")
+        try await job.run("exec 3>>log; echo 1 >&3")
+        try await job.checkpoint()
+        try await job.run("echo 2 >&3")
+        try await job.crash(losingNode: true)
+        try await job.outside("echo 1 >first")
+        let doubts = job.relative(try job.compare(neighbours: .jobs([neighbour])).doubts)
+        #expect(doubts == (neighbour == "idle" ? ["first"] : ["log", "first"]))
+    }
+
+    @Test("an open file that comes back as a copy is named")
+    func renumbered() async throws {
+        let job = try await TrackedShell()
+        try await job.run("echo 1 >open; echo 1 >closed; exec 3<open")
+        try await job.checkpoint()
+        try await job.run("rm open closed")
+        try await job.crash()
+        #expect(job.relative(try job.compare().apply().renumbered) == ["open"])
     }
 
     @Test("a large mount is in doubt as a whole only when the journal is lost", arguments: [false, true])
@@ -193,7 +219,7 @@ import Testing
         try await job.checkpoint()
         try await job.run("rm -r d; ln -s ../outside d")
         try await job.crash()
-        #expect(job.relative(try job.compare(hasNeighbours: true).apply().failed) == ["d/file"])
+        #expect(job.relative(try job.compare(neighbours: .unknown).apply().failed) == ["d/file"])
         #expect(try await job.outside("ls ../outside") == "")
     }
 }

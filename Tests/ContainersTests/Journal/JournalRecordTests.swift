@@ -21,6 +21,7 @@ import Testing
             exposed 8
             unwatched 8
             closed 8 30
+            open 8
             gap
             end 12
 

@@ -101,14 +101,18 @@ final class TrackedShell {
     }
 
     /// Compares with a checkpoint, by default the newest; 0 is the beginning.
-    func compare(generation: Int? = nil, isStopped: Bool = false, hasNeighbours: Bool = false) throws -> MountRollback {
+    func compare(
+        generation: Int? = nil,
+        isStopped: Bool = false,
+        neighbours: Neighbours = .jobs([])
+    ) throws -> MountRollback {
         let generation = generation ?? checkpoints.count
         let kind: ResumePoint.Kind =
             generation == 0
             ? .beginning(attempt: "first", wasInterrupted: true)
             : .checkpoint(checkpoints[generation - 1], isStopped: isStopped)
         let point = ResumePoint(kind, time: Timestamp(rawValue: 0), incarnation: incarnation)
-        return try MountRollback(mount(images: images("\(generation)")), to: point, hasNeighbours: hasNeighbours)
+        return try MountRollback(mount(images: images("\(generation)")), to: point, neighbours: neighbours)
     }
 
     func relative(_ paths: [String]) -> [String] { paths.map { String($0.dropFirst(data.count + 1)) } }

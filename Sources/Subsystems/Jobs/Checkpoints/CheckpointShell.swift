@@ -1,6 +1,7 @@
 import Checkpointing
 import JobModel
 import Copies
+import FileJournal
 import Logging
 import ResourceSamples
 
@@ -32,6 +33,8 @@ actor CheckpointShell {
         var cpuLimit: VCPUCount?
         /// CPU time of the containers before this one.
         var settled: Duration
+        /// Where the file journal of its oldest checkpoint begins.
+        var oldestSegment: SegmentID?
     }
 
     /// `onFreeze` hears when the container stands still and when it runs again, `onGrowing` when other nodes can take
@@ -106,8 +109,16 @@ actor CheckpointShell {
         case .dump:
             begin(.dumping, then: .dumped) { [early] in try await early?.finish() }
         case .captureLayer:
-            begin(.capturingLayer, then: .layerCaptured) { [self] in
+            begin(.capturingLayer, then: .layerCaptured) { [self, request = core.request] in
                 guard let folders = await folders else { throw CancellationError() }
+                // After the dump, since CRIU lets system calls finish that the freeze has interrupted.
+                try await host.fileRollback?.recordFiles(
+                    of: key,
+                    as: .checkpoint(request.generation.rawValue, of: key.incarnation.rawValue),
+                    oldest: record.oldestSegment,
+                    stops: request.stopsContainer,
+                    in: folders.images
+                )
                 await keep(hasLayer: try await host.captureLayer(key, into: folders))
             }
         case .restoreQuota:

@@ -49,7 +49,7 @@ struct OutputHook: JobHook {
         } else if output == nil {
             commands.append(note(.outputStaged(report.staging)))
         } else {
-            commands.append(note(.outputStored(in: place, hasWholeLog: report.hasWholeLog)))
+            commands.append(note(.outputStored(in: place)))
         }
         // In most gangs only the first member writes results.
         let missing = record.member?.number ?? 0 == 0 ? report.missing : []
@@ -93,7 +93,7 @@ extension JobRecord {
     }
 
     /// Whether its work ends with this container, as opposed to going on in another from a checkpoint or a move.
-    fileprivate func endsForGood(with exit: ContainerExit) -> Bool {
+    func endsForGood(with exit: ContainerExit) -> Bool {
         guard state.mayHaveContainer, !exit.isInterruption, datasets?.denial == nil else { return false }
         if case .cancel = request { return true }
         // A checkpoint that stops, a move and a restore end it with SIGKILL.

@@ -53,6 +53,12 @@ package struct ContainerPlan: Sendable {
     var image: PreparedImage?
     /// Input files and secrets that are put into the container.
     var files: [ContainerFile] = []
+    /// Whether `output` gets what the job prints.
+    var storesStreams = false
+    /// Those whose output precedes this container's.
+    var completedIterations = 0
+    /// Names the run from the beginning to which its file journal belongs; nil if it has no journal.
+    var trackedAttempt: String?
     /// Set for a member of a gang.
     var member: ContainerMember?
     /// The folders of its volumes, or why it may not have them.
@@ -83,7 +89,9 @@ package struct ContainerPlan: Sendable {
 
 /// A start that came to nothing because the node's lease had ended: the job's container was taken from it, and did not
 /// fail.
-struct StartFenced: Error {}
+struct StartFenced: Error, CustomStringConvertible {
+    var description: String { "the lease of its node has expired" }
+}
 
 /// A memory limit that the kernel does not take, because more is in use and cannot be given back; the old one holds.
 struct MemoryLimitRefused: Error, CustomStringConvertible {
@@ -101,8 +109,6 @@ package struct OutputReport: Sendable {
     var warnings: [String] = []
     /// What `stageOut` has stored.
     var staging = StagingReport()
-    /// Whether `stdout` and `stderr` have all that the job printed.
-    var hasWholeLog = true
     /// Why it was not stored; nil when it was.
     var failure: String?
     /// Whether the node keeps it instead.

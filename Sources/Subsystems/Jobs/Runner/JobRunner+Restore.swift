@@ -23,8 +23,10 @@ extension JobRunner {
             var otherCopies = Self.copyTries
             var isTold = false
             while true {
-                let (outcome, awaited, obstacle, code) = await restoreOnce(candidate, plan)
+                let (outcome, awaited, obstacle, code) = await restoreOnce(candidate, plan, of: record)
                 switch outcome {
+                case .failed(let reason, _) where code == .checkpointOutdated:
+                    return await restartFromBeginning(key, insteadOf: generation, because: reason)
                 case .startOver(let passedOver) where await isStillGood(key, generation, passedOver, tries: otherCopies):
                     otherCopies -= 1
                 case .failed(_, let passedOver) where await isStillGood(key, generation, passedOver, tries: otherCopies):
@@ -82,7 +84,8 @@ extension JobRunner {
     /// Also returns the memory that is still to come, why post-copy was not possible, and the code of a failure.
     private func restoreOnce(
         _ candidate: CheckpointRecord,
-        _ plan: ContainerPlan
+        _ plan: ContainerPlan,
+        of record: JobRecord
     ) async -> (outcome: RestoreOutcome, awaited: ByteCount?, obstacle: String?, code: Reason.Code) {
         // Nothing is wrong with the checkpoint, so the job keeps it and waits.
         guard let host = host.checkpoints, plan.network == nil || host.network != nil else {
@@ -100,6 +103,10 @@ extension JobRunner {
             return (.failed(reason: problem.reason, passedOver: [passedOver]), nil, nil, .checkpointUnavailable)
         } catch {
             return (.failed(reason: "\(error)", passedOver: []), nil, nil, .checkpointUnavailable)
+        }
+        // Before the barrier, so that no member of a gang runs while another puts files back.
+        if let (outcome, code) = await putBackFiles(to: candidate.generation, plan, of: record, on: host) {
+            return (outcome, nil, nil, code)
         }
         if plan.specification.gang != nil, await !waitToRestoreWithGang(candidate.generation, plan.key) {
             return (.failed(reason: "its attempt has ended", passedOver: []), nil, nil, .restoreBlocked)
@@ -119,6 +126,33 @@ extension JobRunner {
         await offerGivingUp { shell.giveUp($0) }
         let outcome = await shell.run()
         return (outcome, await shell.awaitedMemory, await shell.lazyObstacle, .restoreBlocked)
+    }
+
+    /// Returns how the restore ends if it may not proceed.
+    private func putBackFiles(
+        to generation: CheckpointGeneration,
+        _ plan: ContainerPlan,
+        of record: JobRecord,
+        on host: any CheckpointHost
+    ) async -> (RestoreOutcome, Reason.Code)? {
+        guard let entry = record.checkpoint(generation), let recovery = FileRecovery(plan, of: record, in: self) else {
+            return nil
+        }
+        do {
+            switch try await recovery.prepareRestore(from: entry, on: host) {
+            case .proceed: return nil
+            case .restart(let reason): return (.failed(reason: reason, passedOver: []), .checkpointOutdated)
+            case .wait(let reason): return (.failed(reason: reason, passedOver: []), .filesChanged)
+            }
+        } catch RestoreProblem.damaged(let reason) {
+            try? await images.markDamaged(job: job, generation: generation, reason: reason)
+            await noteDamage(generation, reason)
+            return (
+                .failed(reason: reason, passedOver: [.init(generation: generation, reason: reason)]), .restoreBlocked
+            )
+        } catch {
+            return (.failed(reason: (error as? RestoreProblem)?.reason ?? "\(error)", passedOver: []), .restoreBlocked)
+        }
     }
 
     /// Whether nobody else has a checkpoint, and this node's disk is there, can be read, and does not have it.

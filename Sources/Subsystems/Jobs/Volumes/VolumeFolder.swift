@@ -13,6 +13,9 @@ struct VolumeFolder: Sendable {
 
     var path: String { volume.folder(on: storage) }
 
+    /// Holds the file journals of its jobs, and what their rollbacks have set aside.
+    var recoveryPath: String { path + ".recovery" }
+
     /// Creates it, but not the storage's own folder: that is missing where a file system is not mounted.
     func create() throws {
         guard FileSystem.status(storage.path, followingLinks: true)?.kind == .folder else { throw missing }
@@ -34,6 +37,7 @@ struct VolumeFolder: Sendable {
 
     func delete() throws {
         try requirePrivateRoot()
+        try FileSystem.removeAll(recoveryPath)
         try FileSystem.removeAll(path)
     }
 

@@ -19,6 +19,8 @@ struct FileHistory: Sendable {
     private(set) var owned: [FileID: Ownership] = [:]
     /// Open at the checkpoint, or opened since.
     private(set) var used: Set<FileID> = []
+    /// Open at the checkpoint.
+    private(set) var open: Set<FileID> = []
     private(set) var created: Set<FileID> = []
     private(set) var writes: [FileID: WriteAccess] = [:]
     private(set) var appended: Set<FileID> = []
@@ -31,7 +33,7 @@ struct FileHistory: Sendable {
 
     /// The time of the checkpoint.
     let began: Int64
-    /// When the last container ended, if that is known.
+    /// When the last container ended of which the journal knows, if it knows that.
     let ended: Int64?
     /// Whether the journal has every open of every container since the checkpoint.
     let isComplete: Bool
@@ -53,7 +55,7 @@ struct FileHistory: Sendable {
         isComplete =
             isUnbroken
             && ofContainers.dropFirst(isStopped ? 1 : 0).allSatisfy { $0.ended != nil && !$0.records.contains(.gap) }
-        ended = isUnbroken ? ofContainers.last?.ended : nil
+        ended = ofContainers.last?.ended
         let isOrigin = segments.first?.attempt != nil
         for (index, segment) in segments.enumerated() {
             let replaced = segments[index...].first { $0.id.incarnation > segment.id.incarnation }?.began ?? .max
@@ -65,6 +67,7 @@ struct FileHistory: Sendable {
                 case .owned(let path, let id, let ownership) where isOrigin && ownership.contains(.created):
                     add(.created(path, id), of: segment)
                     if ownership.contains(.shared) { shared.insert(id) }
+                case .open(let id) where index == 0: open.insert(id)
                 default: add(record, of: segment)
                 }
             }
@@ -112,7 +115,7 @@ struct FileHistory: Sendable {
         case .exposed(let id): exposed.insert(id)
         case .unwatched(let id): unwatched.insert(id)
         case .closed(let id, let size): closedSizes[id] = size
-        case .begin, .origin, .gap, .end: break
+        case .begin, .origin, .open, .gap, .end: break
         }
     }
 

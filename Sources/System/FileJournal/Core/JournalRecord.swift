@@ -11,6 +11,8 @@ enum JournalRecord: Equatable, Sendable {
     case worksIn(MountPath)
     case owned(MountPath, FileID, Ownership)
     case read(FileID)
+    /// The job has it open at the checkpoint.
+    case open(FileID)
     case created(MountPath, FileID)
     /// The job can write the file, which has this version before.
     case writes(MountPath, FileVersion, WriteAccess)
@@ -41,6 +43,7 @@ enum JournalRecord: Equatable, Sendable {
         case .worksIn(let path): "works-in \(path.text)\n"
         case .owned(let path, let id, let ownership): "owned \(path.text) \(id) \(ownership.rawValue)\n"
         case .read(let id): "read \(id)\n"
+        case .open(let id): "open \(id)\n"
         case .created(let path, let id): "created \(path.text) \(id)\n"
         case .writes(let path, let version, let access): "writes \(path.text) \(version.fields) \(access.rawValue)\n"
         case .copied(let version, let offset): "copied \(version.fields) \(offset)\n"
@@ -85,6 +88,7 @@ private struct Fields {
         case "works-in": try .worksIn(path())
         case "owned": try .owned(path(), number(), Ownership(rawValue: number()))
         case "read": try .read(number())
+        case "open": try .open(number())
         case "created": try .created(path(), number())
         case "writes": try .writes(path(), version(), Self.require(WriteAccess(rawValue: number())))
         case "copied": try .copied(version(), offset: size())

@@ -31,6 +31,9 @@ struct MountPath: Hashable, Comparable, Sendable {
         return plain
     }
 
+    /// Whether SQLite names the files beside a database so.
+    var isDatabaseJournal: Bool { ["-wal", "-shm", "-journal"].contains(where: text.hasSuffix) }
+
     func appending(_ name: some Collection<UInt8>) -> MountPath { MountPath(encoded: text + "/" + Self.encode(name)) }
 
     private var lastSlash: String.Index? { text.utf8.lastIndex(of: UInt8(ascii: "/")) }

@@ -9,6 +9,8 @@ struct Survey: Sendable {
     var busy: Set<FileID> = []
     /// SQLite databases and their journals, which are made for several writers.
     var databases: Set<FileID> = []
+    /// The files that other jobs have written; nil unless the journals of all of them could be read.
+    var writtenByNeighbours: Set<FileID>?
     /// How far the file system's clock may be from the node's, in nanoseconds.
     var clockSlack: Int64 = 0
 }
@@ -35,6 +37,8 @@ struct RollbackPlan: Equatable, Sendable {
     var doubts: Set<MountPath> = []
     /// The job's own changes that cannot be undone.
     var conflicts: Set<MountPath> = []
+    /// Open files that come back under another inode number, which a program such as xz notices.
+    var renumbered: Set<MountPath> = []
     /// Files that this plan found others to have written.
     var shared: Set<FileID> = []
 

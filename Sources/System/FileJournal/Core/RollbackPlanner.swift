@@ -68,7 +68,7 @@ struct RollbackPlanner {
         let ownership = history.owned[id] ?? []
         let isCreator = ownership.contains(.created) || history.created.contains(id)
         let suitsSharing = !isCreator || history.appended.contains(id) || now.databases.contains(id)
-        return ownership.contains(.shared) || hasNeighbours && suitsSharing
+        return ownership.contains(.shared) || hasNeighbours && now.writtenByNeighbours?.contains(id) ?? suitsSharing
     }
 
     /// Nil if the job has not written the file. Without its records, a lone job is taken to have kept writing.
@@ -98,6 +98,7 @@ struct RollbackPlanner {
         } else if let copy = history.copies[old.version] {
             plan.contents[path] = .recreated(copy)
             if mayBeTaken { doubt(path) }
+            if history.open.contains(old.id), !path.isDatabaseJournal { plan.renumbered.insert(path) }
         } else if history.used.contains(old.id) {
             plan.conflicts.insert(path)
         } else {

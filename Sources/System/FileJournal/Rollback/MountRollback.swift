@@ -32,6 +32,8 @@ package struct RollbackResult: Sendable {
     package var failed: [String] = []
     /// Why the first of those failed.
     package var failure: String?
+    /// Files that the job has open, and that came back as copies.
+    package var renumbered: [String] = []
     /// The folder of the node that keeps the removed bytes for a week.
     package var setAsideOnNode: String?
     /// The folder in the mount that has them instead, for lack of space.
@@ -45,23 +47,31 @@ package struct MountRollback: Sendable {
     private var comparison: (history: FileHistory, survey: Survey)?
     private var plan = RollbackPlan()
 
-    /// Changes no file of the mount. `hasNeighbours` says whether other jobs could write it since that point.
-    package init(_ mount: TrackedMount, to point: ResumePoint, hasNeighbours: Bool) throws {
+    /// Changes no file of the mount.
+    package init(_ mount: TrackedMount, to point: ResumePoint, neighbours: Neighbours) throws {
         self.mount = mount
         incarnation = point.incarnation
         // Also an attempt that ends before it has a container leaves a segment, or the journal would seem to lack one.
         if !mount.isExempt { try SegmentWriter(.rollback(of: incarnation), in: mount.journal).flush() }
         if !mount.isExempt, let history = Self.history(in: mount.journal, from: point) {
-            let survey = try mount.tree.survey(for: history)
+            var survey = try mount.tree.survey(for: history)
+            survey.writtenByNeighbours = neighbours.writtenFiles(journaledIn: mount.sharedFolder)
             comparison = (history, survey)
-            plan = RollbackPlanner.plan(history, now: survey, hasNeighbours: hasNeighbours)
+            plan = RollbackPlanner.plan(history, now: survey, hasNeighbours: neighbours != .jobs([]))
         } else if Self.mayHaveRun(since: point) {
             plan.doubts = Set([.top] + mount.tree.filesModified(after: point.time.rawValue))
         }
     }
 
-    /// Files whose changes may not be the job's own; a path that ends with a slash stands for all below it.
-    package var doubts: [String] { names(plan.doubts) }
+    /// Files whose changes may not be the job's own, first those that it uses; a final slash stands for all below.
+    package var doubts: [String] {
+        guard let (history, survey) = comparison else { return names(plan.doubts) }
+        let used = plan.doubts.filter { path in
+            [history.before[path], survey.entries[path]].contains { $0.map { history.concernsJob($0.id) } ?? false }
+        }
+        return names(used) + names(plan.doubts.subtracting(used))
+    }
+
     /// The job's own changes that cannot be undone.
     package var conflicts: [String] { names(plan.conflicts) }
     /// What ``apply()`` would put back.
@@ -80,6 +90,7 @@ package struct MountRollback: Sendable {
             changed: names(run.changed.subtracting(run.failed)),
             failed: names(run.failed),
             failure: run.failure,
+            renumbered: names(plan.renumbered.intersection(run.changed)),
             setAsideOnNode: aside.isInMount ? nil : aside.place,
             setAsideInMount: aside.isInMount ? aside.place : nil
         )

@@ -57,7 +57,7 @@ extension MountTree {
 
     private static func isDatabase(_ file: OpenFile, at path: MountPath) throws -> Bool {
         let magic = Array("SQLite format 3".utf8)
-        return try ["-wal", "-shm", "-journal"].contains(where: path.text.hasSuffix)
+        return try path.isDatabaseJournal
             || file.read(at: 0, count: Int64(magic.count)) == magic
     }
 }

@@ -71,6 +71,7 @@ final class SegmentRecorder {
                     noteGap()
                     continue
                 }
+                add(.open(entry.id))
                 let access = Self.access(use, to: entry)
                 record(file, entry, at: path, access: access)
                 guard access != nil else { continue }

@@ -1,0 +1,102 @@
+import ClusterState
+import Containers
+package import FileJournal
+package import JobModel
+import LinuxSystem
+import Logging
+import Synchronization
+
+extension SystemContainerHost: FileRollbackHost {
+    /// Beside CRIU's images: the container ended with them.
+    private static let stoppedName = "godwit-stopped"
+
+    private var journals: JournalStore { JournalStore(stateFolder: runtime.configuration.stateFolder) }
+
+    package func recordFiles(
+        of key: ContainerKey,
+        as segment: SegmentID,
+        oldest: SegmentID?,
+        stops: Bool,
+        in images: String
+    ) async throws {
+        if stops { try FileSystem.replace("\(images)/\(Self.stoppedName)", with: "\n") }
+        guard try await runtime.recordFiles(of: id(key), as: segment) else { return }
+        try await tryOnThread { [journals] in try journals[key.job.rawValue].export(segment, to: images, oldest: oldest)
+        }
+    }
+
+    /// Lets the destination of a migration roll back to the checkpoints from before it.
+    func exportJournals(of key: ContainerKey, to images: String) async {
+        do {
+            guard try await runtime.summarizeFiles(of: id(key)) else { return }
+            try await tryOnThread { [journals] in try journals[key.job.rawValue].exportForMigration(to: images) }
+        } catch {
+            // The migration needs none of it, and a restore warns of what is missing.
+            logger.warning("journal.export.failed", metadata: ["container": "\(key)", "error": "\(error)"])
+        }
+    }
+
+    package func wasStopped(images: String) -> Bool { FileSystem.exists("\(images)/\(Self.stoppedName)") }
+
+    package func writableMounts(of plan: ContainerPlan, images: String?) async throws -> [TrackedMount] {
+        try await tryOnThread { [self] in
+            let job = plan.specification
+            let named = mounts(of: plan)
+            let targets = named.map(\.target) + job.volumes.map(\.target) + (job.datasets ?? []).map(\.target)
+            let own = journals[plan.key.job.rawValue]
+            let user = plan.securityContext.map {
+                UnixUser(user: $0.account.uid, group: $0.account.gid, groups: $0.account.groups)
+            }
+            let folders = try named.filter { !$0.isReadOnly }.compactMap { mount -> TrackedMount? in
+                let source = try runtime.openWritable(mount, under: plan.securityContext)
+                return try TrackedMount(source, target: mount.target, otherTargets: targets, user: user, journals: own)
+            }
+            let volumes = try zip(job.volumes, plan.volumes.get()).filter { !$0.0.isReadOnly }.compactMap {
+                mount,
+                folder in
+                try TrackedMount(
+                    folder.open(),
+                    target: mount.target,
+                    otherTargets: targets,
+                    user: nil,
+                    journals: own,
+                    sharedFolder: folder.recoveryPath
+                )
+            }
+            for mount in folders + volumes where !mount.isExempt { try mount.prepare(images: images) }
+            return folders + volumes
+        }
+    }
+
+    /// What a container is tracked with; `images` is nil for one that starts from the beginning.
+    func tracking(of plan: ContainerPlan, images: String?) async throws -> FileTracking? {
+        guard let attempt = plan.trackedAttempt else { return nil }
+        let mounts = try await writableMounts(of: plan, images: images).filter { !$0.isExempt }
+        guard !mounts.isEmpty else { return nil }
+        return FileTracking(mounts, incarnation: plan.key.incarnation.rawValue, attempt: images == nil ? attempt : nil)
+    }
+
+    /// In the background and one at a time, since the file server of a volume may not answer.
+    package func sweepJournals(at now: Timestamp, hasEnded: @escaping @Sendable (JobID) async -> Bool) {
+        guard !isSweepingJournals.withLock({ exchange(&$0, with: true) }) else { return }
+        Task(name: "journal.sweep") { [self, journals] in
+            defer { isSweepingJournals.withLock { $0 = false } }
+            for job in journals.jobs where await hasEnded(JobID(rawValue: job)) {
+                await sweep { try journals[job].remove() }
+            }
+            await sweep { try journals.expire(at: now) }
+        }
+    }
+
+    /// For a job that was forgotten before a sweep has seen its end.
+    func removeJournals(of job: JobID) async throws {
+        let own = journals[job.rawValue]
+        if own.exists { try await tryOnThread { try own.remove() } }
+    }
+
+    private func sweep(_ body: @escaping @Sendable () throws -> Void) async {
+        do { try await tryOnThread(body) } catch {
+            logger.warning("journal.sweep.failed", metadata: ["error": "\(error)"])
+        }
+    }
+}

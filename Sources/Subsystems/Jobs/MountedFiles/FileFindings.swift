@@ -1,0 +1,49 @@
+import ClusterState
+import JobModel
+
+/// What cannot be put back before a job resumes, and what follows from that.
+struct FileFindings {
+    typealias Action = JobSpecification.CheckpointRules.OnConflict
+
+    private static let namedLimit = 12
+
+    /// The job's own changes that cannot be undone.
+    var conflicts: [String] = []
+    /// Changes that may be somebody else's.
+    var doubts: [String] = []
+    /// Why a file could not be written.
+    var failure: String?
+
+    var isEmpty: Bool { conflicts.isEmpty && doubts.isEmpty }
+
+    /// Nil if the files are as they were.
+    func action(_ rule: Action?, for origin: Resumption.Origin) -> Action? {
+        if isEmpty { return nil }
+        let action = rule ?? (conflicts.isEmpty ? .continue : .restart)
+        return switch origin {
+        case .recovery: action
+        // A user who asks for a restore does not expect to lose the checkpoints.
+        case .newest: action == .restart ? .wait : action
+        case .named: .continue
+        }
+    }
+
+    /// The end of a sentence. Paths come last, because they are cut off for a job with restricted data.
+    func text(since point: String) -> String {
+        let what =
+            conflicts.isEmpty
+            ? "files may have changed since \(point), and Godwit cannot tell whether the job alone changed them"
+            : "its changes to files since \(point) cannot be undone\(failure.map { " (\($0))" } ?? "")"
+        var named: Set<String> = []
+        return "\(what): \(Self.list((conflicts + doubts).filter { named.insert($0).inserted }))."
+    }
+
+    /// Names the first paths, and the folders that hold the rest.
+    static func list(_ paths: [String]) -> String {
+        let named = paths.prefix(namedLimit).joined(separator: ", ")
+        let rest = paths.dropFirst(namedLimit).map { $0.split(separator: "/").dropLast() }
+        guard let first = rest.first else { return named }
+        let common = rest.reduce(first) { common, path in common.prefix(zip(common, path).prefix(while: ==).count) }
+        return "\(named) and \(rest.count) more in \(common.map { "/" + $0 }.joined())/"
+    }
+}

@@ -1,0 +1,152 @@
+import Checkpointing
+import ClusterState
+import Copies
+import FileJournal
+import JobModel
+import LinuxSystem
+
+/// The one check before a job resumes: its memory meets the files that it was saved with, or the user is warned.
+@NodeActor struct FileRecovery {
+    enum Verdict {
+        case proceed
+        case restart(reason: String)
+        case wait(reason: String)
+    }
+
+    private let runner: JobRunner
+    private let host: any FileRollbackHost
+    private let plan: ContainerPlan
+    private let record: JobRecord
+
+    /// Nil for a job that has no such files.
+    init?(_ plan: ContainerPlan, of record: JobRecord, in runner: JobRunner) {
+        guard plan.specification.comparesFiles, let host = runner.host.fileRollback else { return nil }
+        self.runner = runner
+        self.host = host
+        self.plan = plan
+        self.record = record
+    }
+
+    /// Takes the files back to a checkpoint that this node holds.
+    func prepareRestore(from entry: CatalogEntry, on checkpoints: any CheckpointHost) async throws -> Verdict {
+        let (mounts, isStopped) = try await read(entry, on: checkpoints)
+        let name = "checkpoint \(entry.generation)"
+        let rollbacks = try await compare(
+            mounts,
+            with: .checkpoint(entry.segment, isStopped: isStopped),
+            at: entry.taken
+        )
+        let rule = plan.specification.checkpoint.onConflict
+        let origin = record.resumption?.origin ?? .recovery
+        var findings = Self.findings(of: rollbacks)
+        if findings.action(rule, for: origin) ?? .continue == .continue {
+            try await putBack(rollbacks, to: name, &findings)
+        }
+        let text = findings.text(since: name)
+        switch findings.action(rule, for: origin) {
+        case nil: return .proceed
+        case .continue:
+            await runner.warnAboutFiles("Check its results. It continued although \(text)")
+            return .proceed
+        case .restart:
+            await runner.warnAboutFiles("It started from the beginning, because \(text)")
+            return .restart(reason: "Its mounted files no longer match \(name).")
+        case .wait:
+            let options = "`--generation \(entry.generation)` or `--from-beginning`"
+            return .wait(reason: "It waits for `godwit job restore` with \(options), because \(text)")
+        }
+    }
+
+    /// Takes the files back to the beginning, if this attempt has run before.
+    func prepareStart() async throws {
+        guard let attempt = plan.trackedAttempt, plan.key.incarnation.rawValue > 1 else { return }
+        let owner = await runner.newestState.attemptOwner(of: record)
+        let rollbacks = try await compare(
+            host.writableMounts(of: plan, images: nil),
+            with: .beginning(attempt: attempt, wasInterrupted: owner.wasInterrupted),
+            // A start is recorded a little after the first instruction.
+            at: (owner.firstStarted ?? owner.submitted) - Duration.seconds(2)
+        )
+        var findings = Self.findings(of: rollbacks)
+        try await putBack(rollbacks, to: "its start", &findings)
+        guard !findings.isEmpty else { return }
+        await runner.warnAboutFiles("Check its results. It ran again although \(findings.text(since: "its start"))")
+    }
+
+    /// Extracts the checkpoint without its memory, for the journal in it.
+    private func read(
+        _ entry: CatalogEntry,
+        on checkpoints: any CheckpointHost
+    ) async throws -> (mounts: [TrackedMount], isStopped: Bool) {
+        let folders = try await checkpoints.makeRestoreFolders(plan.key)
+        do {
+            try await runner.images.extract(job: record.id, generation: entry.generation, into: folders, lazily: true)
+                .pages?.close()
+            let mounts = try await host.writableMounts(of: plan, images: folders.images)
+            let isStopped = host.wasStopped(images: folders.images)
+            await checkpoints.removeFolders(folders)
+            return (mounts, isStopped)
+        } catch {
+            await checkpoints.removeFolders(folders)
+            throw error
+        }
+    }
+
+    private func compare(
+        _ mounts: [TrackedMount],
+        with kind: ResumePoint.Kind,
+        at time: Timestamp
+    ) async throws -> [MountRollback] {
+        let point = ResumePoint(
+            kind,
+            time: time,
+            incarnation: plan.key.incarnation.rawValue,
+            unusedIncarnation: record.lastIncarnation?.rawValue
+        )
+        let neighbours = await runner.newestState.neighbours(of: record, since: time)
+        return try await tryOnThread {
+            try mounts.map { try MountRollback($0, to: point, neighbours: neighbours) }
+        }
+    }
+
+    private static func findings(of rollbacks: [MountRollback]) -> FileFindings {
+        FileFindings(conflicts: rollbacks.flatMap(\.conflicts), doubts: rollbacks.flatMap(\.doubts))
+    }
+
+    private func putBack(_ rollbacks: [MountRollback], to point: String, _ findings: inout FileFindings) async throws {
+        // Half a rollback could take away the only result of an input that is gone.
+        guard findings.conflicts.isEmpty else { return findings.doubts += rollbacks.flatMap(\.changes) }
+        for rollback in rollbacks {
+            let present = await runner.newestState.job(record.id)
+            guard present?.incarnation == plan.key.incarnation, present?.state != .stopping else {
+                throw CancellationError()
+            }
+            guard !plan.isFenced || runner.fence.mayRun else { throw StartFenced() }
+            let result = try await tryOnThread { try rollback.apply() }
+            findings.conflicts += result.failed
+            findings.failure = findings.failure ?? result.failure
+            await report(result, to: point)
+        }
+    }
+
+    private func report(_ result: RollbackResult, to point: String) async {
+        if !result.changed.isEmpty {
+            let kept = result.setAsideOnNode.map {
+                " What they held is kept for a week in \($0) on node \(runner.node)."
+            }
+            await runner.noteFilesPutBack(
+                "Files were put back as they were at \(point): \(FileFindings.list(result.changed)).\(kept ?? "")"
+            )
+        }
+        if !result.renumbered.isEmpty {
+            await runner.warnAboutFiles(
+                "Open files that were deleted after \(point) came back as copies, which a program may refuse to change "
+                    + "or delete: \(FileFindings.list(result.renumbered))."
+            )
+        }
+        guard let folder = result.setAsideInMount else { return }
+        await runner.warnAboutFiles(
+            "For lack of space, what it wrote after \(point) was moved to a folder that you can delete: \(folder)."
+        )
+    }
+}

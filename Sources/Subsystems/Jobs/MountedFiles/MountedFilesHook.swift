@@ -1,0 +1,35 @@
+import ClusterState
+import FileJournal
+import JobModel
+import LinuxSystem
+import Logging
+import ResourceSamples
+
+/// Undoes what an interrupted job wrote before it starts again, and adds its warnings to its output file at its end.
+struct MountedFilesHook: JobHook {
+    func prestart(_ plan: inout ContainerPlan, of record: JobRecord, in runner: JobRunner) async throws {
+        try await FileRecovery(plan, of: record, in: runner)?.prepareStart()
+    }
+
+    func exited(
+        _ key: ContainerKey,
+        with exit: ContainerExit,
+        lastSample: CgroupSample?,
+        in runner: JobRunner
+    ) async -> [Command] {
+        let state = await runner.newestState
+        guard let record = state.job(key.job), record.incarnation == key.incarnation, record.member?.number ?? 0 == 0,
+            case let owner = state.attemptOwner(of: record), let warnings = owner.fileWarnings,
+            let file = owner.logFile,
+            record.endsForGood(with: exit), runner.fence.mayRun, let host = runner.host.fileRollback
+        else { return [] }
+        let text = warnings.map { "godwit: warning: \($0)\n" }.joined()
+        do {
+            let mounts = try await host.writableMounts(of: runner.plan(record, key), images: nil)
+            _ = try await tryOnThread { try mounts.contains { try $0.append(text, to: file) } }
+        } catch {
+            runner.logger.warning("job.warning.unwritten", metadata: ["job": "\(key.job)", "error": "\(error)"])
+        }
+        return []
+    }
+}

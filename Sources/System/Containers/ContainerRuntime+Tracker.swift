@@ -1,0 +1,49 @@
+package import FileJournal
+internal import LinuxSystem
+
+// The process that journals what a container does to its writable mounts.
+extension ContainerRuntime {
+    /// Has the tracker of a frozen container begin a checkpoint's segment; false if the container has none.
+    package func recordFiles(of id: ContainerID, as segment: SegmentID) async throws -> Bool {
+        try await askTracker(of: id, .checkpoint(segment: segment, processes: ownProcesses(of: id)))
+    }
+
+    /// Has the tracker of a frozen container bring its journal up to date; false if the container has none.
+    package func summarizeFiles(of id: ContainerID) async throws -> Bool { try await askTracker(of: id, .summarize) }
+
+    /// Starts it early, so that it loads while runc works. It ends by itself with the container or its folder.
+    func startTracker(_ tracking: FileTracking?, in folder: ContainerFolder) throws {
+        guard let tracking else { return }
+        let installed = FileSystem.parent(of: shim) + "/godwitd"
+        let program = FileSystem.isExecutable(installed) ? installed : "/proc/self/exe"
+        let process = try folder.tracker.start(tracking, program: program)
+        Task(name: "tracker.reap") { [watcher] in _ = try? await watcher.exit(of: process) }
+    }
+
+    /// The container must have its mounts, and must not have run.
+    func attachTracker(in folder: ContainerFolder, to process: Int32) async throws {
+        guard folder.tracker.exists else { return }
+        do { try await folder.tracker.ask(.attach(process: process), timeout: configuration.startTimeout) } catch {
+            if error is CancellationError { throw error }
+            throw ContainerError(
+                .restoreObstructed,
+                "\(error)",
+                remedy: "An administrator should check the node's disk and the file systems of the job's mounts."
+            )
+        }
+    }
+
+    private func askTracker(
+        of id: ContainerID,
+        _ request: @autoclosure () throws -> TrackerRequest
+    ) async throws -> Bool {
+        let tracker = try folder(of: id).tracker
+        guard tracker.isAlive else { return false }
+        try await tracker.ask(request(), timeout: configuration.checkpointTimeout)
+        return true
+    }
+}
+
+extension ContainerFolder {
+    var tracker: TrackerChannel { TrackerChannel(folder: path) }
+}

@@ -1,0 +1,23 @@
+internal import LinuxSystem
+
+/// The other jobs that could write a mount since a checkpoint.
+package enum Neighbours: Equatable, Sendable {
+    case jobs([String])
+    /// Too many to name, or not all of them are known.
+    case unknown
+
+    /// The files that they have written in a volume, by their journals beside it; nil if any of those is missing.
+    func writtenFiles(journaledIn folder: String?) -> Set<FileID>? {
+        guard case .jobs(let jobs) = self, let folder, let names = try? FileSystem.list(folder) else { return nil }
+        var written = JobFiles()
+        for job in jobs {
+            let journals = names.filter { $0.hasPrefix("journal-\(job)-") }.map {
+                JournalFolder(path: "\(folder)/\($0)")
+            }
+            let records = journals.flatMap { journal in journal.ids.flatMap { journal.read($0).records } }
+            guard !records.isEmpty, !records.contains(.gap) else { return nil }
+            for record in records { written.learn(from: record) }
+        }
+        return Set(written.files.keys)
+    }
+}
