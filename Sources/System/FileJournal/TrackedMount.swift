@@ -53,13 +53,15 @@ package struct TrackedMount: Sendable {
         if let images { try journal.takeIn(from: images, prefix: journals.exportPrefix(key)) }
     }
 
-    /// Appends to a file, named by its path in the container; false if that is not in this mount.
+    /// Appends lines to a file, named by its path in the container; false if that is not in this mount.
     package func append(_ text: String, to file: String) throws -> Bool {
         let name = Self.normalized(file).utf8
         guard name.starts(with: (target + "/").utf8) else { return false }
         let path = MountPath(name.dropFirst(target.utf8.count))
         guard tree.hidden.isDisjoint(with: [path] + path.ancestors) else { return false }
-        try tree.open(path, O_WRONLY | O_APPEND).append(text)
+        let output = try tree.open(path, O_RDWR | O_APPEND)
+        let last = try output.read(at: max(0, output.entry().size - 1), count: 1)
+        try output.append(last.allSatisfy { $0 == UInt8(ascii: "\n") } ? text : "\n" + text)
         return true
     }
 

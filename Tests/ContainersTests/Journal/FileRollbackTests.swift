@@ -30,6 +30,7 @@ import Testing
             ("echo 1 >a; echo 2 >b", "mv a c; mv b a; mv c b; echo 3 >>a; chmod 400 a"),
             ("mkdir -p a/b; echo 1 >a/b/c", "mv a z; echo 2 >>z/b/c; mkdir -p empty/too"),
             ("mkdir d; echo 1 >d/f; ln -s d/f last", "rm -r d; ln -sfn none last; mkfifo pipe"),
+            (": <input", "mkdir done; mv input done"),
             (":", "gzip input; gzip -1 large"),
             ("cp large grows; exec 3>>grows", "echo more >>grows"),
             (#"echo 1 >$'a b\n%41\xff'"#, #"rm a*; echo 2 >$'\xfe'"#),
@@ -175,6 +176,20 @@ import Testing
         try await job.run("rm open closed")
         try await job.crash()
         #expect(job.relative(try job.compare().apply().renumbered) == ["open"])
+    }
+
+    @Test("a changed mode is named, and a shared file is kept before the job can overwrite it")
+    func leftAlone() async throws {
+        let job = try await TrackedShell(prepared: "echo 1 >unread")
+        try await job.checkpoint()
+        try await job.run("chmod 400 unread; echo job >result; mkdir new")
+        try await job.outside("echo user >>result")
+        try await job.crash()
+        let rollback = try job.compare()
+        #expect(job.relative(rollback.doubts) == ["result", "unread"])
+        let result = try rollback.apply()
+        #expect(job.relative(result.changed) == ["new/"])
+        #expect(try FileSystem.readText(try #require(result.setAsideOnNode) + "/result") == "job\nuser\n")
     }
 
     @Test("a large mount is in doubt as a whole only when the journal is lost", arguments: [false, true])

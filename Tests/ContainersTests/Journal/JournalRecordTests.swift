@@ -22,6 +22,7 @@ import Testing
             unwatched 8
             closed 8 30
             open 8
+            input 7
             gap
             end 12
 

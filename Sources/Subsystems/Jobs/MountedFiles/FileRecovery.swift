@@ -52,8 +52,9 @@ import LinuxSystem
             await runner.warnAboutFiles("It started from the beginning, because \(text)")
             return .restart(reason: "Its mounted files no longer match \(name).")
         case .wait:
-            let options = "`--generation \(entry.generation)` or `--from-beginning`"
-            return .wait(reason: "It waits for `godwit job restore` with \(options), because \(text)")
+            let command = "godwit job restore \(await runner.newestState.attemptOwner(of: record).id)"
+            let choice = "`\(command) --generation \(entry.generation)` or `\(command) --from-beginning`"
+            return .wait(reason: "Decide with \(choice), because \(text)")
         }
     }
 
@@ -130,14 +131,14 @@ import LinuxSystem
     }
 
     private func report(_ result: RollbackResult, to point: String) async {
-        if !result.changed.isEmpty {
-            let kept = result.setAsideOnNode.map {
-                " What they held is kept for a week in \($0) on node \(runner.node)."
-            }
-            await runner.noteFilesPutBack(
-                "Files were put back as they were at \(point): \(FileFindings.list(result.changed)).\(kept ?? "")"
-            )
-        }
+        let sentences = [
+            result.changed.isEmpty
+                ? nil : "Files were put back as they were at \(point): \(FileFindings.list(result.changed)).",
+            result.setAsideOnNode.map {
+                "What changed after \(point) is kept for a week on node \(runner.node), in \($0)."
+            },
+        ].compactMap(\.self)
+        if !sentences.isEmpty { await runner.noteFilesPutBack(sentences.joined(separator: " ")) }
         if !result.renumbered.isEmpty {
             await runner.warnAboutFiles(
                 "Open files that were deleted after \(point) came back as copies, which a program may refuse to change "

@@ -21,6 +21,8 @@ struct FileHistory: Sendable {
     private(set) var used: Set<FileID> = []
     /// Open at the checkpoint.
     private(set) var open: Set<FileID> = []
+    /// Read before the checkpoint.
+    private(set) var inputs: Set<FileID> = []
     private(set) var created: Set<FileID> = []
     private(set) var writes: [FileID: WriteAccess] = [:]
     private(set) var appended: Set<FileID> = []
@@ -101,6 +103,7 @@ struct FileHistory: Sendable {
         case .worksIn(let path): workFolders.insert(path)
         case .owned(_, let id, let ownership): owned[id] = owned[id] ?? ownership
         case .read(let id): used.insert(id)
+        case .input(let id): inputs.insert(id)
         case .created(let path, let id):
             guard pathsBefore[id] == nil else { return }
             created.insert(id)

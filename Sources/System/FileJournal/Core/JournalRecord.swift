@@ -11,6 +11,8 @@ enum JournalRecord: Equatable, Sendable {
     case worksIn(MountPath)
     case owned(MountPath, FileID, Ownership)
     case read(FileID)
+    /// The job read it before the checkpoint.
+    case input(FileID)
     /// The job has it open at the checkpoint.
     case open(FileID)
     case created(MountPath, FileID)
@@ -44,6 +46,7 @@ enum JournalRecord: Equatable, Sendable {
         case .owned(let path, let id, let ownership): "owned \(path.text) \(id) \(ownership.rawValue)\n"
         case .read(let id): "read \(id)\n"
         case .open(let id): "open \(id)\n"
+        case .input(let id): "input \(id)\n"
         case .created(let path, let id): "created \(path.text) \(id)\n"
         case .writes(let path, let version, let access): "writes \(path.text) \(version.fields) \(access.rawValue)\n"
         case .copied(let version, let offset): "copied \(version.fields) \(offset)\n"
@@ -89,6 +92,7 @@ private struct Fields {
         case "owned": try .owned(path(), number(), Ownership(rawValue: number()))
         case "read": try .read(number())
         case "open": try .open(number())
+        case "input": try .input(number())
         case "created": try .created(path(), number())
         case "writes": try .writes(path(), version(), Self.require(WriteAccess(rawValue: number())))
         case "copied": try .copied(version(), offset: size())

@@ -37,7 +37,7 @@ struct RollbackPlanner {
         var isAlone = !hasNeighbours
         for (path, entry) in arrivals where entry.kind == .file && !moved.contains(path) {
             removeNewFile(entry, at: path)
-            if !plan.removals.contains(path) { isAlone = false }
+            if !history.concernsJob(entry.id) { isAlone = false }
         }
         planFoldersAndLinks(arrivals.filter { $0.value.kind != .file }, isAlone: isAlone)
         dropBlockedSteps()
@@ -87,7 +87,8 @@ struct RollbackPlanner {
         // Tasks can share out their inputs by renaming or deleting them.
         let mayBeTaken = hasNeighbours && history.owned[old.id] == nil && history.writes[old.id] == nil
         if let source = newPaths.removeValue(forKey: old.id), let present = now.entries[source] {
-            guard history.concernsJob(old.id), !mayBeTaken, !mayBeShared(present) else { return doubt(path) }
+            let isKnown = history.concernsJob(old.id) || history.inputs.contains(old.id)
+            guard isKnown, !mayBeTaken, !mayBeShared(present) else { return doubt(path) }
             plan.moves[path] = source
             return putBackContent(old, of: present, at: path)
         }
@@ -112,7 +113,6 @@ struct RollbackPlanner {
             // truncate(2) opens nothing, so the journal cannot rule it out.
             let mayBeOwn = !history.isComplete || present.size < old.size
             if isChanged, mayBeOwn || history.concernsJob(old.id) { doubt(path) }
-            if old.mode != present.mode, history.concernsJob(old.id) { doubt(path) }
             return
         }
         if mayBeShared(present) {
@@ -215,6 +215,11 @@ struct RollbackPlanner {
     private mutating func findBlindSpots() {
         if !history.isComplete, !history.coversMount { doubt(.top) }
         plan.doubts.formUnion(now.unreadable)
+        // chmod(2) opens nothing, and undoing a user's could expose the file.
+        for (path, old) in history.before where !plan.modes.contains(path) {
+            guard let present = now.entries[plan.moves[path] ?? path], isSame(old, present) else { continue }
+            if present.mode != old.mode { doubt(path) }
+        }
         // These were too large to list, so a rename or deletion in them would go unnoticed.
         for path in history.workFolders where !history.listed.contains(path) && !history.wasAbsent(path) {
             let modified = now.entries[path]?.version.modified ?? .max

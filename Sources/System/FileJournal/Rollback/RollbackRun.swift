@@ -3,6 +3,8 @@ internal import LinuxSystem
 
 /// Carries out a plan. Its changes are journaled like the job's own, so a later rollback can finish or repeat them.
 struct RollbackRun {
+    private static let sharedCopyLimit: Int64 = 256 << 20
+
     let mount: TrackedMount
     let history: FileHistory
     let survey: Survey
@@ -28,6 +30,19 @@ struct RollbackRun {
         each(plan.contents.keys.sorted(), putBackContent)
         // Last, since a folder's mode may forbid writing.
         each(plan.missingFolders.sorted(by: >), putBackMode)
+        changed.formUnion(plan.moves.filter { !failed.contains($0.key) }.values)
+        keepSharedFiles()
+    }
+
+    /// They are not touched, but the resumed job may overwrite what others have added to them.
+    private func keepSharedFiles() {
+        var left = aside.isInMount ? 0 : min(Self.sharedCopyLimit, spareBytes(in: mount.journal.path))
+        for path in plan.doubts.subtracting(changed).sorted() {
+            guard let entry = survey.entries[path], history.concernsJob(entry.id), entry.size <= left else { continue }
+            left -= entry.size
+            // The job is warned of the file in any case.
+            try? aside.copy(tree.open(path, id: entry.id), at: path, from: 0)
+        }
     }
 
     /// A step returns whether it has changed anything.

@@ -11,6 +11,8 @@ struct JobFiles {
     private static let limit = (files: 50_000, folders: 2000)
 
     private(set) var files: [FileID: File] = [:]
+    /// Files that it has read, and may rename when it is done with them.
+    private(set) var inputs: Set<FileID> = []
     private var folders: [MountPath: Int] = [:]
     private var order = 0
 
@@ -28,6 +30,7 @@ struct JobFiles {
             let known = files[version.id]?.ownership ?? []
             files[version.id] = File(path: path, ownership: known.union(.active), order: order)
         case .shared(let id, _): files[id]?.ownership.insert(.shared)
+        case .read(let id), .input(let id): if inputs.count < Self.limit.files { inputs.insert(id) }
         case .worksIn(let path): folders[path] = order
         default: break
         }

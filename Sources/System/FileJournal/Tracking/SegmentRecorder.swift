@@ -59,6 +59,7 @@ final class SegmentRecorder {
         for folder in folders { work(in: folder, isNew: false) }
         for (path, use) in open where use == .workingDirectory && observe(path) != nil { work(in: path) }
         scan()
+        for entry in seen.values where jobFiles.inputs.contains(entry.id) { add(.input(entry.id)) }
         let own = recordOwnFiles()
         jobFiles.age(keeping: Set(own.map(\.entry.id)), folders: jobFiles.recentFolders.filter(workFolders.contains))
         var files: [MountPath: OpenFile] = [:]
