@@ -5,6 +5,7 @@ package struct TCPSocket: Sendable, Hashable {
     /// An address and a port.
     package struct Endpoint: Sendable, Hashable {
         package var address: IPAddress
+        /// In host byte order.
         package var port: UInt16
 
         /// Takes the address in little-endian words, as /proc and CRIU give it; a mapped one becomes IPv4.

@@ -11,7 +11,9 @@ extension ContainerRuntime {
     /// Has the tracker of a frozen container bring its journal up to date; false if the container has none.
     package func summarizeFiles(of id: ContainerID) async throws -> Bool { try await askTracker(of: id, .summarize) }
 
-    /// Starts it early, so that it loads while runc works. It ends by itself with the container or its folder.
+    /// Starts it early, so that it loads while runc works.
+    ///
+    /// It ends by itself with the container or its folder.
     func startTracker(_ tracking: FileTracking?, in folder: ContainerFolder) throws {
         guard let tracking else { return }
         let installed = FileSystem.parent(of: shim) + "/godwitd"

@@ -17,7 +17,9 @@ package struct TrackedMount: Sendable {
     /// The folder beside a volume that all its nodes reach; nil for a mount.
     let sharedFolder: String?
 
-    /// Nil for a socket or device. `otherTargets` are all paths at which the container has mounts.
+    /// Nil for a socket or device.
+    ///
+    /// `otherTargets` are all paths at which the container has mounts.
     package init?(
         _ source: HeldFile,
         target: String,

@@ -3,7 +3,7 @@ package import JobModel
 
 /// A host that takes the files in a job's writable mounts and volumes back to a checkpoint.
 package protocol FileRollbackHost: Sendable {
-    /// Adds the state of those files to the images of a frozen container; `oldest` is the first checkpoint that is kept.
+    /// Adds the state of those files to the images of a frozen container; `oldest` is its first kept checkpoint.
     func recordFiles(
         of key: ContainerKey,
         as segment: SegmentID,

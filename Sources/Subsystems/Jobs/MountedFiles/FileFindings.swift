@@ -28,7 +28,9 @@ struct FileFindings {
         }
     }
 
-    /// The end of a sentence. Paths come last, because they are cut off for a job with restricted data.
+    /// The end of a sentence.
+    ///
+    /// Paths come last, because they are cut off for a job with restricted data.
     func text(since point: String) -> String {
         let what =
             conflicts.isEmpty

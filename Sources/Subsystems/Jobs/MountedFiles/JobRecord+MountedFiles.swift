@@ -11,7 +11,9 @@ extension JobSpecification {
             && (runsOnNodeFiles || mounts.contains { !$0.isReadOnly } || volumes.contains { !$0.isReadOnly })
     }
 
-    /// Whether they are also journaled. A job without checkpoints may keep its own in those files.
+    /// Whether they are also journaled.
+    ///
+    /// A job without checkpoints may keep its own in those files.
     var tracksFiles: Bool {
         comparesFiles && checkpoint.recovery == .restore && !resources.hasUnsavableGPUs && !reusesContainer
             && container.devices == nil && container.isAttended != true && !isMirrored
@@ -28,7 +30,9 @@ extension JobRecord {
         firstStarted != nil && (retriesUsed + completedIterations == 0 || lastExit.map(ExitDiagnosis.isLoss) == true)
     }
 
-    /// Whether both could write the same files. With the node's programs, a job has all its user's folders.
+    /// Whether both could write the same files.
+    ///
+    /// With the node's programs, a job has all its user's folders.
     fileprivate func sharesFiles(with other: JobRecord) -> Bool {
         func folders(_ job: JobRecord) -> [NodePath] {
             job.specification.mounts.filter { !$0.isReadOnly }.map { NodePath($0.source) }

@@ -23,7 +23,9 @@ struct FileEntry: Equatable, Sendable {
     var group: UInt32
     /// Of a symbolic link.
     var target: [UInt8] = []
-    /// The birth time, or 0 where the file system has none. The journal does not store it.
+    /// The birth time, or 0 where the file system has none.
+    ///
+    /// The journal does not store it.
     var born: Int64 = 0
 
     var id: FileID { version.id }

@@ -1,4 +1,6 @@
-/// One line of a journal. Checkpoints hold these lines, so their form must stay readable.
+/// One line of a journal.
+///
+/// Checkpoints hold these lines, so their form must stay readable.
 enum JournalRecord: Equatable, Sendable {
     /// `previous` is the number of the container's segment before this one, or 0.
     case begin(time: Int64, previous: UInt32)

@@ -1,6 +1,8 @@
 /// A path relative to the top of a mount, whose names need not be UTF-8.
 struct MountPath: Hashable, Comparable, Sendable {
-    /// Each name follows a slash. Bytes other than visible ASCII, and `%`, are percent-encoded.
+    /// Each name follows a slash.
+    ///
+    /// Bytes other than visible ASCII, and `%`, are percent-encoded.
     let text: String
 
     static let top = MountPath(encoded: "")

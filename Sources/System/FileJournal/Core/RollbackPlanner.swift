@@ -71,7 +71,9 @@ struct RollbackPlanner {
         return ownership.contains(.shared) || hasNeighbours && now.writtenByNeighbours?.contains(id) ?? suitsSharing
     }
 
-    /// Nil if the job has not written the file. Without its records, a lone job is taken to have kept writing.
+    /// Nil if the job has not written the file.
+    ///
+    /// Without its records, a lone job is taken to have kept writing.
     private func access(to id: FileID) -> WriteAccess? {
         if let access = history.writes[id] { return access }
         let wasWriting = history.owned[id] == [.created, .active]
@@ -145,8 +147,10 @@ struct RollbackPlanner {
         }
     }
 
-    /// Whether somebody else has made the file. An older one was renamed, perhaps by the job, and an empty one may
-    /// come from an open in which the job was killed.
+    /// Whether somebody else has made the file.
+    ///
+    /// An older one was renamed, perhaps by the job, and an empty one may come from an open in which the job was
+    /// killed.
     private func isForeign(_ entry: FileEntry) -> Bool {
         history.isComplete && entry.kind == .file && !history.concernsJob(entry.id) && entry.size > 0
             && entry.version.modified > history.began

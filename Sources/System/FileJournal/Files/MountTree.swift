@@ -2,7 +2,9 @@ internal import CFanotify
 internal import Glibc
 internal import LinuxSystem
 
-/// The files of a mount, reached from the node with the job's rights. No link is followed, so no path leads out.
+/// The files of a mount, reached from the node with the job's rights.
+///
+/// No link is followed, so no path leads out.
 struct MountTree: Sendable {
     /// `O_PATH`, which Glibc's module hides.
     static let pathOnly: Int32 = 0o10_000_000
@@ -77,7 +79,9 @@ struct MountTree: Sendable {
         _ = try inParent(of: path) { try checked("remove a file", unsafe unlinkat($0.descriptor, $1, flags)) }
     }
 
-    /// Refuses to replace anything. That is checked beforehand, because NFS has no `RENAME_NOREPLACE`.
+    /// Refuses to replace anything.
+    ///
+    /// That is checked beforehand, because NFS has no `RENAME_NOREPLACE`.
     func move(_ path: MountPath, to target: MountPath, in tree: MountTree) throws {
         guard try tree.entry(target) == nil else { throw SystemError("rename a file", "", code: EEXIST) }
         let (folder, name) = try tree.inParent(of: target) { ($0, $1) }

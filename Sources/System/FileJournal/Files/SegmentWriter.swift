@@ -2,7 +2,9 @@ internal import ClusterModel
 internal import Glibc
 internal import LinuxSystem
 
-/// Appends records and saved content to one segment. After a failed write it adds nothing, so the segment has no end.
+/// Appends records and saved content to one segment.
+///
+/// After a failed write it adds nothing, so the segment has no end.
 final class SegmentWriter {
     private static let byteLimit: Int64 = 2 << 30
     /// Reflinks need offsets that are multiples of the block size.

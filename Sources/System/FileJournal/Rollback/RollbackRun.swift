@@ -1,7 +1,9 @@
 internal import Glibc
 internal import LinuxSystem
 
-/// Carries out a plan. Its changes are journaled like the job's own, so a later rollback can finish or repeat them.
+/// Carries out a plan.
+///
+/// Its changes are journaled like the job's own, so a later rollback can finish or repeat them.
 struct RollbackRun {
     private static let sharedCopyLimit: Int64 = 256 << 20
 

@@ -98,7 +98,9 @@ package struct TrackerChannel: Sendable {
 
     func readSettings() throws -> TrackerSettings { try read("json") }
 
-    /// In the tracker: carries out the waiting request. If the reply cannot be written, the agent runs out of time.
+    /// In the tracker: carries out the waiting request.
+    ///
+    /// If the reply cannot be written, the agent runs out of time.
     func answer(_ carryOut: (TrackerRequest) throws -> Void) {
         var wakeUps = [UInt8](repeating: 0, count: 64)
         _ = unsafe Glibc.read(Self.descriptor, &wakeUps, wakeUps.count)

@@ -5,7 +5,9 @@ internal import Glibc
 internal import LinuxSystem
 internal import ResourceSamples
 
-/// The process that journals one container's writable mounts. Like the shim, it outlives the agent.
+/// The process that journals one container's writable mounts.
+///
+/// Like the shim, it outlives the agent.
 package final class TrackerProcess {
     /// The first argument with which `godwitd` becomes this process; the container's folder follows.
     static let argument = "track-files"
@@ -159,7 +161,9 @@ package final class TrackerProcess {
         }
     }
 
-    /// Marks the container's own mount, so that only the job's opens wait. False if some of them will be missed.
+    /// Marks the container's own mount, so that only the job's opens wait.
+    ///
+    /// False if some of them will be missed.
     private func watch(_ index: Int, in process: Int32) throws -> Bool {
         let mount = mounts[index]
         let descriptor = unsafe godwit_open_in_root(process, mount.settings.target)

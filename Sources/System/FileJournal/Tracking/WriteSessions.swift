@@ -15,7 +15,9 @@ struct WriteSessions {
 
     private var files: [FileID: File] = [:]
 
-    /// Returns whether somebody else has written the file. An empty one may have been truncated by this open.
+    /// Returns whether somebody else has written the file.
+    ///
+    /// An empty one may have been truncated by this open.
     mutating func open(_ version: FileVersion, at time: Int64) -> Bool {
         var file = files[version.id] ?? File()
         let expected = file.closedSize.take() ?? version.size
