@@ -192,6 +192,21 @@ import Testing
         #expect(try FileSystem.readText(try #require(result.setAsideOnNode) + "/result") == "job\nuser\n")
     }
 
+    @Test("an empty file from the moment of the kill is the job's, unless it has neighbours", arguments: [false, true])
+    func killedInOpen(hasNeighbours: Bool) {
+        let records = "begin 0 0\nseen  folder 1 0 0 493 0 0 \nlisted \nend 9000000000\n"
+        let segment = Segment(id: .start(of: 1), records: JournalRecord.parse(Array(records.utf8)), dataSize: 0)
+        let history = FileHistory([segment], incarnations: 1, isStopped: false)
+        var now = Survey(entries: history.before)
+        for (name, second) in [("/early", 1), ("/lock", 8), ("/later", 10)] {
+            let version = FileVersion(id: FileID(10 + second), size: 0, modified: Int64(second) * 1_000_000_000)
+            now.entries[MountPath(name.utf8)] = FileEntry(kind: .file, version: version, mode: 0, user: 0, group: 0)
+        }
+        let plan = RollbackPlanner.plan(history, now: now, hasNeighbours: hasNeighbours)
+        #expect(plan.removals.map(\.text) == (hasNeighbours ? [] : ["/lock"]))
+        #expect(plan.doubts.count == (hasNeighbours ? 3 : 2))
+    }
+
     @Test("a large mount is in doubt as a whole only when the journal is lost", arguments: [false, true])
     func largeMount(losesNode: Bool) async throws {
         let job = try await TrackedShell(prepared: "mkdir many; cd many; seq 1500 | xargs touch; echo 1 >7")

@@ -37,7 +37,7 @@ struct RollbackPlanner {
         var isAlone = !hasNeighbours
         for (path, entry) in arrivals where entry.kind == .file && !moved.contains(path) {
             removeNewFile(entry, at: path)
-            if !history.concernsJob(entry.id) { isAlone = false }
+            if !history.concernsJob(entry.id), !plan.removals.contains(path) { isAlone = false }
         }
         planFoldersAndLinks(arrivals.filter { $0.value.kind != .file }, isAlone: isAlone)
         dropBlockedSteps()
@@ -140,7 +140,12 @@ struct RollbackPlanner {
         let isNewLink = keepsName == true && history.concernsJob(entry.id)
         let replacesLostFile =
             history.before[path]?.kind == .file && plan.moves[path] == nil && plan.contents[path] == nil
-        if history.created.contains(entry.id) || isNewLink, !mayBeShared(entry), !replacesLostFile {
+        // If the job is killed while its open waits, the kernel drops the event and leaves an empty file.
+        let lastMoments: Int64 = 2_000_000_000
+        let isLastOpen =
+            entry.size == 0 && !hasNeighbours && history.isComplete && !now.busy.contains(entry.id)
+            && history.ended.map { entry.version.modified > max(history.began, $0 &- lastMoments) } == true
+        if history.created.contains(entry.id) || isNewLink || isLastOpen, !mayBeShared(entry), !replacesLostFile {
             plan.removals.insert(path)
         } else if !isForeign(entry) {
             doubt(path)
