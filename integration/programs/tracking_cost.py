@@ -18,7 +18,8 @@ WORKLOADS = {
     "10,000 files": "for i in {1..10000}; do printf %4096d $i >$i; done",
 }
 # Prints the longest time between two of its steps whenever it gets SIGUSR1.
-STEPPER = """exec python3 -uc '
+# Without -I, an import would list the folder and keep all its names in the memory that is dumped.
+STEPPER = """exec python3 -Iuc '
 import signal, time
 signal.pthread_sigmask(signal.SIG_BLOCK, [signal.SIGUSR1])
 log = open("steps", "ab", buffering=0)
