@@ -339,11 +339,7 @@ let layers: [[Target]] = [
             ],
             path: "integration",
             data: [
-                "Benchmarks", "workloads", "LateTasks", "ThreadSanitizer", "late-tasks", "library", "providers",
-                "login", "machines", "monitoring", "services", "sites", "slurm", "test", "traces", "tutorials",
-                "datasets", "engines", "functions", "gangs", "gpu", "hpc", "isolation", "records", "residency", "tasks",
-                "programs", "triggers",
-                "web",
+                "benchmarks", "fixtures", "harness/python", "harness/sites", "scenarios/python", "stages", "test",
                 "README.md",
             ]
         ),
@@ -421,8 +417,8 @@ if Context.environment["GODWIT_BENCHMARKS"] != nil {
             "JobModel", "ResourceSamples", "QoS", "Checkpointing", "CLZ4", "LinuxSystem", "Containers", "ImageStore",
             "TLS", "Transport", "ControlMessages", "Methods", "ControlAPI", "ClusterSim", argumentParser, nio, protobuf,
         ],
-        path: "integration/Benchmarks",
-        data: ["workloads"]
+        path: "integration/benchmarks",
+        data: ["peers", "workloads"]
     )
     benchmarks.dependencies += [
         .product(name: "NIOTLS", package: "swift-nio"), .product(name: "NIOSSL", package: "swift-nio-ssl"),

@@ -16,7 +16,7 @@ struct ElasticReplayTests {
 
     private func published(_ number: Int) throws -> (reports: [ReplayReport], bound: Double?) {
         let run = PublishedRun.all[number]
-        let folder = URL(filePath: #filePath).appending(path: "../../../integration/traces").standardized
+        let folder = URL(filePath: #filePath).appending(path: "../../../integration/fixtures/traces").standardized
         func text(_ end: String) throws -> String {
             try String(contentsOf: folder.appending(path: run.name + end), encoding: .utf8)
         }

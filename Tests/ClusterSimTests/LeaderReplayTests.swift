@@ -78,7 +78,7 @@ struct LeaderReplayTests {
 
     /// The quick replay leaves out the state and placement; that must not change its answer.
     @Test(arguments: [0, 1]) func withoutDeadlinesBothReplaysAgree(number: Int) throws {
-        let folder = URL(filePath: #filePath).appending(path: "../../../integration/traces").standardized
+        let folder = URL(filePath: #filePath).appending(path: "../../../integration/fixtures/traces").standardized
         func text(_ end: String) throws -> String {
             try String(contentsOf: folder.appending(path: PublishedRun.all[number].name + end), encoding: .utf8)
         }

@@ -9,7 +9,7 @@ import YAML
 
 @testable import godwit
 
-/// The layout of the output is compared with a real Slurm in `integration/slurm`.
+/// The layout of the output is compared with a real Slurm in `integration/stages/slurm`.
 struct SlurmCLITests {
     /// At 2023-11-14T23:13:20, one hour east of Greenwich.
     private static let clock = SlurmClock(now: 1_700_000_000) { _ in 3600 }

@@ -4,7 +4,7 @@ import Providers
 import Synchronization
 import Testing
 
-/// Against the servers of `integration/providers/with-clouds`; `integration/test providers` runs these.
+/// Against the servers of `integration/stages/providers/with-clouds`; `integration/test providers` runs these.
 @Suite(.timeLimit(.minutes(5)))
 struct RealCloudTests {
     private let folder: String

@@ -81,7 +81,7 @@ struct LayeringTests {
         for target in manifest.targets where target.kind != .systemLibrary {
             // Benchmarks are targets of their own, built on demand.
             for file in try Repository.files(below: target.folder, suffix: ".swift")
-            where !file.path.hasPrefix("integration/Benchmarks/") {
+            where !file.path.hasPrefix("integration/benchmarks/") {
                 expectNone(Self.problems(inFile: file.path, text: file.text, of: target, in: manifest))
             }
         }
@@ -91,7 +91,7 @@ struct LayeringTests {
         let manifest = try Manifest.ofThisPackage()
         for target in manifest.targets where target.kind != .systemLibrary {
             let files = try Repository.files(below: target.folder, suffix: ".swift")
-                .filter { !$0.path.hasPrefix("integration/Benchmarks/") }
+                .filter { !$0.path.hasPrefix("integration/benchmarks/") }
             // A target of C includes instead.
             guard !files.isEmpty else { continue }
             expectNone(Self.problems(ofUnused: target, texts: files.map(\.text), in: manifest))

@@ -32,7 +32,7 @@ YAML
 # make_sites SITE:KIND ...: the machines, the user's desk, and the certificates of the CA and the user.
 make_sites() {
     ip netns add "$name-desk"
-    quietly on desk "$top/integration/sites" up "$name" "$@"
+    quietly on desk "$top/integration/harness/sites" up "$name" "$@"
     mkdir "$run/ca"
     quietly godwit ca init --cluster quickstart --folder "$run/ca"
     quietly godwit ca issue --folder "$run/ca" --user me --role admin --out "$run/me.pem"

@@ -5,7 +5,7 @@ source "$agents/quickstart.d/namespaces.bash"
 
 headline "One node with an ingress, in a network of its own"
 mkdir "$run/web"
-quietly cc -O1 -static -pthread -o "$run/web/web" "$top/integration/workloads/web.c"
+quietly cc -O1 -static -pthread -o "$run/web/web" "$top/integration/fixtures/workloads/web.c"
 make_sites north:public
 start north3 node1 worker '' 'ingress: {http: 80}'
 await 60 "the start of the node" '[.nodes[] | select(.state == "alive")] | length == 1' node list

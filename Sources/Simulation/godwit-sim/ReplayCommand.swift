@@ -171,7 +171,7 @@ private struct ReplayPublished: ParsableCommand {
     )
 
     @Option(help: "Where the traces and their classes are.", completion: .directory)
-    var folder = "integration/traces"
+    var folder = "integration/fixtures/traces"
     @Option(help: ArgumentHelp("Draw each run into NAME.svg there.", valueName: "folder"), completion: .directory)
     var figures: String?
 

@@ -1,5 +1,5 @@
 // The part of NVIDIA's CUDA driver API that Godwit calls; the library is opened at run time.
-// `godwit_NAME` is the type of the symbol NAME. A test in integration/gpu compares all of this with NVIDIA's cuda.h.
+// `godwit_NAME` is the type of the symbol NAME. integration/stages/gpu compares all of this with NVIDIA's cuda.h.
 
 #ifndef GODWIT_CCUDA_H
 #define GODWIT_CCUDA_H

@@ -1,6 +1,6 @@
 // The part of NVIDIA's management library that Godwit calls, declared by hand: the library is opened at run time, so neither its
 // header nor the library itself is needed to build or to run on a machine without an NVIDIA GPU.
-// Names and layouts follow the public nvml.h (API 11 to 13); integration/gpu/declarations.cpp compares them with it.
+// Names and layouts follow the public nvml.h (API 11 to 13); integration/stages/gpu/declarations.cpp compares them with it.
 
 #ifndef GODWIT_CNVML_H
 #define GODWIT_CNVML_H

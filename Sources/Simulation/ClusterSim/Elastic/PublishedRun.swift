@@ -1,6 +1,6 @@
 import Elasticity
 
-/// An elastic cluster of which a paper tells; its trace and its classes are in `integration/traces`.
+/// An elastic cluster of which a paper tells; its trace and its classes are in `integration/fixtures/traces`.
 package struct PublishedRun: Sendable {
     /// Of its files.
     package var name: String

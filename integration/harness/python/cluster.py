@@ -1,0 +1,225 @@
+"""The agents that a scenario has started, and the services on them."""
+
+import contextlib
+import json
+import os
+import signal
+import subprocess
+from collections.abc import Sequence
+from pathlib import Path
+from typing import Any
+
+from client import Endpoint
+from expectations import Failure, Late, eventually, expect, note
+from paths import WORKLOADS
+
+# The exit codes of `godwit` for an agent that does not answer, and for a timeout.
+LATE = (5, 7)
+
+
+def read_words(path: str) -> list[str]:
+    return Path(path).read_text().removesuffix("\0").split("\0")
+
+
+def is_running(process: int) -> bool:
+    """A zombie has no command line."""
+    try:
+        return bool(Path(f"/proc/{process}/cmdline").read_bytes())
+    except OSError:
+        return False
+
+
+def resident_megabytes(processes: list[int]) -> float:
+    pages = sum(int(Path(f"/proc/{process}/statm").read_text().split()[1]) for process in processes)
+    return pages * os.sysconf("SC_PAGE_SIZE") / 1e6
+
+
+def compile_web(folder: Path) -> Path:
+    source = WORKLOADS / "web.c"
+    # The linker warns about getaddrinfo, whose DNS client is linked in all the same.
+    subprocess.run(["cc", "-O1", "-static", "-pthread", "-Wl,-w", "-o", folder / "web", source], check=True)
+    return folder / "web"
+
+
+class Node:
+    """A running agent, which can be killed and started again in the same way."""
+
+    def __init__(self, folder: Path, address: str, process: int) -> None:
+        self.name, self.folder, self.address, self.process = folder.name, folder, address, process
+        self._command = read_words(f"/proc/{process}/cmdline")
+        self._environment = dict(word.split("=", 1) for word in read_words(f"/proc/{process}/environ"))
+        self._network = os.open(f"/proc/{process}/ns/net", os.O_RDONLY)
+
+    def kill(self) -> None:
+        os.kill(self.process, signal.SIGKILL)
+        eventually(f"the end of {self.name}", lambda: not is_running(self.process), pause=0.01)
+
+    def start(self, *settings: str, within: Sequence[str] = ()) -> None:
+        """`settings` are further words `section.key=value`, which stay; `within` is a command that runs the agent."""
+        self._command += [word for setting in settings for word in ("--set", setting)]
+        with (self.folder / "agent.log").open("a") as log:
+            self.process = subprocess.Popen(
+                ["nsenter", f"--net=/proc/{os.getpid()}/fd/{self._network}", *within, *self._command],
+                env=self._environment,
+                stdin=subprocess.DEVNULL,
+                stdout=log,
+                stderr=log,
+                umask=0o077,
+                start_new_session=True,
+            ).pid
+        eventually(f"the start of {self.name}", lambda: is_running(self.process), pause=0.01)
+
+    def proxy_processes(self) -> list[int]:
+        """HAProxy's master, then its workers."""
+        master = int((self.folder / "run/ingress/pid").read_text().split()[0])
+        return [master, *map(int, Path(f"/proc/{master}/task/{master}/children").read_text().split())]
+
+
+class Cluster:
+    """The first node has the ingress, on the ports 80 and 443."""
+
+    def __init__(self, programs: Path, folder: Path, nodes: list[Node]) -> None:
+        self.programs, self.folder = programs, folder
+        self.nodes = {node.name: node for node in nodes}
+        self.ingress = nodes[0]
+        self.root = folder / "web"
+        self.root.mkdir()
+        compile_web(self.root)
+        self.services: list[Service] = []
+        self.jobs: list[str] = []
+
+    def environment(self, user: str = "administrator") -> dict[str, str]:
+        """Points `godwit` at the agents that are running."""
+        agents = ",".join(node.address for node in self.nodes.values() if is_running(node.process))
+        return os.environ | {"GODWIT_AGENT": agents, "GODWIT_IDENTITY": str(self.folder / f"{user}.pem")}
+
+    def attempt(self, *words: object, text: str = "", user: str = "administrator") -> subprocess.CompletedProcess[str]:
+        variables = self.environment(user)
+        command = [str(word) for word in (self.programs / "godwit", *words)]
+        try:
+            return subprocess.run(
+                command, input=text, env=variables, capture_output=True, text=True, timeout=90, check=False
+            )
+        except subprocess.TimeoutExpired as error:
+            raise Late(f"`godwit {' '.join(command[1:])}` did not end") from error
+
+    def godwit(self, *words: object, text: str = "", status: int = 0, user: str = "administrator") -> str:
+        """Returns standard output, or everything that was printed if `status` is a failure."""
+        done = self.attempt(*words, text=text, user=user)
+        said = done.stdout + done.stderr
+        if done.returncode != status:
+            kind = Late if done.returncode in LATE else Failure
+            raise kind(f"`godwit {' '.join(map(str, words))}` exited with {done.returncode}, not {status}: {said}")
+        return " ".join(said.split()) if status else done.stdout
+
+    def ask(self, *words: object) -> dict[str, Any]:
+        return json.loads(self.godwit(*words, "--output", "json"))
+
+    def submit(self, name: str, *arguments: object, **keys: Any) -> None:
+        """Runs `web ARGUMENT ...` as a job."""
+        document = {"name": name, "image": {"rootfs": str(self.root)}, "command": ["/web", *map(str, arguments)]}
+        self.jobs.append(name)
+        self.godwit("job", "submit", "-", text=json.dumps(document | keys))
+
+    def service(self, name: str, **keys: Any) -> "Service":
+        """Describes a service, which `apply` creates."""
+        self.services.append(Service(self, name, keys))
+        return self.services[-1]
+
+    def leader(self) -> Node:
+        return eventually("a leader", lambda: self.nodes.get(self.ask("status").get("leader")))
+
+    def describe(self) -> None:
+        commands = [("service", verb, service.name) for service in self.services for verb in ("show", "explain")]
+        for words in [("status",), ("job", "list"), *commands]:
+            with contextlib.suppress(Failure):
+                done = self.attempt(*words, "--timeout", "5s")
+                note("\n    ".join([f"$ godwit {' '.join(words)}", *(done.stdout + done.stderr).splitlines()[-40:]]))
+
+    def reset(self) -> None:
+        """Undoes what a check has left, so that the next one is not disturbed."""
+        for node in self.nodes.values():
+            if not is_running(node.process):
+                node.start()
+        for job in self.jobs:
+            self.attempt("job", "cancel", job, "--grace", "1ms")
+        for service in self.services:
+            self.attempt("service", "remove", service.name)
+        self.services, self.jobs = [], []
+
+
+class Service:
+    def __init__(self, cluster: Cluster, name: str, keys: dict[str, Any]) -> None:
+        self.cluster, self.name = cluster, name
+        self.endpoint = Endpoint(cluster.ingress.address, 80, f"{name}.example.org")
+        self.document = {
+            "service": name,
+            "image": {"rootfs": str(cluster.root)},
+            "command": ["/web", "serve"],
+            "port": 8080,
+            "resources": {"cpus": 0.5, "memory": "64MiB"},
+            "health": {"http": "/healthz"},
+            "route": {"host": self.endpoint.host},
+        } | keys
+
+    def apply(self, version: int = 1, *, wait: bool = True, status: int = 0, **variables: str) -> str:
+        """`version` and `variables` go into the server's environment."""
+        document = self.document | {"env": {"VERSION": str(version), **variables}}
+        options = ["--wait", "--timeout", "80s"] if wait else []
+        return self.cluster.godwit("service", "apply", "-", *options, text=json.dumps(document), status=status)
+
+    def begin(self, **variables: str) -> "Service":
+        """Applies version 1, and waits until the proxy reaches it."""
+        self.apply(**variables)
+        eventually(f"an answer of {self.name}", self.endpoint.get)
+        return self
+
+    def command(self, verb: str, *words: object, status: int = 0) -> str:
+        return self.cluster.godwit("service", verb, self.name, *words, status=status)
+
+    def show(self) -> dict[str, Any]:
+        return self.cluster.ask("service", "show", self.name)["service"]
+
+    def instances(self, state: str | None = None) -> list[dict[str, Any]]:
+        return [instance for instance in self.show().get("instances", []) if state in (None, instance["state"])]
+
+    def await_ready(self, count: int) -> list[dict[str, Any]]:
+        """Waits until there are so many instances, all of them ready."""
+
+        def ready() -> list[dict[str, Any]]:
+            instances = self.instances()
+            expect([instance["state"] for instance in instances] == ["ready"] * count, str(instances))
+            return instances
+
+        return eventually(f"{count} ready instances of {self.name}", ready)
+
+    def expect_spread(self, *nodes: str) -> None:
+        found = sorted(instance["node"] for instance in self.await_ready(len(nodes)))
+        # A node that was slow to answer its probes gets no instance.
+        if found != sorted(nodes):
+            raise Late(f"the instances of {self.name} run on {found}")
+
+
+def processes_of(instance: dict[str, Any]) -> list[int]:
+    """The servers in an instance's containers, as the kernel knows them."""
+    found = []
+    for folder in Path("/proc").glob("[0-9]*"):
+        with contextlib.suppress(OSError):
+            if (folder / "comm").read_text() == "web\n" and f"/{instance['id']}-" in (folder / "cgroup").read_text():
+                found.append(int(folder.name))
+    return found
+
+
+def python_root(cluster: Cluster) -> Path:
+    """A root file system that has this machine's Python once /usr is mounted in it."""
+    root = cluster.folder / "python"
+    root.mkdir()
+    for name in ("bin", "lib", "lib64"):
+        (root / name).symlink_to(f"usr/{name}")
+    return root
+
+
+def reachable(cluster: Cluster) -> None:
+    """With the network enabled, a service answers through the proxy."""
+    cluster.godwit("network", "enable")
+    cluster.service("hello").begin()

@@ -1,0 +1,31 @@
+"""Runs the checks of a scenario: run_scenario.py MODULE PROGRAMS FOLDER NODE=ADDRESS=PID ...
+
+`PythonScenario.swift` starts the agents, and removes everything afterwards. All checks run, also after a failure.
+GODWIT_CHECKS can name some of them. Exit status: 0 all passed; 1 one failed; 3 some only ran out of time.
+"""
+
+import importlib
+import os
+import sys
+from pathlib import Path
+
+from checks import exit_status, run_checks
+from cluster import Cluster, Node, reachable
+
+
+def main(module: str, programs: str, folder: str, *agents: str) -> int:
+    words = [agent.split("=") for agent in agents]
+    nodes = [Node(Path(folder, name), address, int(process)) for name, address, process in words]
+    cluster = Cluster(Path(programs), Path(folder), nodes)
+    checks = importlib.import_module(module).CHECKS
+    chosen = os.environ.get("GODWIT_CHECKS", "").split()
+    if chosen:
+        checks = [check for check in checks if check.__name__ in chosen or check is reachable]
+    failures = run_checks(checks, cluster, essential=reachable)
+    for name, error in failures.items():
+        print(f"{name}: {error}", file=sys.stderr)
+    return exit_status(failures)
+
+
+if __name__ == "__main__":
+    sys.exit(main(*sys.argv[1:]))

@@ -1,0 +1,53 @@
+"""DatasetAccess: ada owns a data set and bob may read it. Nobody else gets a byte of it."""
+
+from cluster import Cluster
+from datasets.catalog import HOLD, MARKER, User
+from expectations import eventually, expect
+
+
+def grants(cluster: Cluster) -> None:
+    """Without a grant every method is refused; a revocation stops the job and deletes its checkpoint."""
+    ada, bob, colleague, stranger = (User(cluster, name) for name in ("ada", "bob", "carl", "eve"))
+    auditor, target = User(cluster, "auditor", "read"), cluster.folder / "taken"
+    cluster.godwit("account", "set", "lab", "--add-member", "bob", "--add-member", "carl", "--share-work")
+    ada.upload("create scans")
+    bob.refused_job("scans", "no data set")
+    ada.run("dataset grant scans --user bob")
+    job = bob.submit("reader", "scans", HOLD, account="lab", output={"dataset": "result"})
+    bob.await_log(job)
+    bob.run(f"job checkpoint {job}")
+    bob.run(f"dataset get scans {cluster.folder}/allowed")
+
+    for user in (colleague, auditor):
+        user.refused(f"job logs {job}", "may not read")
+    for user in (colleague, stranger):
+        # The node has the files in its cache by now.
+        user.refused_job("scans", "no data set")
+        user.refused(f"job exec {job} -- /bin/sh -c true")
+        user.refused(f"job cp {job}:/data {target}")
+        user.refused(f"checkpoint export {job} --file {target}")
+    for user in (stranger, auditor, User(cluster, "administrator")):
+        user.refused(f"dataset get scans {target}")
+    for line in (f"job logs {job}", "dataset show scans", "dataset lineage scans@1", f"dataset lineage --job {job}"):
+        stranger.refused(line)
+    expect(not stranger.ask("dataset list") and not (target / MARKER).exists(), "eve sees the data set")
+    bob.refused("dataset grant scans --user eve", "Only ada")
+    bob.refused_job("scans", "may only read", output={"dataset": "scans"})
+    ada.refused("dataset remove scans", "--force")
+
+    expect(ada.ask("dataset revoke scans --user bob")["stoppedJobs"] == 1, "the revocation stops no job")
+    bob.await_state(job, "failed", "has ended")
+    eventually("the deletion of the checkpoint", lambda: not bob.ask(f"job show {job}").get("checkpoints"))
+    bob.refused(f"job logs {job}", "may not read")
+    bob.refused(f"job restart {job}", "no data set")
+    expect("versions" not in bob.ask("dataset show result")["dataset"], "the stopped job has stored its output")
+
+    uses = auditor.ask("audit search --object scans --kind datasetUsed")["events"]
+    expect([use["by"] for use in uses] == ["bob", "bob"], f"the job and the download are not both audited: {uses}")
+    databases = list(cluster.ingress.folder.glob("state/state/*.sqlite*"))
+    expect(databases, "the node has no databases")
+    for file in (*databases, cluster.ingress.folder / "agent.log"):
+        expect(MARKER.encode() not in file.read_bytes(), f"{file} has the name of a file")
+
+
+CHECKS = [grants]

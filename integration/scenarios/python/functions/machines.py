@@ -1,0 +1,65 @@
+"""FunctionAutoscaling: one node, which starts local machines."""
+
+import json
+import os
+from typing import Any
+
+from cluster import Cluster
+from expectations import eventually, expect
+from functions.folders import COPY, Function
+from services.autoscaling import add_machine_class
+
+
+def machines(cluster: Cluster) -> list[dict[str, Any]]:
+    return cluster.ask("scale", "status").get("machines", [])
+
+
+def short_calls(cluster: Cluster) -> None:
+    """Calls that wait start no machine if they will have ended before it is ready."""
+    cpus = cluster.ask("node", "list")["nodes"][0]["capacityVcpus"]
+    add_machine_class(cluster, "--cpus", cpus, "--boot", "30m")
+    function = Function(cluster, "short", resources={"cpus": cpus}, timeLimit="1m", atOnce=2)
+    for number in range(6):
+        function.drop(f"file-{number}")
+    function.apply()
+    function.await_count("completed", 6, 90)
+    expect(not machines(cluster), "a machine was started")
+    function.command("remove")
+
+
+def backlog(cluster: Cluster) -> None:
+    """Files that the node would not reach for an hour start a machine, which works them off and goes."""
+    cluster.godwit("scale", "set", "extra", "--boot", "3s", "--idle", "3s")
+    cpus = cluster.ask("node", "list")["nodes"][0]["capacityVcpus"]
+    # The first call holds the permanent node.
+    script = f'until test "$GODWIT_CALL" != 1 -o -e /shared/go; do sleep 0.2; done; {COPY}'
+    function = Function(cluster, "many", script, resources={"cpus": cpus}, timeLimit="1h", atOnce=2)
+    for number in range(8):
+        function.drop(f"file-{number}")
+    function.apply()
+    function.await_count("completed", 7, 120)
+    nodes = {call["node"] for call in function.calls() if call["state"] == "completed"}
+    expect(nodes == {"extra-1"}, f"the calls ran on {nodes}")
+    (function.shared / "go").touch()
+    function.await_count("completed", 8)
+    expect(len(os.listdir(function.results)) == 8, "a file has no result")
+    eventually("the end of the machine", lambda: not machines(cluster), 120)
+    function.command("remove")
+
+
+def from_zero(cluster: Cluster) -> None:
+    """A function that runs only on machines starts one for a file and a call, whose result outlasts the machine."""
+    function = Function(cluster, "remote", constraints={"labels": {"godwit-class": "extra"}})
+    function.apply()
+    expect(not machines(cluster), "a machine runs without a call")
+    function.drop("a")
+    function.await_count("completed", 1, 120)
+    eventually("the end of the machine", lambda: not machines(cluster), 120)
+    call = json.loads(function.command("call", function.inbox / "a", "--no-wait", "-o", "json"))["call"]["id"]
+    function.await_count("completed", 2, 120)
+    eventually("the end of the second machine", lambda: not machines(cluster), 120)
+    expect(cluster.godwit("function", "result", call) == "data", "the result has gone with its machine")
+    function.expect_only(2)
+
+
+CHECKS = (short_calls, backlog, from_zero)

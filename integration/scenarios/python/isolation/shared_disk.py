@@ -1,0 +1,118 @@
+"""SharedDisk: ada tries to use up a small disk, while cy works."""
+
+import contextlib
+import os
+import tarfile
+import tempfile
+from collections.abc import Iterator
+from pathlib import Path
+
+from cluster import Cluster
+from expectations import eventually, expect
+from isolation.tenants import Job, agent_within, document
+
+# The agent continues with a copy of its state, which goes with its mount namespace.
+ON_SMALL_DISK = """cd "$0" && mount -t tmpfs -o size="$1"m,nr_inodes=20000,mode=700 disk "$0" && cp -a . "$0" &&
+    cd / && shift && exec "$@"
+"""
+TOO_MUCH = "three quarters of the disk"
+
+
+@contextlib.contextmanager
+def small_disk(cluster: Cluster, mebibytes: int = 600) -> Iterator[None]:
+    """Afterwards, a job that ran all the time must still run, and a new one must be able to write."""
+    state = f"{cluster.ingress.folder}/state"
+    with agent_within(cluster, "unshare", "--mount", "sh", "-c", ON_SMALL_DISK, state, str(mebibytes)):
+        bystander = Job(cluster, "cy", "bystander", "/tenant", "fill", 20)
+        bystander.await_state("running")
+        yield
+        Job(cluster, "cy", "later", "/tenant", "leave", 20).await_state("completed")
+        expect(bystander.await_state("running")["incarnation"] == 1, "another user's job was disturbed")
+
+
+def sparse_file(path: Path, mebibytes: int) -> Path:
+    with path.open("wb") as file:
+        file.truncate(mebibytes << 20)
+    return path
+
+
+def kept_output(cluster: Cluster) -> None:
+    """Output that cannot be stored is kept up to the user's share, and discarding it makes room."""
+    with small_disk(cluster), tempfile.TemporaryDirectory() as folder:
+        os.chown(folder, 1234, 1234)
+        cluster.godwit("access", "unix-users", "set", "ada", "1234:1234")
+        cluster.godwit("access", "paths", "add", folder, "--writable", "--user", "ada")
+        # A file cannot take the place of a folder.
+        Path(folder, "fill").mkdir()
+
+        def fate(name: str) -> str:
+            job = Job(cluster, "ada", name, "/tenant", "leave", 150, output={"to": folder, "paths": ["/fill"]})
+            return job.await_state("failed")["message"]
+
+        for name in ("first", "second"):
+            expect("keeps it" in (message := fate(name)), message)
+        expect(TOO_MUCH in (message := fate("third")) and "It is lost" in message, message)
+        cluster.godwit("output", "discard", "first", user="ada")
+        expect("keeps it" in (message := fate("fourth")), message)
+
+
+def uploads(cluster: Cluster) -> None:
+    """Uploads count together, and the one beyond the share is refused before it is sent."""
+    # On a smaller one, the 512 MiB that the file store leaves free would be reached first.
+    with small_disk(cluster, 2400):
+        for size, status in ((200, 0), (1550, 1)):
+            files = [{"from": str(sparse_file(cluster.folder / f"input-{size}", size)), "to": "/input"}]
+            text = document(cluster, f"upload-{size}", files=files, constraints={"node": "absent"})
+            done = cluster.attempt("job", "submit", "-", "--allow-infeasible", text=text, user="ada")
+            cluster.jobs.append(f"upload-{size}")
+            expect(bool(done.returncode) == status and (TOO_MUCH in " ".join(done.stderr.split())) == status, str(done))
+
+
+def images(cluster: Cluster) -> None:
+    """A small archive that holds more than the disk is not unpacked to its end."""
+    archive = cluster.folder / "large.tar.gz"
+    with tarfile.open(archive, "w:gz", compresslevel=1) as packed:
+        packed.add(sparse_file(cluster.folder / "zeros", 800), "zeros")
+    with small_disk(cluster):
+        message = Job(cluster, "ada", "large", image={"rootfsArchive": str(archive)}).await_state("failed")["message"]
+        expect(TOO_MUCH in message, message)
+
+
+def checkpoints(cluster: Cluster) -> None:
+    """A user over the share gets no further checkpoint."""
+    with small_disk(cluster):
+        job = Job(cluster, "ada", "saved")
+        job.await_state("running")
+        job.command("checkpoint")
+        # In place of earlier checkpoints, which would have to be incompressible.
+        state = Path(f"/proc/{cluster.ingress.process}/root{cluster.ingress.folder}/state")
+        (earlier := state / "checkpoints" / job.id / "earlier").write_bytes(bytes(440 << 20))
+        said = cluster.attempt("job", "checkpoint", job.id, user="ada")
+        expect(said.returncode and TOO_MUCH in " ".join((said.stdout + said.stderr).split()), str(said))
+        earlier.unlink()
+        job.command("checkpoint")
+
+
+def inodes(cluster: Cluster) -> None:
+    """A job that creates empty files is killed before the last inode is gone."""
+    with small_disk(cluster):
+        free = os.statvfs(f"/proc/{cluster.ingress.process}/root{cluster.ingress.folder}/state").f_ffree
+        message = Job(cluster, "ada", "files", "/tenant", "files", free - 300).await_state("failed")["message"]
+        expect("out of inodes" in message, message)
+
+
+def many_jobs(cluster: Cluster) -> None:
+    """On a full disk the user with the most loses a job, although another user's job is the largest."""
+    with small_disk(cluster):
+        large = Job(cluster, "cy", "large", "/tenant", "fill", 150)
+        large.await_state("running")
+        free = os.statvfs(f"/proc/{cluster.ingress.process}/root{cluster.ingress.folder}/state")
+        share = (free.f_bavail * free.f_frsize >> 20) - 150
+        jobs = [Job(cluster, "ada", f"small-{number}", "/tenant", "fill", share // 4) for number in range(4)]
+        eventually("a killed job", lambda: any("nearly full" in job.summary().get("message", "") for job in jobs))
+        expect(large.summary()["state"] == "running", "the largest job was killed")
+        for job in jobs:
+            cluster.attempt("job", "cancel", job.id, "--grace", "1ms")
+
+
+CHECKS = [kept_output, uploads, images, checkpoints, inodes, many_jobs]

@@ -1,0 +1,37 @@
+/// A scenario of `python/programs`; the first node is the only voter, so the second one can be lost.
+protocol ProgramScenario: PythonScenario {}
+
+extension ProgramScenario {
+    static var folder: String { "programs" }
+    static var layout: [String] { ["north:public"] }
+    static var nodes: [String] { ["north1", "north3"] }
+    static var settings: [String] { ["limits.schedulesJobs=true", "cluster.partitionTimeout=20s"] }
+}
+
+/// A few programs that need nothing but a shell.
+struct RecoveredFiles: ProgramScenario {
+    static let name = "RecoveredFiles"
+    static let promise = "a job that is killed and restored, or migrated, leaves the files of an undisturbed run"
+    static let module = "few"
+}
+
+/// Every program in every place under every fault; the stage `programs` installs them.
+struct RecoveredPrograms: ProgramScenario {
+    static let name = "RecoveredPrograms"
+    static let promise =
+        "R, GROMACS and other real programs have the right result after a crash, a lost node and a migration"
+    static let module = "matrix"
+    static let needsWholeMachine = true
+    static let isLong = true
+    static let timeLimit = Duration.seconds(3600)
+}
+
+/// The cost of tracking the files that a job writes.
+struct TrackingBenchmark: ProgramScenario {
+    static let name = "TrackingBenchmark"
+    static let promise = "none; it measures what tracking adds to a job's run time and checkpoints when it is named"
+    static let module = "tracking_cost"
+    static let nodes = ["north3"]
+    static let needsWholeMachine = true
+    static let isBenchmark = true
+}

@@ -1,0 +1,21 @@
+/// Users' volumes on storage that a site shares, and on one node.
+struct Volumes: PythonScenario {
+    static let name = "Volumes"
+    static let promise =
+        "a volume keeps its files for its owner alone, binds jobs to its storage, follows them through migrations, "
+        + "and is held to its quota"
+    static let folder = "isolation"
+    static let module = "volumes"
+    static let nodes = ["north1", "north2", "north3", "south1"]
+    static let settings = [AgentCluster.votesSoon, "limits.schedulesJobs=true"]
+    static let isLong = true
+}
+
+/// The page's views of data.
+struct WebData: BrowserScenario {
+    static let name = "WebData"
+    static let promise = "the page shows and changes data sets and volumes, and draws their lineage"
+    static let module = "page_data"
+    static let nodes = ["north3"]
+    static let isLong = true
+}

@@ -1,0 +1,250 @@
+"""Jobs on one machine."""
+
+import json
+import shlex
+
+from check import Setting
+from expectations import each, expect, expect_equal
+from job import SLICE
+from node import ROOTFS
+from pace import retry
+
+# The agent takes up to a minute for its checkpoints. A program that holds a shutdown up would add systemd's 90 s.
+SHUTDOWN_SECONDS = 100
+
+
+def limits(setting: Setting) -> None:
+    """A job's processes are in a cgroup with its CPU, memory and process limits, and their CPU time is counted."""
+    setting.cluster()
+    job = setting.submit("limited")
+    job.expect_counting()
+    job.expect_limits()
+    job.expect_accounting()
+
+
+def reuse(setting: Setting) -> None:
+    """Tasks that share a container have their own exit code, memory limit and time limit, and leave no cgroup."""
+    node = setting.cluster()
+    job = setting.submit(
+        "tasks",
+        "task",
+        array={"indices": "0-11", "reuse": True, "atOnce": 1},
+        resources={"cpus": 0.5, "memory": "32MiB"},
+        checkpoint={"recovery": "restart"},
+        retries={"limit": 0},
+        timeLimit="20s",
+    )
+    # The command line would take the CPU from the agent, and an idle container is kept for only a second.
+    retry(lambda: node.run("pgrep --full '^/bin/sleep 9999'"), 180)
+    expect_equal("the number of completed tasks", job.expect_ended("failed", 240)["counts"].get("done"), 9)
+    for index, words in {1: "code 3", 3: "memory", 5: "time limit"}.items():
+        message = node.ask(f"job show '{job.name}[{index}]'")["job"]["message"]
+        expect(words in message, f"task {index}: {message}")
+    logs = (node.run(f"godwit job logs '{job.name}[{index}]'").split() for index in range(1, 12))
+    expect(any(len(tasks) > 1 for tasks in logs), "no container was reused")
+    retry(lambda: expect_equal("what is left", node.run(f"compgen -G '{SLICE}/*.reused' || true"), ""), 30)
+
+
+def deadline(setting: Setting) -> None:
+    """A job meets its deadline beside a greedy one that has a hundred times its weight."""
+    setting.cluster()
+    greedy = setting.submit("greedy", "1000000", resources={"cpus": 1}, weight=100)
+    retry(greedy.process)
+    job = setting.submit("due", "500", resources={"cpus": 1}, objective={"cpuTime": "7s", "frame": "35s"})
+    retry(job.process)
+    summary = job.expect_ended("completed")
+    greedy.process()
+    greedy.remove()
+    expect_equal("the deadline", summary.get("condition"), "met")
+    expect(summary["endedUnixSeconds"] <= summary["deadlineUnixSeconds"], f"the job ended late: {summary}")
+    used, told = int(job.command("logs").removeprefix("used ")) / 100, summary["consumedCpuSeconds"]
+    # The last steps of runc count too, and take seconds on a slow emulated processor.
+    start = max(3, (summary["startedUnixSeconds"] - summary["submittedUnixSeconds"]) / 2)
+    expect(used - 0.5 <= told <= used + start, f"the job used {used} s of CPU time, and the agent counted {told} s")
+
+
+def restore(setting: Setting) -> None:
+    """A restored job has its limits and accounting, and can be checkpointed, paused and cancelled."""
+    setting.cluster()
+    job = setting.submit("restored", "ignore-term")
+    job.checkpoint_and_restore()
+
+    def pause() -> None:
+        process = job.process()
+        job.command("pause")
+        retry(process.expect_frozen, 15)
+        count = process.expect_standing_still(3)
+        job.command("resume")
+        job.expect_counting(count)
+
+    def cancel() -> None:
+        job.command("cancel", "--grace 1s")
+        job.expect_ended("cancelled", 30)
+
+    each(job.expect_limits, job.expect_accounting, lambda: job.command("checkpoint"), pause, cancel)
+
+
+def unix_user(setting: Setting) -> None:
+    """A job that runs as a Unix user starts, is checkpointed and is restored."""
+    node = setting.cluster()
+    node.run(
+        f"godwit access unix-users set ada 1000:1000; godwit access paths add {ROOTFS}; "
+        "rm -f ada.pem; godwit ca issue --user ada --role submit --out ada.pem"
+    )
+    job = setting.submit("ada", options="--identity ada.pem")
+
+    def expect_user() -> None:
+        expect_equal("the job's user", node.run(f"ps -o uid=,gid= -p {job.process().number}").split(), ["1000", "1000"])
+
+    job.expect_counting()
+    expect_user()
+    job.checkpoint_and_restore()
+    expect_user()
+    job.expect_limits()
+
+
+def without_root(setting: Setting) -> None:
+    """An ordinary user's agent under `systemd-run --user` puts jobs into delegated cgroups, and checkpoints them."""
+    node = setting.cluster()
+    # The image lacks pam_systemd, which would set this.
+    node.write("/run/systemd/system/user@.service.d/folder.conf", "[Service]\nEnvironment=XDG_RUNTIME_DIR=/run/user/%i\n")
+    node.run("systemctl daemon-reload; id eve || useradd --create-home eve; loginctl enable-linger eve")
+    setting.afterwards(node, "loginctl disable-linger eve; loginctl terminate-user eve")
+
+    def as_eve(script: str) -> str:
+        return node.run(f"runuser -l eve -c {shlex.quote('export XDG_RUNTIME_DIR=/run/user/$(id -u); ' + script)}")
+
+    def start_agent() -> None:
+        retry(lambda: as_eve("systemd-run --user --collect --unit godwitd godwitd run"))
+        retry(lambda: as_eve("godwit status"), 120)
+
+    def expect_limited() -> None:
+        process = node.run("pgrep --oldest --full '^sh /workload eve '")
+        path = node.run(f"cut -d: -f3 /proc/{process}/cgroup")
+        expect(".service/godwit/" in path, f"the job is in the cgroup {path}")
+        limits = node.run(f"cd /sys/fs/cgroup{path}; cat cpu.max memory.max").split()
+        expect_equal("its limits", limits, ["50000", "100000", str(64 << 20)])
+        expect(json.loads(as_eve("godwit job show eve -o json"))["job"].get("consumedCpuSeconds"), "no CPU time")
+
+    as_eve("rm -rf .config/godwit* .local/state/godwit; godwitd init --name eve --port 7520")
+    start_agent()
+    document = {
+        "name": "eve",
+        "image": {"rootfs": ROOTFS},
+        "command": ["sh", "/workload", "eve", "count"],
+        "resources": {"cpus": 0.5, "cpuLimit": 0.5, "memory": "64MiB"},
+        "checkpoint": {"portable": True, "interval": "6h"},
+    }
+    as_eve(f"echo {shlex.quote(json.dumps(document))} | godwit job submit -")
+    retry(expect_limited)
+    token = as_eve("godwit job exec eve -- head -1 /tmp/count").split()[0]
+    as_eve("systemctl --user stop godwitd")
+    start_agent()
+    as_eve("godwit job checkpoint eve --stop && godwit job restore eve")
+    retry(expect_limited)
+    expect_equal("the job's token", as_eve("godwit job exec eve -- sh -c 'sleep 2; tail -1 /tmp/count'").split()[0], token)
+
+
+def isolated(setting: Setting) -> None:
+    """A user's job has its own user and network namespaces, also after a restore, and can be entered."""
+    node = setting.cluster()
+    node.run(
+        f"tar -cf busybox.tar -C {ROOTFS} .; rm -f bob.pem; godwit ca issue --user bob --role submit --out bob.pem"
+    )
+    job = setting.submit("bob", options="--identity bob.pem", image={"rootfsArchive": "./busybox.tar"})
+
+    def expect_isolated() -> None:
+        process = job.process()
+        found = process.node.run(f"ps -o uid=,netns= -p {process.number}; ps -o netns= -p 1").split()
+        expect_equal("the job's user", found[0], str(0x7000_0000))
+        expect(found[1] != found[2], "the job shares the node's network")
+        expect_equal("the owner of the image", job.command("exec", "stat -c %u /bin/busybox"), "0")
+
+    job.expect_counting()
+    expect_isolated()
+    job.checkpoint_and_restore()
+    expect_isolated()
+    job.expect_limits()
+
+
+def data(setting: Setting) -> None:
+    """An isolated job reads a data set and writes a volume, also after a restore, and is held to the quota."""
+    node = setting.cluster()
+    node.run(
+        f"tar -cf busybox.tar -C {ROOTFS} .; rm -f cy.pem; godwit ca issue --user cy --role submit --out cy.pem; "
+        "mkdir -p /srv/volumes scans; echo scan >scans/a; "
+        f"godwit volume storage set disk /srv/volumes --node {node.name} --home 4MiB; "
+        "godwit dataset create scans ./scans --replicas 1 --identity cy.pem"
+    )
+    setting.afterwards(node, "godwit dataset remove scans --force; godwit volume remove home --user cy --yes")
+    job = setting.submit(
+        "cy",
+        options="--identity cy.pem",
+        image={"rootfsArchive": "./busybox.tar"},
+        datasets=[{"name": "scans", "to": "/data"}],
+        volumes=[{"name": "home", "to": "/volume"}],
+    )
+
+    def copy() -> None:
+        retry(job.expect_running)
+        job.command("exec --identity cy.pem", "sh -c 'cat /data/a >>/volume/copy && ! touch /data/b'")
+
+    job.expect_counting()
+    copy()
+    job.checkpoint_and_restore()
+    copy()
+    folder = node.ask("volume show home --user cy")["volume"]["folder"]
+    expect_equal("what the volume holds", node.run(f"cat {folder}/copy").split(), ["scan", "scan"])
+    node.run(f"head -c 8M /dev/zero >{folder}/large")
+    message = job.expect_ended("failed", 120)["message"]
+    expect("quota" in message, message)
+
+
+def exec_environment(setting: Setting) -> None:
+    """`job exec` inherits neither the unit's umask nor its environment variables."""
+    setting.cluster()
+    job = setting.submit("entered")
+    job.expect_counting()
+    retry(job.expect_running)
+    umask, *variables = job.command("exec", "sh -c 'umask; env'").splitlines()
+    expect_equal("the umask", umask, "0022")
+    names = {variable.partition("=")[0] for variable in variables}
+    expect_equal("what comes from systemd", names & {"NOTIFY_SOCKET", "INVOCATION_ID", "JOURNAL_STREAM"}, set())
+
+
+def restart(setting: Setting) -> None:
+    """Containers run on through a restart of the agent, and systemd finds no left-over process."""
+    node = setting.cluster()
+    job = setting.submit("adopted")
+    count, process = job.expect_counting(), job.process()
+    node.run("journalctl --lines 1 --cursor-file cursor; systemctl restart godwitd", seconds=180)
+    job.expect_counting(count)
+    job.expect_limits()
+    expect_equal("the job's process", job.process(), process)
+    journal = node.run("journalctl --sync; journalctl --cursor-file cursor --unit godwitd").splitlines()
+    expect(any("Started" in line for line in journal), f"the journal does not have the restart: {journal}")
+    expect_equal("what systemd complains of", [line for line in journal if "left-over process" in line], [])
+
+
+def apparmor(setting: Setting) -> None:
+    """A checkpoint is restored although runc's AppArmor profile has been unloaded since."""
+    node = setting.cluster()
+    node.run("grep '^runc ' /sys/kernel/security/apparmor/profiles")
+    job = setting.submit("unlabelled")
+    setting.afterwards(node, "apparmor_parser --replace /etc/apparmor.d/runc")
+    job.checkpoint_and_restore(between="apparmor_parser -R /etc/apparmor.d/runc", seconds=60)
+    job.expect_limits()
+
+
+def reboot(setting: Setting) -> None:
+    """Jobs without a checkpoint continue after `systemctl reboot`, also one that answers TERM with exit 0."""
+    node = setting.cluster()
+    jobs = [setting.submit("plain"), setting.submit("polite", "exit-on-term")]
+    counts = [job.expect_counting() for job in jobs]
+    for job in jobs:
+        expect_equal("the number of checkpoints", retry(job.expect_running).get("checkpointCount", 0), 0)
+    node.reboot(SHUTDOWN_SECONDS)
+    for job, count in zip(jobs, counts, strict=True):
+        job.expect_counting(count, seconds=120)
+        job.expect_limits()
+    node.expect_no_problem()
