@@ -20,14 +20,6 @@ struct JobFileTests {
         }
     }
 
-    /// `GODWIT_RECORD=1` writes the page anew.
-    @Test func theManualPageIsMadeFromTheKeys() throws {
-        let path = "\(repository)/agents/man/godwit-job.5"
-        if environment("GODWIT_RECORD") == "1" { try File.replace(path, with: Array(manual.utf8)) }
-        let shipped = try String(decoding: File.read(path), as: UTF8.self)
-        #expect(shipped == manual, "run the test with GODWIT_RECORD=1 and commit agents/man/godwit-job.5")
-    }
-
     /// `GODWIT_RECORD=1` writes the tables anew.
     @Test func theArticleHasTheKeys() throws {
         let path = "\(repository)/Sources/Model/JobFile/JobFile.docc/JobDocuments.md"
@@ -66,52 +58,5 @@ struct JobFileTests {
             table = []
         }
         return result.joined(separator: "\n")
-    }
-
-    private var manual: String {
-        var page = [
-            ".\\\" Made from the list of keys that the parser has (JobKey).", ".Dd December 18, 2026",
-            ".Dt GODWIT-JOB 5", ".Os",
-            ".Sh NAME", ".Nm godwit-job", ".Nd the format of job files", ".Sh DESCRIPTION",
-            "A job file describes a job for", ".Xr godwit 1", "in YAML or JSON.",
-            "Only a name and an image are required:",
-            ".Bd -literal -offset indent",
-        ]
-        page += lines(JobKey.example).map(roff) + [".Ed", ".Pp", ".Ql godwit job plan Ar file"]
-        page += ["checks a file and reports whether its deadline can be met."]
-        page += [".Sh VALUE FORMATS", ".Bl -tag -width Ds"]
-        for (kind, spellings) in JobKey.values { page += [".It \(kind)", roff(spellings)] }
-        page.append(".El")
-        for topic in JobKey.Topic.allCases {
-            page.append(".Sh \(topic.rawValue.uppercased())")
-            if !topic.summary.isEmpty { page.append(roff(topic.summary)) }
-            page.append(".Bl -tag -width Ds")
-            for key in topic.keys {
-                page += [
-                    ".It Cm \(key.path)",
-                    roff(key.value) + (key.standard.isEmpty ? "." : "; default: \(roff(key.standard))."),
-                ]
-                page += [".br", roff(key.effect.prefix(1).uppercased() + key.effect.dropFirst()) + "."]
-            }
-            page.append(".El")
-        }
-        return (page + [".Sh SEE ALSO", ".Xr godwit 1 ,", ".Xr godwitd 8"]).joined(separator: "\n") + "\n"
-    }
-
-    /// Text as roff reads it; what stands between backticks becomes bold.
-    private func roff(_ text: String) -> String {
-        var result = ""
-        var isCode = false
-        for character in text {
-            switch character {
-            case "\\": result += "\\e"
-            case "-": result += "\\-"
-            case "`":
-                isCode.toggle()
-                result += isCode ? "\\fB" : "\\fR"
-            default: result.append(character)
-            }
-        }
-        return result
     }
 }

@@ -18,10 +18,13 @@ progress_line() {
 }
 
 # report_progress SCRATCH debug|release INTERVAL: copies its input, with a line of progress at most every INTERVAL seconds
-# in place of SwiftPM's steps. It assumes that every module has to be compiled.
+# in place of SwiftPM's steps.
 report_progress() {
     local line list module finished total began=$SECONDS said=$SECONDS
     local -A weights=() compiled=()
+    # Only in a first build is it known which modules remain.
+    local is_first=yes
+    ! compgen -G "$1/*-linux-*/$2/Modules/*.swiftmodule" >/dev/null || is_first=no
     while IFS= read -r line || [[ -n $line ]]; do
         case $line in
             'Building for '*) began=$SECONDS ;;
@@ -31,6 +34,7 @@ report_progress() {
                 compiled[$module]=1
                 ((SECONDS - said >= $3)) || continue
                 said=$SECONDS
+                [[ $is_first == yes ]] || { echo "modules compiled: ${#compiled[@]}, the last one $module"; continue; }
                 finished=0
                 total=0
                 for list in "$1"/*-linux-*/"$2"/*.build/sources; do
@@ -44,6 +48,7 @@ report_progress() {
                 ((total == 0)) || progress_line $((said - began)) "$finished" "$total"
                 ;;
             \[*/*\]\ * | *"ignoring '-enable-batch-mode'"* | 'remark: Incremental compilation has been disabled'*) ;;
+            'Fetched '* | 'Computing version '* | 'Computed '* | 'Creating working copy '* | 'Working copy of '*) ;;
             *) printf '%s\n' "$line" ;;
         esac
     done

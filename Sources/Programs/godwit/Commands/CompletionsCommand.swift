@@ -51,7 +51,7 @@ struct CompletionsCommand: GodwitCommand {
         return .success
     }
 
-    /// The script for a shell, as agents/completions holds it.
+    /// The script for a shell.
     static func script(for kind: Kind) -> String? {
         let shell: CompletionShell? =
             switch kind {
