@@ -3,7 +3,7 @@ import Testing
 
 /// Habits that we agreed on and that no compiler holds.
 struct HabitTests {
-    static let folders = ["Sources", "Tests", "agents", "proto", "integration", ".ci"]
+    static let folders = ["Sources", "Tests", "agents", "proto", "integration", ".ci", ".github"]
 
     // MARK: Nothing is left for later
 
@@ -79,9 +79,8 @@ struct HabitTests {
 
     @Test func scriptsStopAtTheFirstError() throws {
         var scripts = 0
-        for file in ["agents", "integration", ".ci"].flatMap(Repository.textFiles)
-        // Completions are read by a shell that is already running.
-        where file.text.hasPrefix("#!") && !file.path.hasPrefix("agents/completions/") {
+        for file in ["agents", "integration", "proto", ".ci"].flatMap(Repository.textFiles)
+        where file.text.hasPrefix("#!") {
             scripts += 1
             let isExecutable = FileManager.default.isExecutableFile(
                 atPath: Repository.root.appending(path: file.path).path
