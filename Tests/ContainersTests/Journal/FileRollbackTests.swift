@@ -218,6 +218,28 @@ import Testing
         #expect(job.relative(rollback.changes) == (losesNode ? [] : ["many/7"]))
     }
 
+    @Test(
+        "in a large mount, a folder that changed before it was listed is named",
+        arguments: [
+            ("rm many/far/away/input", ["many/far/away/"]),
+            ("mv many/far/away/input many/far", ["many/far/", "many/far/away/"]),
+            ("mkdir many/lock", ["many/", "many/lock/"]),
+            ("rm many/far/away/input; echo 1 >many/far/away/result", ["many/far/away/"]),
+            ("cp many/far/away/input many/far/away/result", []),
+        ],
+        [false, true]
+    )
+    func unlistedFolder(step: (command: String, named: [String]), hasLaterCheckpoint: Bool) async throws {
+        let job = try await TrackedShell(
+            prepared: "mkdir -p many/far/away; cd many; seq 1500 | xargs touch; echo 1 >far/away/input"
+        )
+        try await job.checkpoint()
+        try await job.run(step.command)
+        if hasLaterCheckpoint { try await job.checkpoint() }
+        try await job.crash()
+        #expect(job.relative(try job.compare(generation: 1).doubts) == step.named)
+    }
+
     @Test("a file beyond the budget that was changed in place is a conflict, and one deleted unread a doubt")
     func cannotBeUndone() async throws {
         let job = try await TrackedShell(prepared: "truncate -s 3G huge; echo 1 >unread")

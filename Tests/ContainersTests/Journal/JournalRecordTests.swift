@@ -23,6 +23,8 @@ import Testing
             closed 8 30
             open 8
             input 7
+            resumed
+            modified /a%20b 11
             gap
             end 12
 

@@ -15,6 +15,8 @@ struct FileHistory: Sendable {
     /// Paths that the job has created.
     private(set) var absent: Set<MountPath> = []
     private(set) var listed: Set<MountPath> = []
+    /// The folders that were first listed after the job had resumed, with their modification times then.
+    private(set) var lateListings: [MountPath: Int64] = [:]
     private(set) var workFolders: Set<MountPath> = []
     private(set) var owned: [FileID: Ownership] = [:]
     /// Open at the checkpoint, or opened since.
@@ -61,6 +63,7 @@ struct FileHistory: Sendable {
         let isOrigin = segments.first?.attempt != nil
         for (index, segment) in segments.enumerated() {
             let replaced = segments[index...].first { $0.id.incarnation > segment.id.incarnation }?.began ?? .max
+            var hasResumed = index > 0
             for record in segment.records {
                 switch record {
                 // A frozen container can outlast the start of its successor, whose writes it takes for foreign ones.
@@ -70,6 +73,9 @@ struct FileHistory: Sendable {
                     add(.created(path, id), of: segment)
                     if ownership.contains(.shared) { shared.insert(id) }
                 case .open(let id) where index == 0: open.insert(id)
+                case .resumed: hasResumed = true
+                case .modified(let path, let time):
+                    if hasResumed, !listed.contains(path), !wasAbsent(path) { lateListings[path] = time }
                 default: add(record, of: segment)
                 }
             }
@@ -118,7 +124,7 @@ struct FileHistory: Sendable {
         case .exposed(let id): exposed.insert(id)
         case .unwatched(let id): unwatched.insert(id)
         case .closed(let id, let size): closedSizes[id] = size
-        case .begin, .origin, .open, .gap, .end: break
+        case .begin, .origin, .resumed, .modified, .open, .gap, .end: break
         }
     }
 

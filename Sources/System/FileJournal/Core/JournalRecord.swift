@@ -7,6 +7,10 @@ enum JournalRecord: Equatable, Sendable {
     /// The job starts from the beginning here.
     case origin(attempt: String)
     case seen(MountPath, FileEntry)
+    /// The records so far were made while the job stood still.
+    case resumed
+    /// When the entries of a folder last changed before it was listed.
+    case modified(MountPath, time: Int64)
     /// Every entry of the folder has been seen.
     case listed(MountPath)
     /// The job has written in the folder, or has it as its working directory.
@@ -43,6 +47,8 @@ enum JournalRecord: Equatable, Sendable {
         case .seen(let path, let entry):
             "seen \(path.text) \(entry.kind.rawValue) \(entry.version.fields) \(entry.mode) \(entry.user) "
                 + "\(entry.group) \(MountPath.encode(entry.target))\n"
+        case .resumed: "resumed\n"
+        case .modified(let path, let time): "modified \(path.text) \(time)\n"
         case .listed(let path): "listed \(path.text)\n"
         case .worksIn(let path): "works-in \(path.text)\n"
         case .owned(let path, let id, let ownership): "owned \(path.text) \(id) \(ownership.rawValue)\n"
@@ -89,6 +95,8 @@ private struct Fields {
         case "begin": try .begin(time: number(), previous: number())
         case "origin": try .origin(attempt: word())
         case "seen": try .seen(path(), entry())
+        case "resumed": .resumed
+        case "modified": try .modified(path(), time: number())
         case "listed": try .listed(path())
         case "works-in": try .worksIn(path())
         case "owned": try .owned(path(), number(), Ownership(rawValue: number()))

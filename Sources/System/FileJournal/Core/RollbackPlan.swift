@@ -3,6 +3,8 @@ struct Survey: Sendable {
     var entries: [MountPath: FileEntry] = [:]
     /// Folders that could not be listed.
     var unreadable: Set<MountPath> = []
+    /// The modification times of the folders that have no listing; nil if not all of them were examined.
+    var unlistedFolders: [MountPath: Int64]? = [:]
     /// Files that still have the bytes which were sampled at their former end.
     var extended: Set<FileID> = []
     /// Files that a process of this machine has open for writing.

@@ -222,16 +222,15 @@ struct RollbackPlanner {
     }
 
     private mutating func findBlindSpots() {
-        if !history.isComplete, !history.coversMount { doubt(.top) }
+        if !history.isComplete && !history.coversMount || now.unlistedFolders == nil { doubt(.top) }
         plan.doubts.formUnion(now.unreadable)
         // chmod(2) opens nothing, and undoing a user's could expose the file.
         for (path, old) in history.before where !plan.modes.contains(path) {
             guard let present = now.entries[plan.moves[path] ?? path], isSame(old, present) else { continue }
             if present.mode != old.mode { doubt(path) }
         }
-        // These were too large to list, so a rename or deletion in them would go unnoticed.
-        for path in history.workFolders where !history.listed.contains(path) && !history.wasAbsent(path) {
-            let modified = now.entries[path]?.version.modified ?? .max
+        // Without an earlier listing, only a folder's time shows that something in it was made, renamed or deleted.
+        for (path, modified) in history.lateListings.merging(now.unlistedFolders ?? [:], uniquingKeysWith: max) {
             if modified > history.began &- now.clockSlack { doubt(path) }
         }
     }

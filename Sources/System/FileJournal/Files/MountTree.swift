@@ -32,10 +32,14 @@ struct MountTree: Sendable {
     }
 
     /// Throws if the folder has more than `limit` entries, before it has examined any.
-    func list(_ path: MountPath, limit: Int) throws -> [(path: MountPath, entry: FileEntry)] {
+    func list(
+        _ path: MountPath,
+        limit: Int,
+        skippingFiles: Bool = false
+    ) throws -> [(path: MountPath, entry: FileEntry)] {
         try asUser {
             let folder = try reach(path, Self.pathOnly | O_DIRECTORY)
-            return try folder.names(limit: limit).compactMap { name in
+            return try folder.names(limit: limit, skippingFiles: skippingFiles).compactMap { name in
                 let child = path.appending(name)
                 if hidden.contains(child) { return nil }
                 do { return (child, try folder.entry(name)) } catch let error as SystemError where error.isAbsent {

@@ -49,7 +49,9 @@ final class OpenFile: Sendable {
     }
 
     /// The names in this folder; throws `E2BIG` if there are more than `limit`.
-    func names(limit: Int) throws -> [[UInt8]] {
+    ///
+    /// Regular files can be skipped only where the file system gives the type with the name.
+    func names(limit: Int, skippingFiles: Bool = false) throws -> [[UInt8]] {
         guard let stream = unsafe opendir("/proc/self/fd/\(descriptor)") else {
             throw SystemError.last("list a folder", "")
         }
@@ -61,6 +63,7 @@ final class OpenFile: Sendable {
                 guard errno == 0 else { throw SystemError.last("list a folder", "") }
                 return names
             }
+            if skippingFiles, unsafe found.pointee.d_type == DT_REG { continue }
             let name = unsafe withUnsafeBytes(of: &found.pointee.d_name) { unsafe Array($0.prefix { $0 != 0 }) }
             if name.count > 2 || name.contains(where: { $0 != UInt8(ascii: ".") }) { names.append(name) }
         }

@@ -109,7 +109,8 @@ package struct MountRollback: Sendable {
     private func names(_ paths: Set<MountPath>) -> [String] {
         paths.sorted().map { path in
             let entry = comparison?.survey.entries[path] ?? comparison?.history.before[path]
-            let isFolder = entry.map { $0.kind == .folder } ?? (path == .top)
+            let isUnlisted = comparison?.survey.unlistedFolders?[path] != nil
+            let isFolder = entry.map { $0.kind == .folder } ?? (path == .top || isUnlisted)
             return mount.target + path.readable + (isFolder ? "/" : "")
         }
     }

@@ -4,6 +4,7 @@ internal import LinuxSystem
 extension MountTree {
     private static let surveyLimit = 500_000
     private static let searchLimit = 5000
+    private static let folderSearchLimit = (folders: 100_000, nanoseconds: Int64(10_000_000_000))
     private static let networkClockSlack: Int64 = 2_000_000_000
 
     /// Examines the paths and folders that a history knows, and the folders that are new in those.
@@ -38,7 +39,31 @@ extension MountTree {
             else { continue }
             if try history.samples[old.version] == file.sample(before: old.size) { survey.extended.insert(entry.id) }
         }
+        // An incomplete journal puts the whole mount in doubt if it has such folders.
+        if history.hasRun, history.isComplete { survey.unlistedFolders = try unlistedFolders(of: history, survey) }
         return survey
+    }
+
+    /// The modification times of the folders that a history has not listed; nil if there are too many.
+    private func unlistedFolders(of history: FileHistory, _ survey: Survey) throws -> [MountPath: Int64]? {
+        let limit = Self.folderSearchLimit
+        let deadline = MonotonicClock.nanoseconds() + limit.nanoseconds
+        var times: [MountPath: Int64] = [:]
+        var stack = survey.entries.map { (path: $0, entry: $1) }
+        while let (path, entry) = stack.popLast() {
+            guard entry.kind == .folder, times[path] == nil, !history.listed.contains(path), !history.wasAbsent(path)
+            else { continue }
+            guard times.count < limit.folders, MonotonicClock.nanoseconds() < deadline else { return nil }
+            times[path] = entry.version.modified
+            do {
+                stack += try list(path, limit: limit.folders, skippingFiles: true)
+            } catch let error as SystemError where [ENOENT, ENOTDIR, ELOOP, EACCES, EXDEV].contains(error.code) {
+                continue
+            } catch let error as SystemError where [E2BIG, ENAMETOOLONG, ESTALE].contains(error.code) {
+                return nil
+            }
+        }
+        return times
     }
 
     /// The files near the top that were modified after a time.

@@ -10,6 +10,8 @@ final class SegmentRecorder {
         static let folder = 5000
         /// Entries of all listings.
         static let listings = 100_000
+        /// Entries up to which folders are also listed because the job reads in them.
+        static let inputListings = 20_000
         /// Entries that a checkpoint lists beyond the folders in which the job works.
         static let scan = 1000
         /// The job's closed files that a checkpoint protects.
@@ -87,6 +89,7 @@ final class SegmentRecorder {
             // NFS has flushed it when the job closed it.
             if sessions == nil { files[path] = file }
         }
+        add(.resumed)
         return Array(files.values)
     }
 
@@ -195,6 +198,8 @@ final class SegmentRecorder {
         guard let access else {
             guard earlier == nil, read.insert(id).inserted else { return }
             add(.read(id))
+            // Results often go beside their inputs, and a listing after the first of them comes too late.
+            if let folder = path.parent, seen.count < Limit.inputListings { list(folder) }
             return content.protect(file, as: entry.version)
         }
         if earlier == nil, events?.setWatched(file, true) != true { add(.unwatched(id)) }
@@ -237,6 +242,7 @@ final class SegmentRecorder {
         }
         for (path, entry) in entries { see(entry, at: path, isListing: true) }
         subfolders[folder] = entries.filter { $0.entry.kind == .folder }.map(\.path)
+        add(.modified(folder, time: (try? tree.entry(folder))?.version.modified ?? .max))
         add(.listed(folder))
     }
 
