@@ -1,6 +1,7 @@
 import ClusterState
 import ControlMessages
 import JobModel
+import Jobs
 import Methods
 import Peers
 import Placement
@@ -75,6 +76,16 @@ extension StatusHandler {
         guard lines.count > 5 else { return lines }
         return lines.prefix(4) + [
             "The checkpoints of \(lines.count - 4) more jobs keep failing; see `godwit job list`."
+        ]
+    }
+
+    /// Says that older agents could restore a job with a wrong result, since they give the job no warning themselves.
+    static func upgradeWarnings(_ state: ClusterState) -> [String] {
+        guard state.objection(toVersion: 11) != nil, state.activeJobs.contains(where: \.specification.comparesFiles)
+        else { return [] }
+        return [
+            "Agents before 0.6.0 restore a job without putting its mounted files back, so its result can be wrong. "
+                + "Upgrade all nodes, and check the results of jobs that such an agent has restored."
         ]
     }
 

@@ -68,7 +68,7 @@ struct StatusHandler: Sendable {
         }
         reply.report(state.problems(Self.merge(problems, survey), for: state.visibility(for: .present)), now: now())
         reply.warnings = Self.warnings(state, voters: reply.voters)
-        reply.warnings += Self.checkpointWarnings(state)
+        reply.warnings += Self.checkpointWarnings(state) + Self.upgradeWarnings(state)
         if case .user(_, let user, _) = call.peer { reply.warnings += state.datasets.notices(for: user, at: now()) }
         reply.uptimeSeconds = node.startedAt.duration(to: .now).inSeconds
         return reply

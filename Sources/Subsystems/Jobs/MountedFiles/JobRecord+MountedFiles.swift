@@ -1,12 +1,12 @@
 import ClusterState
 import FileJournal
-import JobModel
+package import JobModel
 
 extension JobSpecification {
     /// Whether its writes outside the container are compared before a restore.
     ///
     /// Never those of a service or work space: they were acknowledged to somebody.
-    var comparesFiles: Bool {
+    package var comparesFiles: Bool {
         service == nil
             && (runsOnNodeFiles || mounts.contains { !$0.isReadOnly } || volumes.contains { !$0.isReadOnly })
     }
