@@ -58,7 +58,7 @@ extension SimulatedContainerHost {
     func holdsLocks(_ key: ContainerKey) -> Bool { false }
     func requireMigratableFiles(of key: ContainerKey, hasOlderNodes: Bool) async throws -> Bool { false }
     func flushMounts(of key: ContainerKey, _ folders: CheckpointFolders) async throws {}
-    func requireReleasableLocks(of key: ContainerKey, _ folders: CheckpointFolders) async throws {}
+    func requireReleasableLocks(of key: ContainerKey, _ folders: CheckpointFolders) async throws -> Set<String> { [] }
 
     /// No archive.
     func hasLayer(_ folders: CheckpointFolders) -> Bool { false }

@@ -57,6 +57,12 @@ final class ProcessFileTests {
         #expect((passed == nil) == isRefused)
     }
 
+    @Test func `A small locked file in a mount is taken to guard other files`() throws {
+        #expect(try open("/pid", in: .mount, content: Array("7\n".utf8)).isLockFile())
+        #expect(try !open("/db", in: .mount).isLockFile())
+        #expect(try !open("/own", in: .layer, content: []).isLockFile())
+    }
+
     @Test func `A locked file that has changed and a database that was replaced are noticed`() throws {
         let files = [try open("/log", in: .mount, content: [1]), try open("/db", in: .mount)]
         try MountedFiles(files).write(in: folder.path)

@@ -36,8 +36,8 @@ package protocol MigrationHost: CheckpointHost {
     func requireMigratableFiles(of key: ContainerKey, hasOlderNodes: Bool) async throws -> Bool
     /// Sends what a frozen container has written to its file servers, and notes its locked files in the dump.
     func flushMounts(of key: ContainerKey, _ folders: CheckpointFolders) async throws
-    /// Throws if somebody has begun to use the locked files since then.
-    func requireReleasableLocks(of key: ContainerKey, _ folders: CheckpointFolders) async throws
+    /// Throws if somebody has begun to use the locked files since then; returns those whose use would not show.
+    func requireReleasableLocks(of key: ContainerKey, _ folders: CheckpointFolders) async throws -> Set<String>
     /// Whether a dump has an archive of the writable layer.
     func hasLayer(_ folders: CheckpointFolders) -> Bool
     /// Reads what the page maps of a dump say that it has, and what it lacks.

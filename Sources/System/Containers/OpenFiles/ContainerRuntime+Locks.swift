@@ -49,11 +49,14 @@ extension ContainerRuntime {
     }
 
     /// Throws if somebody has begun to use a frozen container's locked files since it was dumped.
-    package func requireReleasableLocks(of id: ContainerID, images: String) async throws {
+    ///
+    /// Returns the lock files that another machine could take and release without leaving a trace.
+    package func requireReleasableLocks(of id: ContainerID, images: String) async throws -> Set<String> {
         try await tryOnThread { [self] in
             let files = try processFiles(of: id)
             try requireUncontended(files, of: id)
             try MountedFiles.read(in: images)?.verify(files)
+            return Set(files.filter { $0.isLockFile() && FileSystem.networkType(at: $0.link) != nil }.map(\.path))
         }
     }
 

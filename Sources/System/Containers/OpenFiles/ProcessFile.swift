@@ -83,6 +83,9 @@ struct ProcessFile: Sendable {
         FileSystem.status(link, followingLinks: true).flatMap { $0.kind == .file ? $0 : nil }
     }
 
+    /// Whether its lock probably guards other files: it is a folder, or holds little more than a process ID.
+    func isLockFile() -> Bool { hasExternalLock && status()?.size.rawValue ?? 0 < 512 }
+
     func hasOneName() -> Bool {
         var raw = stat()
         return unsafe stat(link, &raw) != 0 || raw.st_nlink <= 1

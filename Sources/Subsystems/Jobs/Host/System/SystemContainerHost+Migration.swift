@@ -102,7 +102,8 @@ extension SystemContainerHost: MigrationHost {
         try await runtime.flushMounts(of: id(key), images: folders.images)
     }
 
-    package func requireReleasableLocks(of key: ContainerKey, _ folders: CheckpointFolders) async throws {
+    package func requireReleasableLocks(of key: ContainerKey, _ folders: CheckpointFolders) async throws -> Set<String>
+    {
         try await runtime.requireReleasableLocks(of: id(key), images: folders.images)
     }
 
