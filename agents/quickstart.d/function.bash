@@ -55,8 +55,9 @@ on desk godwit function explain count --color never >"$state/story.txt"
 quietly on desk godwit function remove count
 
 headline "In short"
+# The count depends on the locale, and the containers have none.
 for file in "$run"/inbox/*; do
-    [[ $(<"$run/results/${file##*/}/words") == "$(wc --words <"$file")" ]] || fail "the result of ${file##*/} is wrong"
+    [[ $(<"$run/results/${file##*/}/words") == "$(LC_ALL=C wc --words <"$file")" ]] || fail "the result of ${file##*/} is wrong"
 done
 say "${bold}Each of $((${#pages[@]} + 1)) files has its result.${plain}"
 say "History: $state/story.txt    Agent's log: $state/node1.log"
