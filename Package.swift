@@ -453,8 +453,9 @@ let generated: Set = ["RPCMessages", "ControlMessages"]
 let shipped: Set = ["godwit", "godwitd", "godwit-web", "godwit-init", "godwit-shim"]
 
 // Optimised in debug builds, with their assertions: without that, the simulations in the tests take several times as
-// long as optimising these does. Each further one slows the quickstart, which shares the tests' build.
+// long as optimising these does. The quickstart simulates nothing, and turns it off.
 let simulated: Set = ["ClusterSim", "ClusterState", "JobRules", "NodeRules", "QoS", "Raft", "SWIM"]
+let optimisesSimulated = Context.environment["GODWIT_UNOPTIMISED"] == nil
 
 for target in package.targets where target.type != .system {
     target.swiftSettings =
@@ -470,7 +471,7 @@ for target in package.targets where target.type != .system {
     if !generated.contains(target.name) {
         target.swiftSettings?.append(.strictMemorySafety())
     }
-    if simulated.contains(target.name) {
+    if optimisesSimulated, simulated.contains(target.name) {
         target.swiftSettings?.append(.unsafeFlags(["-Osize", "-assert-config", "Debug"], .when(configuration: .debug)))
     }
     // Measured together with the removal of GRDB: 79 MB of programs instead of 131. No symbols are exported, and equal
