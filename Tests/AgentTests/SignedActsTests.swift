@@ -179,7 +179,7 @@ struct SignedActsTests {
             // SharesTests tries the acts on several jobs. The list of kept output leaves out that of other users.
             // ServiceRequestTests tries the services.
             let ofServices: [WireMethod] = [.serviceApply, .servicePlan, .serviceChange]
-            // FunctionRequestTests and the scenario FunctionCalls try those of functions.
+            // FunctionRequestTests and the scenario EverydayFeatures try those of functions.
             let ofFunctions = methods.map(\.number).filter { (260..<280).contains($0.rawValue) }
             let naming = methods.filter {
                 $0.scope == .ownJob && !ofFunctions.contains($0.number) && !ofServices.contains($0.number)

@@ -2,6 +2,7 @@
 
 `PythonScenario.swift` starts the agents, and removes everything afterwards. All checks run, also after a failure.
 GODWIT_CHECKS can name some of them. Exit status: 0 all passed; 1 one failed; 3 some only ran out of time.
+With MODULE alone, it lists the checks.
 """
 
 import importlib
@@ -27,5 +28,10 @@ def main(module: str, programs: str, folder: str, *agents: str) -> int:
     return exit_status(failures)
 
 
+def list_checks(module: str) -> None:
+    for check in importlib.import_module(module).CHECKS:
+        print(f"- {check.__name__}: {check.__doc__}")
+
+
 if __name__ == "__main__":
-    sys.exit(main(*sys.argv[1:]))
+    sys.exit(list_checks(sys.argv[1]) if len(sys.argv) == 2 else main(*sys.argv[1:]))

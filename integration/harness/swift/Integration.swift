@@ -1,60 +1,21 @@
 import ClusterModel
 import Glibc
+import LinuxSystem
 
 // Runs Godwit for real: agents as processes, runc, CRIU and cgroups, and the faults that they must stand.
-//
-// integration list | run [--all | --short] [--at-once N] [--seed N] [--kills N] [--moves N] [--storm SECONDS]
-//                               [--before FOLDER] [--keep] [--programs FOLDER] [SCENARIO ...]
-
-let scenarios: [any Scenario.Type] = [
-    DeadlineBesideNeighbours.self, CheckpointKillRestore.self, EveryEndHasASentence.self, ResizeWithoutRestart.self,
-    RunsAsItsUser.self, SubmitIsNotRoot.self, LogsAreKept.self, RestartOfTheAgent.self, CrashOfTheMachine.self,
-    DamagedCheckpoint.self, FilesAcrossSites.self,
-    WhoMayDoWhat.self, Shares.self, FullDisk.self, RestartAmongOthers.self, Forwarding.self, SecondSite.self,
-    GatewaysInTurn.self,
-    SiteCutOff.self, PathsBetweenSites.self, DeadlineAcrossSites.self, ManyNodes.self,
-    ClusterLife.self, ClusterRests.self,
-    TrustAtStart.self, Invitations.self, Workflows.self, Schedules.self, SecretsAreSealed.self, ManyJobs.self,
-    NetworkOfASite.self, AddressMoves.self,
-    CheckpointOutlivesNode.self, Migration.self, NetworkedContainers.self, DeadlinesAreSaved.self,
-    MigrationUnderFaults.self, KillNine.self, Partitions.self,
-    QueueOrder.self, QueueTraces.self, MachinesComeAndGo.self, ProvidersFail.self, RollingUpgrade.self,
-    EverythingAtOnce.self, LeastRights.self, Scrape.self, RulesNamesGuests.self, OtherSystemsFiles.self,
-    DayCommands.self,
-    FilesInAndOut.self, RegistryRequests.self, TrustedImages.self, PrivateWork.self, MachineShutdown.self,
-    LeaseLoss.self,
-    AuditAndUsage.self, RecordBenchmark.self, TriggerFolders.self, TriggerServers.self,
-    BackupAndRestore.self, LogsAcrossRestart.self, GatewayInterfaces.self,
-    GangLaunches.self, GangFeatures.self, GangExamples.self, GangLaunchBenchmark.self,
-    GangIsOneJob.self, GangCombinations.self, GangSites.self, GangAutoscaling.self,
-    GangFaults.self, GangManyFaults.self, GangCheckpoints.self,
-    DataStaysAtSite.self,
-    SmallTasks.self, SmallTaskFaults.self,
-    DatasetAccess.self, DatasetProvenance.self, LineageBenchmark.self,
-    GPULimitsAndHealth.self, GPUSharing.self, GPUWorkloads.self, GPUCheckpoints.self, GPUMigrationCrashes.self,
-    Volumes.self, WebData.self, RecoveredFiles.self, RecoveredPrograms.self, TrackingBenchmark.self,
-    FunctionFolders.self, FunctionsOfOSCAR.self, FunctionBurst.self, DatasetContent.self, DatasetBenchmark.self,
-    FunctionRestarts.self, FunctionSites.self, FunctionAutoscaling.self,
-    Workspaces.self, WorkspacePrograms.self, WorkspaceBenchmark.self,
-    ServiceUpdates.self, ServiceFailures.self, ServiceFeatures.self, ServiceScaling.self,
-    ServiceLatency.self, ServiceAutoscaling.self, ServiceBenchmark.self,
-    FunctionCalls.self, FunctionModel.self, FunctionBenchmark.self, PageCostBenchmark.self, PageScaleBenchmark.self,
-    Isolation.self, IsolatedNetworks.self, IsolatedWork.self, SharedDisk.self, IsolationBenchmark.self,
-    SingleSignOn.self, SingleSignOnPage.self, LoginBenchmark.self,
-    WebPage.self, WebTabs.self, WebViews.self, WebButtons.self, WebRequests.self, WebSchema.self,
-    TESRequests.self, TESEngines.self, SlurmEngines.self, SlurmCommands.self, SlurmCommandFaults.self,
-]
 
 let usage = """
-    Usage: integration list
+    Usage: integration list [SCENARIO ...]
            integration run (--all | --short | SCENARIO ...) [--at-once N] [--seed N] [--kills N]
                            [--moves N] [--storm SECONDS] [--before FOLDER] [--keep]
-                           [--programs FOLDER]
+                           [--programs FOLDER] [--resume FILE]
 
     Runs scenarios against real agents, containers and checkpoints; must run as root.
+    `list` prints what each scenario promises, and the Python checks of those that are named.
+    GODWIT_CHECKS="canary routes" runs only some of those checks.
 
       --all              every scenario but the benchmarks
-      --short            a short one for every promise
+      --short            those that are not long
       --at-once N        how many run at a time; those that measure the machine run alone
                          (default 1)
       --within PID       ends with this process: how several are started, each in its own
@@ -67,6 +28,7 @@ let usage = """
       --before FOLDER    programs of an earlier release, from which RollingUpgrade upgrades
                          (without them it only restarts those of --programs)
       --whole-traces     QueueTraces replays all jobs, in about seven minutes
+      --resume FILE      of several, skips those that FILE names, and adds those that pass
       --keep             keeps the folders of scenarios that passed, too
       --programs FOLDER  where godwitd, godwit, godwit-web, godwit-shim and godwit-init are
                          (default: beside this program)
@@ -93,9 +55,7 @@ enum Integration {
         guard let verb = words.first else { fail("say what to do") }
         words.removeFirst()
         if verb == "list" {
-            for scenario in scenarios {
-                say("\(scenario.name)\(scenario.isLong ? " (long)" : ""): \(scenario.promise)\n")
-            }
+            do { try await list(words) } catch { fail("\(error)") }
             exit(0)
         }
         if verb == "--help" || verb == "-h" {
@@ -105,6 +65,7 @@ enum Integration {
         guard verb == "run" else { fail("there is no command '\(verb)'") }
         var wantsAll = false
         var width = 1
+        var passedFile: String?
         var parent: Int32?
         // What the processes of scenarios that run at the same time are told, too.
         var shared: [String] = []
@@ -138,6 +99,7 @@ enum Integration {
             case "--storm":
                 guard let seconds = Int(value(of: word)), seconds > 0 else { fail("--storm needs a number of seconds") }
                 options.stormLength = .seconds(seconds)
+            case "--resume": passedFile = value(of: word)
             case "--before": options.programsBefore = value(of: word)
             case "--programs": options.programsFolder = value(of: word)
             case "--help", "-h":
@@ -163,9 +125,34 @@ enum Integration {
         await ScenarioRun.removeLeftovers()
         if parent == nil { say("seed \(options.seed)\n") }
         if selected.count == 1 { exit(await run(selected[0], options).rawValue) }
-        let tally = await SideBySide(words: ["--seed", String(options.seed)] + shared, width: width).run(selected)
+        let runner = SideBySide(words: ["--seed", String(options.seed)] + shared, width: width, passedFile: passedFile)
+        let tally = await runner.run(selected)
         say(tally.summary)
         exit(tally.failures == 0 ? 0 : 1)
+    }
+
+    private static func list(_ names: [String]) async throws {
+        for name in names where !scenarios.contains(where: { $0.name == name }) {
+            fail("there is no scenario '\(name)'")
+        }
+        for scenario in scenarios where names.isEmpty || names.contains(scenario.name) {
+            let marks = [
+                ("long", scenario.isLong), ("benchmark", scenario.isBenchmark), ("alone", scenario.needsWholeMachine),
+            ]
+            let kind = marks.filter(\.1).map(\.0).joined(separator: ", ")
+            say("\(scenario.name)\(kind.isEmpty ? "" : " (\(kind))"): \(scenario.promise)\n")
+            guard !names.isEmpty, let python = scenario as? any PythonScenario.Type else { continue }
+            let result = try await ProcessRunner.run(ProgramCommand("env", python.command), timeout: .seconds(60))
+            say(result.outputText + result.errorText)
+        }
+    }
+
+    /// The CPU time of this process and its ended children, which leaves out containers and other orphans.
+    private static var cpuTime: Duration {
+        var ticks = tms()
+        unsafe times(&ticks)
+        return .seconds(ticks.tms_utime + ticks.tms_stime + ticks.tms_cutime + ticks.tms_cstime)
+            / sysconf(Int32(_SC_CLK_TCK))
     }
 
     /// Runs a scenario in this process.
@@ -177,7 +164,7 @@ enum Integration {
         let took = began.duration(to: .now).text
         let end =
             switch outcome.verdict {
-            case .kept: "passed in \(took)"
+            case .kept: "passed in \(took), with \(cpuTime.text) of CPU time"
             case .late: "OUT OF TIME after \(took): \(outcome.reason)"
             case .broken: "FAILED after \(took): \(outcome.reason)"
             }

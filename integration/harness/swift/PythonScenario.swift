@@ -27,6 +27,12 @@ extension PythonScenario {
     static var ownSettings: [String: [String]] { [:] }
     static var timeLimit: Duration { .seconds(isBenchmark ? 3600 : 600) }
 
+    /// Lists the checks, or runs them if further words describe a cluster.
+    static var command: [String] {
+        let harness = "integration/harness/python"
+        return ["\(harness)/with-harness"] + python + ["-B", "\(harness)/run_scenario.py", "\(folder).\(module)"]
+    }
+
     func prepareAgents(_ sites: ThreeSites) async throws {}
     func prepare(_ sites: ThreeSites) async throws {}
 
@@ -44,9 +50,9 @@ extension PythonScenario {
         try await sites.start()
         try await prepare(sites)
 
-        var words = ["GODWIT_SITES=\(ThreeSites.label)", "integration/harness/python/with-harness"]
-        words += Self.python + ["-B", "integration/harness/python/run_scenario.py"]
-        words += ["\(Self.folder).\(Self.module)", run.programs, run.folder]
+        let seed = ProcessRunner.environmentVariable("GODWIT_SEED") ?? "\(run.options.seed)"
+        var words = ["GODWIT_SITES=\(ThreeSites.label)", "GODWIT_SEED=\(seed)"] + Self.command
+        words += [run.programs, run.folder]
         for agent in sites.cluster.agents { words.append("\(agent.name)=\(agent.host)=\(await agent.pid ?? 0)") }
         let result = try await ProcessRunner.run(ProgramCommand("env", words), timeout: Self.timeLimit)
         for line in result.outputText.split(separator: "\n") { run.note(String(line)) }

@@ -10,16 +10,29 @@ struct SideBySide {
     let words: [String]
     /// How many may run at a time.
     let width: Int
+    /// Names the scenarios that have passed, so that an interrupted run can go on.
+    let passedFile: String?
 
     /// Runs them all, those alone that need the whole machine, and those alone once more that ran out of time; prints
     /// what each said when it is over.
-    func run(_ scenarios: [any Scenario.Type]) async -> Tally {
+    func run(_ chosen: [any Scenario.Type]) async -> Tally {
+        var passed =
+            (try? passedFile.map { try FileSystem.readText($0) })?.split(separator: "\n").map(String.init) ?? []
+        let scenarios = chosen.filter { !passed.contains($0.name) }
+        if scenarios.count < chosen.count { say("\(chosen.count - scenarios.count) passed earlier\n") }
         var tally = Tally()
         // Compiled once for all. Where that fails, each scenario tries for itself and says why.
         let common = Self.commonRun(of: getpid())
         if (try? await common.makeRoot()) == nil { try? FileSystem.removeAll(common.folder) }
         defer { try? FileSystem.removeAll(common.folder) }
-        func note(_ run: Finished) { tally.add(run.name, run.verdict, output: run.output) }
+        func note(_ run: Finished) {
+            tally.add(run.name, run.verdict, output: run.output)
+            guard run.verdict == .kept, let passedFile else { return }
+            passed.append(run.name)
+            do { try FileSystem.writeAtomically(passed.joined(separator: "\n"), to: passedFile) } catch {
+                say("    the pass was not recorded: \(error)\n")
+            }
+        }
         for scenario in scenarios where scenario.needsWholeMachine { note(await run(scenario.name)) }
         // The later ones of the list take longer, and whoever begins a long one last waits for it alone.
         var waiting = scenarios.filter { !$0.needsWholeMachine }.map { $0.name }.reversed()[...]

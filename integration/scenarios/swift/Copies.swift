@@ -13,7 +13,8 @@ struct CheckpointOutlivesNode: Scenario {
     static let name = "CheckpointOutlivesNode"
     static let promise =
         "a job whose node is killed with everything on it goes on elsewhere from the copy of its checkpoint, in memory, files and consumed CPU "
-        + "time, and its story says what was lost"
+        + "time, and its story says what was lost; "
+        + "one of its two copies is corrupt"
 
     func run(_ run: ScenarioRun) async throws {
         let network = try await ScenarioNetwork.make(count: 3)

@@ -2,7 +2,7 @@
 struct DatasetAccess: PythonScenario {
     static let name = "DatasetAccess"
     static let promise =
-        "a user without a grant gets no byte of a data set, and a revocation stops the jobs that use it"
+        "a user without a grant gets no byte of a data set, a revocation stops its jobs, and a result has a lineage"
     static let folder = "datasets"
     static let module = "access"
     static let layout = ["north:public"]

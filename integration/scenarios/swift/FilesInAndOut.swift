@@ -9,7 +9,8 @@ struct FilesInAndOut: Scenario {
     static let name = "FilesInAndOut"
     static let promise =
         "uploads, downloads that break off, templates and secrets reach a job, also after a move; output is stored, "
-        + "also across a killed agent, or kept; images come from other nodes; scripts run among the node's programs"
+        + "also across a killed agent, or kept; images come from other nodes; scripts run among the node's programs; "
+        + "`run -it` and `job edit` work"
 
     func run(_ run: ScenarioRun) async throws {
         let folder = run.folder + "/work"

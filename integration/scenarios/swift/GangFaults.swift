@@ -1,7 +1,8 @@
 /// An MPI program is rolled back, fails a dump and is migrated.
 struct GangFaults: GangScenario {
     static let name = "GangFaults"
-    static let promise = "an MPI program gives its undisturbed result after a killed member, a failed dump and a drain"
+    static let promise =
+        "an MPI program gives its undisturbed result after a killed member, a failed dump, a drain and a preemption"
     static let module = "faults"
     /// It loses no node, and a short lease would expire on a busy machine.
     static let settings = GangManyFaults.settings.filter { !$0.hasPrefix("cluster.partitionTimeout") }

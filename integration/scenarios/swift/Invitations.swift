@@ -6,7 +6,9 @@ import LinuxSystem
 /// n1 has the CA; n1, n2 and n3 vote. The gateway w1 and the worker w2 are a second site.
 struct Invitations: Scenario {
     static let name = "Invitations"
-    static let promise = "a token admits whom it was made for and nobody else, also after a failed try or a new leader"
+    static let promise =
+        "a token admits whom it was made for and nobody else, also after a failed try or a new leader; "
+        + "`init`, `invite` and `join` make two sites and a user"
 
     func run(_ run: ScenarioRun) async throws {
         let lab = InvitationLab(run: run)

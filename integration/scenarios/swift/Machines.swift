@@ -12,7 +12,8 @@ struct MachinesComeAndGo: Scenario {
     static let name = "MachinesComeAndGo"
     static let promise =
         "machines come for a burst and for a deadline, although the leader and a booting agent are killed; jobs leave "
-        + "them by moving, output outlasts them, and none is left"
+        + "them by moving, output outlasts them, and none is left; "
+        + "one is stopped, one reclaimed, and one woken to renew its certificate"
 
     func run(_ run: ScenarioRun) async throws {
         let network = try await ScenarioNetwork.make(count: 4)

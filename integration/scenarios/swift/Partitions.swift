@@ -14,26 +14,20 @@ struct Partitions: Scenario {
         "whatever lines are cut, the side with a majority acknowledges within seconds, the other acknowledges nothing and says why, "
         + "containers on the cut side are frozen before others begin, and healed all agents see the same again within 15 s"
 
-    /// Much longer than lines flap, and short enough that a scenario can wait for its end.
-    private let rightToRun = Duration.seconds(8)
+    func run(_ run: ScenarioRun) async throws {
+        try await PartitionStory.with(run, agents: 5) { try await $0.tell() }
+    }
+}
+
+/// The first fault of ``Partitions``, in a smaller cluster.
+struct LeaderCutOff: Scenario {
+    static let name = "LeaderCutOff"
+    static let isUrgent = true
+    static let promise =
+        "a leader that is cut off acknowledges nothing and says why, the others elect a new one, and no job runs twice"
 
     func run(_ run: ScenarioRun) async throws {
-        let network = try await ScenarioNetwork.make(count: 5)
-        let cluster = try AgentCluster(
-            run,
-            count: 5,
-            partitionTimeout: rightToRun,
-            network: network,
-            settings: [AgentCluster.votesSoon]
-        )
-        do {
-            let work = try await Workload(run, cluster)
-            try await PartitionStory(run: run, cluster: cluster, network: network, work: work, rightToRun: rightToRun)
-                .tell()
-        } catch {
-            cluster.showLogs()
-            throw error
-        }
+        try await PartitionStory.with(run, agents: 3) { try await $0.tellFirstFault() }
     }
 }
 
@@ -50,6 +44,37 @@ private struct PartitionStory {
     private let patience = Duration.seconds(10)
 
     private func chapter(_ text: String) { run.note("[\(began.duration(to: .now).text)] \(text)") }
+
+    static func with(_ run: ScenarioRun, agents: Int, _ body: (Self) async throws -> Void) async throws {
+        // Much longer than lines flap, and short enough that a scenario can wait for its end.
+        let lease = Duration.seconds(8)
+        let network = try await ScenarioNetwork.make(count: agents)
+        let cluster = try AgentCluster(
+            run,
+            count: agents,
+            partitionTimeout: lease,
+            network: network,
+            settings: [AgentCluster.votesSoon]
+        )
+        do {
+            let work = try await Workload(run, cluster)
+            try await body(Self(run: run, cluster: cluster, network: network, work: work, rightToRun: lease))
+        } catch {
+            cluster.showLogs()
+            throw error
+        }
+    }
+
+    func tellFirstFault() async throws {
+        try await cluster.start()
+        try await work.submitLasting(3)
+        try await cluster.expectVoters(3, within: .seconds(120))
+        try await cluster.expectEqualViews(within: .seconds(30))
+        try await leaderAlone()
+        try await work.settle()
+        try await work.expectNoneRanTwiceAtOnce()
+        try await cluster.stop()
+    }
 
     func tell() async throws {
         try await cluster.start()

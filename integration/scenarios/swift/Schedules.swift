@@ -7,7 +7,8 @@ struct Schedules: Scenario {
     static let name = "Schedules"
     static let promise =
         "an edited schedule overwrites no output; a workflow runs on a schedule and by hand; a skipped job raises no "
-        + "alarm, and a restart repeats what follows; ranges of tasks; a revoked user's schedule is held"
+        + "alarm, and a restart repeats what follows; ranges of tasks; a revoked user's schedule is held; "
+        + "Chronos' `parents`; a removed secret"
 
     func run(_ run: ScenarioRun) async throws {
         let (folder, agent) = (run.folder + "/work", try AgentProcess(run))

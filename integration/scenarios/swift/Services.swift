@@ -37,7 +37,8 @@ struct ServiceFeatures: PythonScenario {
 /// A service follows its load, down to no instance.
 struct ServiceScaling: PythonScenario {
     static let name = "ServiceScaling"
-    static let promise = "an idle service sleeps and wakes with its memory, and a busy one gets more instances"
+    static let promise =
+        "an idle service or work space sleeps and wakes with its memory, and a busy or slow service gets more instances"
     static let module = "scaling"
     static let nodes = ["north3"]
 }

@@ -2,6 +2,7 @@
 
 from cluster import Cluster
 from datasets.catalog import HOLD, MARKER, User
+from datasets.provenance import COPY, into, shared, states
 from expectations import eventually, expect
 
 
@@ -50,4 +51,13 @@ def grants(cluster: Cluster) -> None:
         expect(MARKER.encode() not in file.read_bytes(), f"{file} has the name of a file")
 
 
-CHECKS = [grants]
+def lineage(cluster: Cluster) -> None:
+    """A job's output names the data set that it came from, and becomes invalid when that is withdrawn."""
+    ada, bob = shared(cluster, "source")
+    bob.await_state(bob.submit("derive", "source", COPY, output=into("derived")), "completed")
+    ada.run("dataset withdraw source@1")
+    found = states(bob.ask("dataset lineage derived@1 --up"))
+    expect(found == {"derived@1": "invalid", "source@1": "withdrawn"}, f"the lineage is {found}")
+
+
+CHECKS = [grants, lineage]

@@ -169,8 +169,8 @@ def survive(cluster: Cluster, faults: Sequence[Fault], count: int) -> None:
 
 
 def few_faults(cluster: Cluster) -> None:
-    """A killed member, a failed dump and a drain do not change the result."""
-    survive(cluster, (killed_member, failed_dump, drain), 3)
+    """A killed member, a failed dump, a drain and a preemption do not change the result."""
+    survive(cluster, (killed_member, failed_dump, drain, preemption), 4)
 
 
 CHECKS = (enable_network, few_faults)

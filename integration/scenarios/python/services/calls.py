@@ -1,4 +1,4 @@
-"""FunctionCalls: north1 is a gateway; the calls run on north2, and the services on north3."""
+"""Checks of function calls: north1 is a gateway; the calls run on north2, and the services on north3."""
 
 import json
 import os
@@ -133,6 +133,3 @@ def ordinary_user(cluster: Cluster) -> None:
     await_sleep(Service(cluster, "ada/own", {}))
     second = json.loads(cluster.godwit("function", "call", "hers", user="ada"))
     expect(second["token"] == first["token"], "her service was not woken warm")
-
-
-CHECKS = (network, containers, warm)

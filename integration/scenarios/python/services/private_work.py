@@ -6,6 +6,7 @@ from typing import Any
 
 from cluster import Cluster, reachable
 from expectations import eventually, expect, note
+from isolation.tenants import enrol
 from services.private_routes import WebClient, web_server
 
 MARKER = "zq7marker"
@@ -49,10 +50,7 @@ def expect_hidden(cluster: Cluster, job: str) -> None:
 def users(cluster: Cluster) -> None:
     """A new cluster is private."""
     expect("privacy" in cluster.ask("access", "show")["closedGates"], "privacy is relaxed")
-    identity = cluster.folder / "bo.pem"
-    cluster.godwit(
-        "ca", "issue", "--folder", cluster.folder / "ca", "--user", "bo", "--role", "submit", "--out", identity
-    )
+    enrol(cluster, "bo")
     cluster.godwit("access", "paths", "add", cluster.root)
     for user in ("ada", "bo"):
         cluster.godwit("access", "unix-users", "set", user, "0:0", "--allow-root")

@@ -6,6 +6,10 @@ from typing import Any
 from client import Load
 from cluster import Cluster, Service, processes_of, reachable
 from expectations import eventually, expect, note
+from isolation.tenants import image
+from services.autoscaling import LATENCY, PATH, RATE, SMALL
+from web.server import create_token, shared_server
+from web.workspace import Visitor, offered
 
 SLEEPY = {"instances": {"min": 0, "max": 1}, "sleep": {"after": "1s"}}
 
@@ -63,4 +67,26 @@ def instances(cluster: Cluster) -> None:
     load.expect_no_loss()
 
 
-CHECKS = (reachable, sleep, clones, instances)
+def latency(cluster: Cluster) -> None:
+    """A service that misses its latency objective at its CPU limit gets another instance."""
+    quick = cluster.service("quick", instances={"min": 1, "max": 2}, resources=SMALL, objective=LATENCY).begin()
+    with Load(quick.endpoint, PATH, "POST", RATE):
+        quick.await_ready(2)
+
+
+def workspace(cluster: Cluster) -> None:
+    """A user's work space sleeps when it is idle, and a visit wakes it with its memory."""
+    program = {"image": {"rootfsArchive": image(cluster)}, "command": ["/web", "serve"], "port": 8080}
+    template = program | {"workspace": "lab", "resources": {"cpus": 0.5, "memory": "64MiB"}, "sleep": {"after": "3s"}}
+    cluster.godwit("access", "paths", "add", image(cluster))
+    with offered(cluster, template) as lab, shared_server(cluster) as server:
+        owner = server.with_token(create_token(cluster)["secret"])
+        lab.open()
+        visitor = Visitor(lab.link(owner))
+        token = visitor.visit().json()["token"]
+        lab.await_state("asleep")
+        eventually("the end of its processes", lambda: not processes_of({"id": lab.show()["jobId"]}))
+        expect(visitor.visit().json()["token"] == token, "it has lost its memory")
+
+
+CHECKS = (reachable, sleep, clones, instances, latency, workspace)

@@ -1,0 +1,12 @@
+/// Checks without faults share this cluster, which saves starting one for each.
+struct EverydayFeatures: PythonScenario {
+    static let name = "EverydayFeatures"
+    static let promise =
+        "a file starts a function, a service is updated without losing a request, a data set stays at its site, and "
+        + "users see neither each other's volumes nor their jobs"
+    static let folder = "everyday"
+    static let module = "features"
+    static let nodes = ["north1", "north2", "north3", "south1"]
+    static let settings = [AgentCluster.votesSoon]
+    static let ownSettings = ServiceFailures.ownSettings
+}
