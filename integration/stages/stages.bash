@@ -222,7 +222,8 @@ unit() {
 simulations() {
     build
     export GODWIT_SEEDS=${GODWIT_SEEDS:-100} RAFT_SEEDS=${RAFT_SEEDS:-200}
-    tests .build-debug --filter "$planted" --filter '^(Raft|ClusterSim)Tests\.(Cluster)?SimulationTests/' | tee "$logs/seeds.log"
+    tests .build-debug --filter "$planted" --filter '^(Raft|ClusterSim)Tests\.(Cluster)?SimulationTests/' \
+        --filter '^ClusterSimTests\.RandomCommandTests/' | tee "$logs/seeds.log"
     [[ $(grep -acE 'Suite (Planted(Cluster)?Bug|(Cluster)?Simulation)Tests passed' "$logs/seeds.log") == 4 ]]
 }
 

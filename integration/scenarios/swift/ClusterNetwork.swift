@@ -5,6 +5,7 @@ import LinuxSystem
 /// The cluster's network from one machine to a site with two gateways, and back to nothing.
 struct NetworkOfASite: NetworkScenario {
     static let name = "NetworkOfASite"
+    static let isLong = true
     static let promise =
         "a plain host reaches a container through one address, whichever gateway is drained, silent or killed; what is "
         + "in the way is told; and the machines end as they began"

@@ -2,11 +2,11 @@
 struct DatasetAccess: PythonScenario {
     static let name = "DatasetAccess"
     static let promise =
-        "a user without a grant gets no byte of a data set, a revocation stops its jobs, and a result has a lineage"
+        "a user without a grant gets no byte of a data set, a revocation stops its jobs, a result has a lineage, "
+        + "and a restricted one stays at its site"
     static let folder = "datasets"
     static let module = "access"
-    static let layout = ["north:public"]
-    static let nodes = ["north3"]
+    static let nodes = ["north3", "north1", "south1"]
 }
 
 /// Lineage and withdrawals on three voters.

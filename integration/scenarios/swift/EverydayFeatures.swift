@@ -2,7 +2,7 @@
 struct EverydayFeatures: PythonScenario {
     static let name = "EverydayFeatures"
     static let promise =
-        "a file starts a function, a service is updated without losing a request, a data set stays at its site, and "
+        "a file starts a function, a service is updated without losing a request, and "
         + "users see neither each other's volumes nor their jobs"
     static let folder = "everyday"
     static let module = "features"

@@ -8,6 +8,7 @@ import Methods
 /// Nodes die, stop and come back; nobody who asked for a job has to know.
 struct ManyNodes: Scenario {
     static let name = "ManyNodes"
+    static let isLong = true
     static let isUrgent = true
     static let promise =
         "five agents are one cluster: any of them answers, a dead node's jobs go on elsewhere, a dead leader is replaced, "

@@ -5,6 +5,7 @@ import TLS
 /// Schedules, workflows and arrays on an agent that is alone, as a user types the commands.
 struct Schedules: Scenario {
     static let name = "Schedules"
+    static let isLong = true
     static let promise =
         "an edited schedule overwrites no output; a workflow runs on a schedule and by hand; a skipped job raises no "
         + "alarm, and a restart repeats what follows; ranges of tasks; a revoked user's schedule is held; "

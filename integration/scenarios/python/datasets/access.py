@@ -2,6 +2,7 @@
 
 from cluster import Cluster
 from datasets.catalog import HOLD, MARKER, User
+from datasets.content import restricted
 from datasets.provenance import COPY, into, shared, states
 from expectations import eventually, expect
 
@@ -60,4 +61,4 @@ def lineage(cluster: Cluster) -> None:
     expect(found == {"derived@1": "invalid", "source@1": "withdrawn"}, f"the lineage is {found}")
 
 
-CHECKS = [grants, lineage]
+CHECKS = [grants, lineage, restricted]

@@ -1,11 +1,19 @@
 """EverydayFeatures: checks that disturb no agent, on one cluster. Most are also part of a long scenario."""
 
-from cluster import reachable
-from datasets.content import restricted
+from cluster import Cluster, reachable
+from isolation.tenants import Job, enrol
 from isolation.volumes import owners
 from services.calls import containers, warm
-from services.private_work import sharing, users
+from services.private_work import MARKER, expect_hidden
 from services.updates import rolling
 
-# `users` maps the users to root, so it follows the checks that expect a user namespace.
-CHECKS = (reachable, containers, warm, rolling, restricted, owners, users, sharing)
+
+def privacy(cluster: Cluster) -> None:
+    """In a new cluster, no agent shows a user the job of another."""
+    enrol(cluster, "bo")
+    job = Job(cluster, "ada", MARKER)
+    job.await_state("running")
+    expect_hidden(cluster, job.id)
+
+
+CHECKS = (reachable, containers, warm, rolling, owners, privacy)
