@@ -51,6 +51,29 @@ struct SchedulerTests {
 
     init() { bench.node(1) }
 
+    @Test func aNewSchedulerEstimatesBesideAnArrayWhoseTaskWaitsForARetry() throws {
+        var bench = Bench()
+        bench.node(1)
+        var array = JobSpecification(name: "array", kind: .batch, image: .rootFolder(path: "/r"))
+        var large = array
+        large.resources.memory = .gibibytes(100)
+        array.retries.limit = 1
+        array.array = .init(indices: TaskIndices(count: 5), atOnce: 1)
+        var submission = Submission(id: Bench.id(1), specification: array, submitter: Bench.user, time: Bench.start)
+        submission.flow = Flow()
+        bench.apply(.flow(.submitTogether(first: submission, others: [])))
+        bench.plan()
+        let task = try #require(bench.state.activeJobs.first).id
+        let first = Incarnation(rawValue: 1)
+        bench.apply(.job(.begin(job: task, node: Bench.node(1), time: Bench.at(1))))
+        bench.apply(
+            .job(.exited(job: task, incarnation: first, exit: .exited(code: 1), consumed: nil, time: Bench.at(1)))
+        )
+        var scheduler = Scheduler()
+        scheduler.look(at: bench.state, now: Bench.at(1))
+        #expect(scheduler.prospect(of: large, by: UserID(rawValue: "bob"), limit: 8).estimate != nil)
+    }
+
     @Test mutating func onlyJobsWithTermsWaitForCPU() {
         for (number, cpus, runs) in [(1, 2.0, 100), (2, 4, 100), (3, 1, 200), (4, 1, 50), (5, 4, nil)] {
             bench.queued(number, cpus: cpus, runs: runs)

@@ -113,11 +113,9 @@ extension Scheduler {
             }
             prospect.isBound = copy.line.hindrance(to: ticket, now: now.seconds) != .nodes
             prospect.lacksOnlyNodes = RescuePlan.lacksOnlyRoom(record, state, now: now)
-            var estimate = line.roughEstimate(
-                for: ticket,
-                rests: rests().map { ($0.ticket, $0.count) },
-                now: now.seconds
-            )
+            // Before `line` is read, because these tickets may add accounts and pools to it.
+            let rests = rests().map { ($0.ticket, $0.count) }
+            var estimate = line.roughEstimate(for: ticket, rests: rests, now: now.seconds)
             if estimate.position <= limit, estimate.start != nil {
                 estimate = Forecast(unpassed.rehearsal(), limit: 2 * limit, until: id)[id] ?? estimate
             }
