@@ -6,15 +6,17 @@ import Testing
 /// seeds.
 struct ClusterSimulationTests {
     static let origin = ContinuousClock().systemEpoch
-    private static let seedCount = ProcessInfo.processInfo.environment["GODWIT_SEEDS"].flatMap(Int.init) ?? 25
-    private static let parts = seedCount < 100 ? 1 : 4
-    private static let seedsPerPart = seedCount / parts
 
-    @Test(arguments: 0..<parts)
-    func `Every promise holds under every kind of fault`(part: Int) {
+    @Test(arguments: Seeds.range(count: 3))
+    func `Every promise holds under every kind of fault`(seed: UInt64) {
+        let report = ClusterSimulation(seed: seed, origin: Self.origin).run()
+        #expect(report.violations == [], "\(report.profile)")
+    }
+
+    @Test func `The runs have work and every kind of fault`() {
+        let count = 12
         var total = ClusterStatistics()
-        let first = UInt64(part * Self.seedsPerPart)
-        for seed in first..<(first + UInt64(Self.seedsPerPart)) {
+        for seed in 0..<UInt64(count) {
             let report = ClusterSimulation(seed: seed, origin: Self.origin).run()
             #expect(report.violations == [], "seed \(seed), \(report.profile)")
             total.jobs += report.statistics.jobs
@@ -27,12 +29,15 @@ struct ClusterSimulationTests {
             total.snapshots += report.statistics.snapshots
             total.reads += report.statistics.reads
         }
-        // A run in which nothing happens proves nothing.
-        #expect(total.jobs > 5 * Self.seedsPerPart && total.reads > 10 * Self.seedsPerPart)
-        #expect(total.reigns > Self.seedsPerPart && total.containers > total.jobs)
-        if Self.seedsPerPart >= 20 {
-            #expect(total.fenced > 0 && total.thawed > 0 && total.lost > 0 && total.crashes > 0 && total.snapshots > 0)
-        }
+        #expect(total.jobs > 5 * count)
+        #expect(total.reads > 10 * count)
+        #expect(total.reigns > count)
+        #expect(total.containers > total.jobs)
+        #expect(total.fenced > 0)
+        #expect(total.thawed > 0)
+        #expect(total.lost > 0)
+        #expect(total.crashes > 0)
+        #expect(total.snapshots > 0)
     }
 
     /// A node that one leader found lost runs on under the next, whether or not that one has the entry which says so.

@@ -9,6 +9,11 @@ struct GangSimulationTests {
         #expect(report.violations == [] && report.attempts > report.gangs, "\(report)")
     }
 
+    @Test(arguments: GangSimulation.Profile.allCases, Seeds.range(count: 1))
+    func `The same holds with new seeds`(profile: GangSimulation.Profile, seed: UInt64) {
+        #expect(GangSimulation(seed: seed, profile: profile, arrivalTime: 55).run().violations == [])
+    }
+
     @Test func `Deadlines that wait for the same exclusive job hold`() {
         #expect(GangSimulation(seed: 48, profile: .deadlines).run().violations == [])
     }

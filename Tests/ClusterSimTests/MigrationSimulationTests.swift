@@ -1,13 +1,11 @@
 import ClusterSim
-import Foundation
 import Testing
 
 /// One job moves about while everything fails: never two of it run, and in the end exactly one does.
 struct MigrationSimulationTests {
     private static let origin = ContinuousClock().systemEpoch
-    /// Seeds of one run; more with `GODWIT_SEEDS`.
-    private static let seeds =
-        max(300, ProcessInfo.processInfo.environment["GODWIT_SEEDS"].flatMap { UInt64($0) } ?? 0)
+    /// The number of fixed seeds.
+    private static let seeds: UInt64 = 300
     /// No mistake may need more seeds than this.
     private static let seedLimit: UInt64 = 2000
     /// Where to begin: the seeds before are known to miss the mistake.
@@ -36,6 +34,14 @@ struct MigrationSimulationTests {
         )
         // A simulation in which nothing happens proves nothing.
         #expect(moved > 100 && kept > 100 && restarts > 10 && filled > 50 && emptied > 5)
+    }
+
+    @Test func theSameHoldsWithNewSeeds() {
+        for seed in Seeds.range(count: 3) {
+            var simulation = MigrationSimulation(seed: seed, hasAddress: seed % 4 != 0, origin: Self.origin)
+            let report = simulation.run()
+            #expect(report.violation == nil, "seed \(seed):\n\(report.trace.joined(separator: "\n"))")
+        }
     }
 
     @Test(arguments: MigrationSimulation.Mistake.allCases)

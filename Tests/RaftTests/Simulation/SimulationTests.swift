@@ -4,18 +4,26 @@ import Testing
 
 @testable import Raft
 
-/// Whole groups under faults; the seed of a failure repeats it: `RAFT_SEED=n swift test --filter SimulationTests`.
+/// Whole groups under faults; the seed of a failure repeats it: `GODWIT_FIRST_SEED=n RAFT_SEEDS=1`.
 struct SimulationTests {
-    /// Seeds in one quick run, in parts that run beside each other; `RAFT_SEEDS` asks for more.
-    private static let seedCount = ProcessInfo.processInfo.environment["RAFT_SEEDS"].flatMap(Int.init) ?? 50
-    private static let parts = seedCount < 200 ? 1 : 4
-    private static let seedsPerPart = seedCount / parts
+    /// `integration/test` derives it from the commit.
+    private static let firstSeed = ProcessInfo.processInfo.environment["GODWIT_FIRST_SEED"].flatMap(UInt64.init) ?? 0
+    private static let seedCount = ProcessInfo.processInfo.environment["RAFT_SEEDS"].flatMap(UInt64.init) ?? 3
+    /// Expectations about statistics use the same seeds in every run.
+    private static let fixedSeedCount = 20
 
-    @Test(arguments: 0..<parts)
-    func `Every promise of figure 3 holds, reads are linearizable, and all agree when the faults end`(part: Int) {
-        let first = UInt64(part * Self.seedsPerPart)
+    @Test(arguments: [false, true])
+    func `Every promise of figure 3 holds, reads are linearizable, and all agree when the faults end`(rests: Bool) {
+        for seed in Self.firstSeed..<Self.firstSeed + Self.seedCount {
+            let simulation = Simulation(seed: seed, rests: rests)
+            if rests { simulation.run(faultsFor: 15_000_000_000) } else { simulation.run() }
+            #expect(simulation.checkers.violations == [], "seed \(seed)")
+        }
+    }
+
+    @Test func `The runs have work and every kind of fault`() {
         var total = SimulationStatistics()
-        for seed in first..<(first + UInt64(Self.seedsPerPart)) {
+        for seed in 0..<UInt64(Self.fixedSeedCount) {
             let simulation = Simulation(seed: seed)
             simulation.run()
             #expect(simulation.checkers.violations == [], "seed \(seed)")
@@ -26,23 +34,24 @@ struct SimulationTests {
             total.transfers += simulation.statistics.transfers
             total.crashes += simulation.statistics.crashes
         }
-        // A run in which nothing happens proves nothing.
-        #expect(total.acknowledged > 10 * Self.seedsPerPart && total.reads > 10 * Self.seedsPerPart)
-        if Self.seedsPerPart >= 40 {
-            #expect(total.snapshots > 0 && total.membershipChanges > 0 && total.transfers > 0 && total.crashes > 0)
-        }
+        #expect(total.acknowledged > 10 * Self.fixedSeedCount)
+        #expect(total.reads > 10 * Self.fixedSeedCount)
+        #expect(total.snapshots > 0)
+        #expect(total.membershipChanges > 0)
+        #expect(total.transfers > 0)
+        #expect(total.crashes > 0)
     }
 
-    @Test func `The same holds when the group rests between its clients`() {
+    @Test func `The group rests between its clients`() {
         var (rests, reads) = (0, 0)
-        for seed in 0..<UInt64(2 * Self.seedsPerPart) {
+        for seed in 0..<UInt64(2 * Self.fixedSeedCount) {
             let simulation = Simulation(seed: seed, rests: true)
             simulation.run(faultsFor: 15_000_000_000)
             #expect(simulation.checkers.violations == [], "seed \(seed)")
             rests += simulation.statistics.rests
             reads += simulation.statistics.reads
         }
-        #expect(rests > 10 * Self.seedsPerPart && reads > 10 * Self.seedsPerPart)
+        #expect(rests > 10 * Self.fixedSeedCount && reads > 10 * Self.fixedSeedCount)
     }
 
     @Test func `The same seed gives the same run twice`() {
@@ -54,13 +63,5 @@ struct SimulationTests {
             }
             #expect(runs[0] == runs[1], "seed \(seed)")
         }
-    }
-
-    @Test(.enabled(if: ProcessInfo.processInfo.environment["RAFT_SEED"] != nil))
-    func `The seed that was asked for`() throws {
-        let seed = try #require(ProcessInfo.processInfo.environment["RAFT_SEED"].flatMap(UInt64.init))
-        let simulation = Simulation(seed: seed)
-        simulation.run()
-        #expect(simulation.checkers.violations == [])
     }
 }
