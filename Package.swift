@@ -379,7 +379,11 @@ let layers: [[Target]] = [
             ["AgentConfiguration", "ControlAPI", "godwitd", "godwit", argumentParser, protobuf],
             data: ["Golden"]
         ),
-        tests("ClusterSimTests", ["ClusterSim"], data: ["Histories", "RecordedCluster.txt"]),
+        tests(
+            "ClusterSimTests",
+            ["JobFile", "ServicePlanning", "FunctionPlanning", "YAML", "ClusterSim"],
+            data: ["Histories", "RecordedCluster.txt"]
+        ),
         tests("IntegrationTests", ["integration"]),
     ],
 ]

@@ -9,6 +9,13 @@ struct StoredFormTests {
 
     private static func bytes(_ name: String) throws -> Data { try Data(contentsOf: folder.appending(path: name)) }
 
+    @Test func aNewerFormatIsRefusedByName() throws {
+        let format = ClusterState.newestVersion + 1
+        let newer = Data(#"{"formatVersion": \#(format), "jobs": [], "limits": {}, "lastDecision": 0}"#.utf8)
+        let error = #expect(throws: DecodingError.self) { try JSONDecoder().decode(ClusterState.self, from: newer) }
+        #expect(error.map { "\($0)".contains("format \(format)") } == true)
+    }
+
     /// The snapshot and the log of version 1, before there were nodes, as that version wrote them.
     @Test func aClusterOfVersionOneIsRead() throws {
         let state = try JSONDecoder().decode(ClusterState.self, from: Self.bytes("state-1.json"))

@@ -1,0 +1,176 @@
+import ClusterState
+import JobModel
+
+extension Invariant {
+    static let all: [Self] = [ofCluster, ofJobs, ofChanges, ofPlacement, ofCheckpoints, ofParents, ofData].flatMap(
+        \.self
+    )
+
+    private static let ofCluster: [Self] = [
+        .cluster("the version never falls") { $0.state.version >= $0.before.version },
+        .cluster("decisions are numbered without gaps") { step in
+            step.acceptance.decisions.map { $0.sequence - 1 }
+                == Array(step.before.lastDecision..<step.state.lastDecision)
+        },
+        .cluster("a decision is a sentence with numbers that JSON can hold") { step in
+            step.acceptance.decisions.map(\.decision).allSatisfy {
+                [".", "?"].contains($0.sentence.last) && $0.numbers.allSatisfy(\.value.isFinite)
+            }
+        },
+        .cluster("a member number is given once") { step in
+            let members = step.state.nodes.filter { $0.state != .left }.map(\.member)
+            return members.isUnique && members.allSatisfy { $0 < step.state.nextMember }
+        },
+        .cluster("a draining node is cordoned") { $0.state.nodes.allSatisfy { !$0.isDraining || $0.isCordoned } },
+        .cluster("agents are told of each job that changes its state") { step in
+            step.jobs.allSatisfy { $0.old?.state == $0.new.state || step.acceptance.changed.contains($0.new.id) }
+        },
+        .cluster("only ended jobs without checkpoints leave the state") { step in
+            step.acceptance.pruned.allSatisfy {
+                step.before.job($0).map { $0.state.isFinal && $0.catalog.isEmpty } ?? true
+            }
+        },
+    ]
+
+    private static let ofJobs: [Self] = [
+        .job("a user's live jobs have different names") { job, state in
+            guard !job.state.isFinal, job.parent == nil else { return true }
+            let holder = state.holder(ofName: job.specification.name, for: job.submitter)
+            return holder != nil && (holder?.id == job.id || holder?.submitter != job.submitter)
+        },
+        .job("exactly the final states have an end") { job, _ in job.state.isFinal == (job.ended != nil) },
+        .job("a job has a message") { job, _ in !job.message.isEmpty },
+        .job("a job stops for a reason") { job, _ in
+            job.state != .stopping || job.request != nil || job.specification.gang != nil
+        },
+        .job("a running job has a start") { job, _ in job.state != .running || job.incarnationStarted != nil },
+        .job("a start needs a container") { job, _ in job.state.mayHaveContainer || job.incarnationStarted == nil },
+        .job("retries are limited") { job, _ in job.retriesUsed <= job.specification.retries.limit },
+        .job("iterations are limited") { job, _ in job.completedIterations <= job.totalIterations },
+        .job("CPU time is not negative") { job, _ in job.ledger.total >= .zero && job.lost >= .zero },
+    ]
+
+    private static let ofChanges: [Self] = [
+        .change("an end is final") { old, new in !old.state.isFinal || new.state == old.state },
+        .change("only a failed migration returns to an earlier incarnation") { old, new in
+            new.incarnation >= old.incarnation
+                || old.state == .migrating && new.incarnation == old.migration?.incarnation
+        },
+        .change("an incarnation is given once") { old, new in
+            max(new.incarnation, new.lastIncarnation ?? new.incarnation)
+                >= max(old.incarnation, old.lastIncarnation ?? old.incarnation)
+        },
+        .change("a generation is given once") { old, new in new.lastGeneration >= old.lastGeneration },
+        .change("no iteration is lost") { old, new in new.completedIterations >= old.completedIterations },
+        .change("CPU time counts as progress or as lost") { old, new in
+            new.ledger.total + new.lost >= old.ledger.total + old.lost || new.state == .suspended
+        },
+        .change("a deadline has one outcome") { old, new in old.metDeadline == nil || new.metDeadline == old.metDeadline
+        },
+    ]
+
+    private static let ofPlacement: [Self] = [
+        .job("an assigned job is queued or has its container there") { job, _ in
+            job.assignment == nil || job.state == .queued || job.state.mayHaveContainer && job.node == job.assignedNode
+        },
+        .job("a job is assigned to a live node") { job, state in
+            job.assignedNode.map { state.node($0)?.state.isLive == true } ?? true
+        },
+        .job("a job is migrating exactly after the handover") { job, _ in
+            (job.state == .migrating) == (job.migration?.phase == .handedOver)
+        },
+        .job("the handover decides which node has the job") { job, _ in
+            guard let migration = job.migration else { return true }
+            return job.node == (migration.isHandedOver ? migration.destination : migration.source)
+                && migration.next ?? job.incarnation == job.incarnation
+                && (!migration.isRollback || migration.phase == .handedOver)
+        },
+        .job("an address belongs to one job") { job, state in
+            guard let address = job.address?.address else { return true }
+            return state.jobs(in: .addressed).count { $0.address?.address == address } == 1
+        },
+        .job("a whole GPU belongs to one job") { job, state in
+            guard let node = job.assignedNode, job.specification.resources.gpuShare == nil else { return true }
+            return (job.gpus(on: node)?.ids ?? []).allSatisfy { id in
+                state.gpuClaims(on: node).count { $0.device == id } == 1
+            }
+        },
+    ]
+
+    private static let ofCheckpoints: [Self] = [
+        .job("a checkpoint is open exactly while it is taken") { job, _ in
+            // A gang closes it when all members have stopped.
+            (job.state == .checkpointing) == (job.openCheckpoint != nil) || job.isGang && job.state == .stopping
+        },
+        .job("a restore has a checkpoint") { job, _ in job.state != .restoring || job.resumption != nil },
+        .job("old generations are retired") { job, _ in
+            job.goodCheckpoints.count <= job.specification.checkpoint.generations + 3
+        },
+        .job("generations rise") { job, _ in
+            let generations = job.catalog.map(\.generation)
+            return generations == Set(generations).sorted() && generations.allSatisfy { $0 <= job.lastGeneration }
+        },
+        .job("an ended job keeps no checkpoint") { job, _ in !job.state.isFinal || job.goodCheckpoints.isEmpty },
+        .job("no job resumes from a retiring checkpoint") { job, _ in
+            job.resumption.flatMap { job.checkpoint($0.generation) }?.state != .retiring
+        },
+        .job("a job is assigned where it can get its checkpoint") { job, _ in
+            guard job.state == .queued, let node = job.assignedNode, let resumption = job.resumption else {
+                return true
+            }
+            return job.checkpoint(resumption.generation).map { $0.holders.contains(node) || $0.seal != nil } ?? false
+        },
+        .checkpoint("a checkpoint has a holder") { entry, _ in !entry.holders.isEmpty },
+        .checkpoint("a node has or fetches one copy") { entry, _ in (entry.holders + entry.wantedCopies).isUnique },
+        .checkpoint("unencrypted and retiring checkpoints are not copied") { entry, _ in
+            entry.wantedCopies.isEmpty || entry.seal != nil && entry.state != .retiring
+        },
+        .checkpoint("a node that has left holds no copy") { entry, state in
+            entry.holders.allSatisfy { $0 == entry.node || state.node($0)?.state != .left }
+        },
+    ]
+
+    private static let ofParents: [Self] = [
+        .job("a parent has no container") { job, _ in
+            !job.isParent || !job.state.mayHaveContainer && job.assignment == nil
+        },
+        .job("a live job's parent is live") { job, state in
+            job.state.isFinal || job.parent.map { state.job($0)?.state.isFinal == false } ?? true
+        },
+        .job("an array or workflow ends with its last job") { job, _ in
+            job.state.isFinal || job.flow?.turns != nil || job.counts?.left != 0
+        },
+        .job("a job starts after its dependencies") { job, _ in
+            !job.state.mayHaveContainer || (job.flow?.awaited ?? []).allSatisfy(\.isMet)
+        },
+        .job("a member's container belongs to its gang's present attempt") { job, state in
+            guard job.state.mayHaveContainer, let gang = state.gang(of: job) else { return true }
+            return gang.state.mayHaveContainer && job.member?.attempt == gang.incarnation
+        },
+        .job("a serving instance has a container") { job, _ in !job.isServing || job.state.mayHaveContainer },
+        .job("a service keeps the versions of its instances") { job, state in
+            guard !job.state.isFinal, let instance = job.instance else { return true }
+            return job.parent.flatMap(state.job)?.service?.versions.contains { $0.number == instance.version } == true
+        },
+    ]
+
+    private static let ofData: [Self] = [
+        .job("a running job is at a site that its data allows") { job, state in
+            job.state != .running || job.node.flatMap(state.node)?.isInside(job.specification.allowedSites) != false
+        },
+        .job("no running job reads a withdrawn data set") { job, state in
+            job.state != .running || job.instance?.retirement != nil
+                || (job.datasets?.inputs ?? []).allSatisfy { state.datasets[$0]?.isUsable == true }
+        },
+        .job("the volumes of a running job exist") { job, state in
+            job.state != .running || job.isGang
+                || job.specification.volumes.allSatisfy { mount in
+                    state.volumes[VolumeID(mount.name, of: job.submitter)].map { $0.state != .removing } ?? false
+                }
+        },
+    ]
+}
+
+extension Array where Element: Hashable {
+    fileprivate var isUnique: Bool { Set(self).count == count }
+}
