@@ -252,6 +252,17 @@ import Testing
         #expect(job.relative(rollback.doubts) == ["unread"])
     }
 
+    @Test("a file that the job's user may not read does not come back as that user's copy")
+    func writeOnlyFile() async throws {
+        let job = try await TrackedShell(user: 1234, prepared: "echo secret >theirs; chmod 622 theirs")
+        try await job.checkpoint()
+        try await job.run("echo 1 >>theirs; rm theirs")
+        try await job.crash()
+        let rollback = try job.compare()
+        #expect(job.relative(rollback.conflicts) == ["theirs"])
+        #expect(rollback.changes == [])
+    }
+
     @Test("what changes while a job is suspended is named and stays")
     func suspended() async throws {
         let job = try await TrackedShell()

@@ -62,6 +62,12 @@ struct MountTree: Sendable {
         }
     }
 
+    /// Whether the job's user may know the content of a file, which the job may have opened only to write or run it.
+    func mayRead(_ entry: FileEntry, at path: MountPath) -> Bool {
+        guard let user, user.user != entry.user else { return true }
+        return (try? open(path, id: entry.id)) != nil
+    }
+
     func subtree(_ path: MountPath) throws -> MountTree {
         MountTree(top: try asUser { try reach(path, Self.pathOnly | O_DIRECTORY) }, user: user)
     }

@@ -141,9 +141,7 @@ final class SegmentRecorder {
     /// The job waits in an open of this file or folder, which may have created it but has not truncated it.
     func opening(_ file: OpenFile, at path: MountPath, flags: Int32?) {
         hasRun = true
-        guard seen.count + created.count < Limit.paths, let entry = try? tree.asUser({ try file.entry() }) else {
-            return noteGap()
-        }
+        guard seen.count + created.count < Limit.paths, let entry = examine(file) else { return noteGap() }
         guard entry.kind == .file else { return list(path) }
         // The job was killed in this open. If that has made the file, nothing else would explain it.
         let flags = flags ?? O_RDONLY | O_CREAT
@@ -158,7 +156,7 @@ final class SegmentRecorder {
     }
 
     func closed(_ file: OpenFile) {
-        guard let entry = try? tree.asUser({ try file.entry() }) else { return }
+        guard let entry = examine(file) else { return }
         sessions?.close(entry.version, at: MonotonicClock.nanoseconds())
     }
 
@@ -187,6 +185,11 @@ final class SegmentRecorder {
         writer.flush()
     }
 
+    /// Only a file server checks rights for this, and switching them is slow.
+    private func examine(_ file: OpenFile) -> FileEntry? {
+        try? sessions == nil ? file.entry() : tree.asUser { try file.entry() }
+    }
+
     private func isNew(_ entry: FileEntry) -> Bool {
         guard entry.size == 0, jobFiles.files[entry.id] == nil, firstVersions[entry.id] == nil else { return false }
         return (entry.born == 0 ? entry.version.modified : entry.born) > WallClock.now().rawValue - Limit.creationAge
@@ -200,7 +203,8 @@ final class SegmentRecorder {
             add(.read(id))
             // Results often go beside their inputs, and a listing after the first of them comes too late.
             if let folder = path.parent, seen.count < Limit.inputListings { list(folder) }
-            return content.protect(file, as: entry.version)
+            if tree.mayRead(entry, at: path) { content.protect(file, as: entry.version) }
+            return
         }
         if earlier == nil, events?.setWatched(file, true) != true { add(.unwatched(id)) }
         guard earlier != access else { return }
@@ -213,7 +217,7 @@ final class SegmentRecorder {
         add(.writes(path, entry.version, access))
         if let folder = path.parent { work(in: folder) }
         // A file that has only grown still begins with its first version.
-        guard !created.contains(id), earlier ?? .appends <= .extends else { return }
+        guard !created.contains(id), earlier ?? .appends <= .extends, tree.mayRead(entry, at: path) else { return }
         let version = earlier == nil ? entry.version : firstVersions[id] ?? entry.version
         if access <= .extends { content.protect(file, as: version) } else { content.save(file, as: version) }
         if access <= .probablyExtends { sample(file, version) }

@@ -56,7 +56,6 @@ package final class TrackerProcess {
     private init(_ channel: TrackerChannel) throws {
         self.channel = channel
         settings = try channel.readSettings()
-        events = try? FileEvents(user: settings.mounts.lazy.compactMap(\.user).first)
         for (descriptor, mount) in zip((TrackerChannel.descriptor + 1)..., settings.mounts) {
             let hidden = Set(mount.hidden.map(MountPath.init(encoded:)))
             let tree = MountTree(top: OpenFile(owning: descriptor), user: mount.user, hidden: hidden)
@@ -68,6 +67,8 @@ package final class TrackerProcess {
             }
             mounts.append(tracked)
         }
+        // Switching rights for each event is slow, and only a file server needs it.
+        events = try? FileEvents(user: mounts.filter(\.tree.isNetwork).compactMap(\.tree.user).first)
     }
 
     private var recorders: [SegmentRecorder] { mounts.compactMap(\.recorder) }
