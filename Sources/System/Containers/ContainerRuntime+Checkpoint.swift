@@ -259,7 +259,7 @@ extension ContainerRuntime {
         }
         let result = try await runc.run(
             arguments + [id.rawValue],
-            environment: criuEnvironment,
+            environment: criuEnvironment + jobUserVariables(of: id),
             timeout: configuration.checkpointTimeout
         )
         if result.isSuccess { return }

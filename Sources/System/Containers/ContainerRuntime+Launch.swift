@@ -23,10 +23,13 @@ extension ContainerRuntime {
     ) async throws -> RunningContainer {
         let bundle = FileSystem.exists(folder.stagedBundle) ? folder.stagedBundle : folder.bundle
         let stagedRoot = stage(of: id, isShifted: true).path + "/runc"
-        let command =
+        var command =
             [runc.path] + runcArguments(log: folder.runtimeLog, root: FileSystem.exists(stagedRoot) ? stagedRoot : nil)
             + verb
             + ["--pid-file", "init.pid", "--bundle", bundle, id.rawValue]
+        if case .restore = operation, case let variables = jobUserVariables(of: id), !variables.isEmpty {
+            command = ["/usr/bin/env"] + variables + command
+        }
         var lines = (apptainer.map { [$0.program] + verb } ?? command).map { "command \($0)" }
         lines.append("search-path \(searchPath)")
         if apptainer == nil { lines.append("process-file init.pid") }

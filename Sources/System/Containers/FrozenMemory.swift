@@ -198,7 +198,8 @@ extension ContainerRuntime {
         let command =
             [runc.path] + arguments
             + ["--lazy-pages", "--page-server", "127.0.0.1:1", "--status-fd", "4", id.rawValue]
-        let (program, environment) = (command[0], criuEnvironment)
+        let program = command[0]
+        let environment = criuEnvironment + jobUserVariables(of: id)
         let watcher = watcher
         let spawned: (pid: Int32, status: Int32, socket: Int32, guard: DumpGuard) = try explaining("starting runc") {
             () throws(SystemError) in

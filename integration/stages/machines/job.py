@@ -34,6 +34,10 @@ class Process:
     def __repr__(self) -> str:
         return f"process {self.number} of {self.node.name}"
 
+    @property
+    def root(self) -> str:
+        return f"/proc/{self.number}/root"
+
     def count(self) -> Count:
         token, number = self.node.run(f"tail -n 1 /proc/{self.number}/root/tmp/count | grep .").split()
         return Count(token, int(number))

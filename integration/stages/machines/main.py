@@ -20,6 +20,7 @@ import file_checks
 import gpu_checks
 import job_checks
 import network_checks
+import nfs_checks
 import package_checks
 from check import Check, Setting
 from expectations import Failure
@@ -66,6 +67,8 @@ CHECKS = [
     *(Check("network", (1, 2), body) for body in NETWORK),
     Check("debian13", (1,), package_checks.purge),
     Check("cluster", (1, 2), cluster_checks.invitation),
+    # Last, because the mounts stay.
+    *(Check("nfs", (1, 2), body) for body in (nfs_checks.recovery, nfs_checks.lock_file)),
 ]
 
 

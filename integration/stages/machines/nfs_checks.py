@@ -1,0 +1,62 @@
+"""Jobs whose files are on NFS 4. The first machine is the server, and both are clients."""
+
+from check import Setting
+from expectations import expect, expect_equal
+from file_checks import Writer
+from job import Job
+from node import ROOTFS
+from pace import retry
+
+EXPORTS = {"homes": "root_squash", "volumes": "no_root_squash"}
+
+
+def mount_exports(setting: Setting) -> None:
+    """Mounts each export at /mnt/NAME with the default options."""
+    server = setting.cluster()
+    server.run("systemctl start nfs-server")
+    for name, squash in EXPORTS.items():
+        server.run(f"install -d -m 1777 /srv/nfs/{name}; exportfs -o rw,{squash} 10.77.0.0/24:/srv/nfs/{name}")
+        for node in setting.nodes:
+            node.run(f"mountpoint /mnt/{name} || mount --mkdir -t nfs4 {server.name}:/srv/nfs/{name} /mnt/{name}")
+
+
+def migrate(setting: Setting, job: Job) -> None:
+    other = next(node for node in setting.nodes if node is not job.process().node)
+    retry(job.expect_running)
+    with job.losing_nothing():
+        job.command("migrate", f"--to {other.name}")
+        retry(lambda: expect_equal("the job's node", job.process().node.name, other.name))
+
+
+def recovery(setting: Setting) -> None:
+    """A Unix user's files on NFS are put back after a kill, and again after a migration and another kill."""
+    mount_exports(setting)
+    writer = Writer(setting, homes="/mnt/homes", storage="nfs /mnt/volumes --site here")
+    writer.kill()
+    writer.pass_round(1)
+    writer.await_round(2)
+    migrate(setting, writer.job)
+    writer.kill()
+    writer.expect_undisturbed_result()
+
+
+def lock_file(setting: Setting) -> None:
+    """A job that migrates with a lock file on NFS has the lock again afterwards, and a warning that names it."""
+    mount_exports(setting)
+    for node in setting.nodes:
+        # Debian's BusyBox has no flock.
+        node.run(f"cp --parents /usr/bin/flock $(ldd /usr/bin/flock | grep -o '/[^ ]*') {ROOTFS}")
+    job = setting.submit(
+        "locked",
+        command=["sh", "-ec", "exec 9>/data/lock; /usr/bin/flock 9; exec sh /workload locked count"],
+        mounts=[{"source": "/mnt/volumes", "target": "/data"}],
+    )
+    job.finder = "pgrep --oldest --full '^sh /workload locked '"
+    count = job.expect_counting()
+    migrate(setting, job)
+    job.expect_counting(count)
+    for node in setting.nodes:
+        status = node.run("flock --nonblock --conflict-exit-code 7 9 9>>/mnt/volumes/lock || echo $?")
+        expect_equal(f"the status of flock on {node.name}", status, "7")
+    warnings = " ".join(job.summary().get("warnings", []))
+    expect("/data/lock" in warnings, f"the warning is {warnings!r}")
