@@ -334,8 +334,8 @@ let layers: [[Target]] = [
         program(
             "integration",
             [
-                "ClusterModel", "ResourceSamples", "LinuxSystem", "Providers", "TLS", "Transport", "ControlMessages",
-                "Methods", "ControlAPI", nio, protobuf,
+                "ClusterModel", "ResourceSamples", "LinuxSystem", "HTTPClient", "Providers", "TLS", "Transport",
+                "ControlMessages", "Methods", "Joining", "ControlAPI", nio, protobuf,
             ],
             path: "integration",
             data: [
@@ -376,7 +376,7 @@ let layers: [[Target]] = [
         tests("WebAPITests", ["WebAPI", http, nio, protobuf]),
         tests(
             "GodwitTests",
-            ["AgentConfiguration", "ControlAPI", "godwitd", "godwit", argumentParser, protobuf],
+            ["AgentConfiguration", "ControlAPI", "WebAPI", "godwitd", "godwit", argumentParser, http, protobuf],
             data: ["Golden"]
         ),
         tests(

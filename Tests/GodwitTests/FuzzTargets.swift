@@ -6,31 +6,38 @@ import YAML
 
 /// A parser for ``FuzzTests``, with its seeds and what must hold of an input that it accepts.
 enum FuzzTarget: String, CaseIterable, Sendable {
-    case jobFile, manifest, hcl, script, schedule, zone
+    case jobFile, manifest, hcl, script, schedule, zone, multipart, idToken, sif, datasetManifest
 
     private static let now = Timestamp(seconds: noon)
 
     /// Inputs of the default run.
-    var quickCount: Int { self == .schedule || self == .zone ? 300 : 60 }
+    var quickCount: Int { [.jobFile, .manifest, .hcl, .script].contains(self) ? 60 : 300 }
 
     var seeds: [[UInt8]] {
         let cases = ForeignJobTests.documents + ForeignJobFilesTests.withImage + ForeignJobFilesTests.onNode
         let foreign: [String] = cases.map(\.file) + ForeignScheduleTests.files + ForeignSecretsTests.files
-        let texts: [String] =
-            switch self {
-            case .jobFile: Self.jobFiles
-            case .manifest: foreign.filter { !$0.hasPrefix("job ") }
-            case .hcl: foreign.filter { $0.hasPrefix("job ") }
-            case .script: ForeignJobTests.scripts.map(\.file)
-            case .schedule: Self.schedules
-            case .zone: []
-            }
-        return self == .zone ? Self.footers.map(Self.zoneFile) : texts.map { Array($0.utf8) }
+        func bytes(_ texts: [String]) -> [[UInt8]] { texts.map { Array($0.utf8) } }
+        return switch self {
+        case .jobFile: bytes(Self.jobFiles)
+        case .manifest: bytes(foreign.filter { !$0.hasPrefix("job ") })
+        case .hcl: bytes(foreign.filter { $0.hasPrefix("job ") })
+        case .script: bytes(ForeignJobTests.scripts.map(\.file))
+        case .schedule: bytes(Self.schedules)
+        case .zone: Self.footers.map(Self.zoneFile)
+        case .multipart: FuzzedMultipart.seeds
+        case .idToken: FuzzedIDToken.seeds
+        case .sif: FuzzedSIF.seeds
+        case .datasetManifest: FuzzedDatasetManifest.seeds
+        }
     }
 
-    /// Whether the input is accepted.
-    func read(_ bytes: [UInt8]) throws -> Bool {
+    /// Whether the input, which is also in the file at `path`, is accepted.
+    func read(_ bytes: [UInt8], at path: String) throws -> Bool {
         switch self {
+        case .multipart: return try FuzzedMultipart.read(bytes)
+        case .idToken: return try FuzzedIDToken.read(bytes)
+        case .sif: return try FuzzedSIF.read(bytes, at: path)
+        case .datasetManifest: return try FuzzedDatasetManifest.read(bytes)
         case .jobFile:
             guard let document = try? YAMLDocument.read(bytes) else { return false }
             if (try? Workflow(document, folder: "/", now: Self.now)) != nil { return true }

@@ -1,6 +1,7 @@
 import JobModel
 import Foundation
 import Glibc
+import OpenID
 import Testing
 
 @testable import godwit
@@ -45,6 +46,28 @@ struct FuzzTests {
         Issue.record("\(target) \(what) on these \(input.count) bytes, kept in \(kept):\n\(shown)\n\(said)")
     }
 
+    @Test(arguments: [FuzzTarget.multipart, .idToken, .sif, .datasetManifest])
+    func everySeedIsAccepted(target: FuzzTarget) throws {
+        let folder = try TemporaryFolder()
+        for seed in target.seeds {
+            try File.replace("\(folder.path)/input", with: seed)
+            #expect(try target.read(seed, at: "\(folder.path)/input"))
+        }
+    }
+
+    @Test func theLongestHeaderOfAPartIsAcceptedHoweverItIsCut() throws {
+        let header = "\r\nContent-Disposition: form-data; name=".padding(toLength: 8192, withPad: "a", startingAt: 0)
+        let form = "multipart/form-data; boundary=b\n--b\(header)\r\n\r\n\r\n--b--"
+        #expect(try FuzzedMultipart.events(Array(form.utf8), pieceBytes: 8198) != nil)
+    }
+
+    /// In UTF-16, one byte of U+2200 looks like a quotation mark.
+    @Test func claimsInUTF16DoNotPassTheDepthLimit() {
+        let json = "{\"\u{2200}\": \(String(repeating: "[", count: 500))\(String(repeating: "]", count: 500))}"
+        let isRefused = Claims(json: json.utf16.flatMap { [UInt8($0 >> 8), UInt8($0 & 0xFF)] }) == nil
+        #expect(isRefused)
+    }
+
     @Test func aZoneWithAnOffsetOfDaysIsRefused() {
         #expect(ZoneRules(file: FuzzTarget.zoneFile("A-1B,M3.5.0,M10.5.0")) != nil)
         #expect(ZoneRules(file: FuzzTarget.zoneFile("A-999B,M3.5.0,M10.5.0")) == nil)
@@ -58,13 +81,19 @@ struct FuzzTests {
         let seed = environment("GODWIT_FUZZ_SEED").flatMap { UInt64($0) } ?? 1
         var mutator = Mutator(seeds: target.seeds, seed: seed, mayGrow: seconds != nil)
         var (count, accepted) = (0, 0)
+        let path = "\(words[1])/input"
+        try File.replace(path, with: [])
+        // Overwritten in place, because a file system may flush a file that is emptied and written again.
+        let file = try FileHandle(forWritingTo: URL(filePath: path))
         while seconds.map({ clock() < $0 * 1_000_000 }) ?? (count < target.quickCount) {
             let input = mutator.next()
-            try Data(input).write(to: URL(filePath: "\(words[1])/input"))
+            try file.seek(toOffset: 0)
+            try file.write(contentsOf: input)
+            try file.truncate(atOffset: UInt64(input.count))
             var timer = itimerval(it_interval: timeval(), it_value: timeval(tv_sec: Self.secondsPerInput, tv_usec: 0))
             unsafe setitimer(__itimer_which_t(ITIMER_PROF.rawValue), &timer, nil)
             count += 1
-            guard try target.read(input) else { continue }
+            guard try target.read(input, at: path) else { continue }
             accepted += 1
             mutator.keep(input)
         }

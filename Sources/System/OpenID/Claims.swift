@@ -19,8 +19,9 @@ package indirect enum Claims: Sendable, Decodable, Equatable {
 
     /// Reads a JSON object; nil for anything else.
     package init?(json: [UInt8]) {
-        // Decoding recurses, and a thread's stack is small.
-        guard Self.depth(of: json) <= 16,
+        // Decoding recurses, and a thread's stack is small. The depth is counted in UTF-8, but the decoder would also
+        // read UTF-16 and UTF-32, which have zero bytes.
+        guard !json.contains(0), Self.depth(of: json) <= 16,
             let claims = try? JSONDecoder().decode([String: Claims].self, from: Data(json))
         else { return nil }
         self = .object(claims)

@@ -63,7 +63,8 @@ struct MultipartParser {
             return false
         }
         let found = position(of: Array("\r\n\r\n".utf8))
-        guard found ?? buffer.count <= Self.headerLimit else { throw Self.malformed }
+        // The last three bytes may be the beginning of the empty line.
+        guard found ?? buffer.count - 3 <= Self.headerLimit else { throw Self.malformed }
         guard let end = found else { return false }
         let lines = String(decoding: buffer[..<end], as: UTF8.self).split(separator: "\r\n" as Character)
         let values = lines.first { $0.lowercased().hasPrefix("content-disposition:") }.map(Self.parameters)
