@@ -6,7 +6,7 @@ struct EverydayFeatures: PythonScenario {
         + "users see neither each other's volumes nor their jobs"
     static let folder = "everyday"
     static let module = "features"
-    static let nodes = ["north1", "north2", "north3", "south1"]
-    static let settings = [AgentCluster.votesSoon]
+    static let layout = ["north:public"]
+    static let nodes = ServiceFailures.nodes
     static let ownSettings = ServiceFailures.ownSettings
 }

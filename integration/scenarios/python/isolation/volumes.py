@@ -25,7 +25,10 @@ def prepare(cluster: Cluster) -> None:
     with tarfile.open(image(cluster), "a", dereference=True) as archive:
         for path in [*programs, *libraries]:
             archive.add(path)
-    for name, options in {"shared": ["--site", "north", "--home", "64MiB"], "local": ["--node", "south1"]}.items():
+    storage = {"shared": ["--site", "north", "--home", "64MiB"]}
+    if "south1" in cluster.nodes:
+        storage["local"] = ["--node", "south1"]
+    for name, options in storage.items():
         (cluster.folder / name).mkdir()
         cluster.godwit("volume", "storage", "set", name, cluster.folder / name, "--user-limit", "2GiB", *options)
     cluster.godwit("network", "enable")
