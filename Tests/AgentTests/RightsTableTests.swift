@@ -55,6 +55,8 @@ struct RightsTableTests {
             }
         let who =
             switch method.right {
+            // The transport returns the request's own bytes, before any role is checked.
+            case _ where method.number == .echo: "anyone"
             case .node: method.number.isOpenToOwnedNodes ? "nodes, owned nodes" : "nodes"
             case .newcomer: "newcomers"
             case .user(let least):

@@ -13,7 +13,7 @@ let scenarios: [any Scenario.Type] = [
     MigrationUnderFaults.self, KillNine.self, LeaderCutOff.self, Partitions.self,
     QueueOrder.self, QueueTraces.self, MachinesComeAndGo.self, ProvidersFail.self, RollingUpgrade.self,
     EverythingAtOnce.self, LeastRights.self, Scrape.self, RulesNamesGuests.self, OtherSystemsFiles.self,
-    DayCommands.self,
+    DayCommands.self, Permissions.self, AllPermissions.self,
     FilesInAndOut.self, RegistryRequests.self, TrustedImages.self, PrivateWork.self, MachineShutdown.self,
     LeaseLoss.self,
     AuditAndUsage.self, RecordBenchmark.self, TriggerFolders.self, TriggerServers.self,

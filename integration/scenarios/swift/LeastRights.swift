@@ -8,12 +8,12 @@ import NIO
 import TLS
 import Transport
 
-/// Every row of the manual's table of rights, tried over real connections.
+/// What a worker's key and a read-only token can reach, tried over real connections.
 struct LeastRights: Scenario {
     static let name = "LeastRights"
     static let promise =
-        "a worker's key and each right of a user open what the manual says and nothing else, no agent acts in a "
-        + "user's name, and acts are recorded with their origin"
+        "no agent acts in a user's name, read-only tokens show what their makers see, and requests are recorded with "
+        + "their origin"
 
     func run(_ run: ScenarioRun) async throws {
         let cluster = try AgentCluster(
@@ -34,14 +34,7 @@ struct LeastRights: Scenario {
             connectTimeout: .seconds(30),
             group: AgentProcess.group
         )
-        var refusals = try await tryTable(asWorker, as: "nodes")
-        for right in UserRight.roles {
-            let client = try await leader.connect("bo", right, within: .seconds(30))
-            refusals += try await tryTable(client, as: "`\(right)`")
-            await client.close()
-        }
-        run.note("\(refusals) refusals, each where the manual has one")
-        try await tryOtherNames(asWorker)
+        try await tryOtherNames(asWorker, in: cluster)
         await asWorker.close()
 
         let document =
@@ -80,40 +73,10 @@ struct LeastRights: Scenario {
         }
     }
 
-    /// The methods of the manual with who may call each.
-    private func table() throws -> [(method: WireMethod, who: Substring)] {
-        let rows = try FileSystem.readText("agents/docs/reference/permissions.md").split(separator: "\n").compactMap {
-            line in
-            let cells = line.split(separator: " | ")
-            return cells.count < 4 ? nil : Int(cells[1]).flatMap(WireMethod.init).map { ($0, cells[3]) }
-        }
-        try expect(rows.count == WireMethod.allCases.count - 1, "the manual has \(rows.count) methods")
-        return rows
-    }
-
-    /// Calls every method; gives how many were refused.
-    private func tryTable(_ client: ControlClient, as caller: String) async throws -> Int {
-        var count = 0
-        for (method, who) in try table() {
-            // No message begins so: a call that is let in ends when it is read.
-            let refusal = try await refusal(client, method, ByteBuffer(bytes: [0xFF]))
-            try expect((refusal == nil) == who.contains(caller), "\(method) for \(caller): \(refusal ?? "let in")")
-            guard let refusal else { continue }
-            let remedies = [
-                "nodes": "node certificate", "nodes, owned nodes": "node certificate", "newcomers": "new machines do",
-            ]
-            try expect(
-                refusal.contains(remedies[String(who)] ?? "godwit ca issue --role"),
-                "\(method) for \(caller) gives no remedy: \(refusal)"
-            )
-            count += 1
-        }
-        return count
-    }
-
     /// Has the worker say that an administrator asked, and write into the log by itself.
-    private func tryOtherNames(_ worker: ControlClient) async throws {
-        for (method, who) in try table() where !who.contains("nodes") {
+    private func tryOtherNames(_ worker: ControlClient, in cluster: AgentCluster) async throws {
+        for (method, callers) in try MethodPermissions(cluster).rows
+        where !callers.contains(where: { $0.contains("nodes") || $0 == "anyone" }) {
             var forward = WireForwardRequest()
             (forward.method, forward.target) = (UInt32(method.rawValue), .holder)
             (forward.identity, forward.organizationalUnit) = ("spiffe://scenario/user/tester", "admin")

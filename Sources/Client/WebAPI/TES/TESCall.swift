@@ -38,17 +38,16 @@ struct TESCall {
 
     private func answer() async throws -> String {
         let parts = try route.parts.map { try decoded($0) }
-        let id = parts.count == 2 && parts[0] == "tasks" ? parts[1] : nil
-        switch (call.request.method, id) {
-        case (.GET, nil) where parts == ["service-info"]: return serviceInfo.text
-        case (.GET, "service-info"?): return JSON.object(["name": "Godwit", "doc": "", "storage": Self.storage]).text
-        case (.GET, nil) where parts == ["tasks"]: return try await list(TESQuery(call.query))
-        case (.POST, nil) where parts == ["tasks"]: return try await TESTask(id: create()).json
-        case (.GET, let id?): return try await json(of: requireJob(id), TESQuery(call.query).view)
-        case (.POST, let id?) where id.hasSuffix(":cancel"):
-            try await cancel(requireJob(String(id.dropLast(7))))
+        switch TESOperation.allCases.first(where: { $0.matches(call.request.method, parts) }) {
+        case .serviceInfo: return serviceInfo.text
+        case .legacyServiceInfo: return JSON.object(["name": "Godwit", "doc": "", "storage": Self.storage]).text
+        case .list: return try await list(TESQuery(call.query))
+        case .create: return try await TESTask(id: create()).json
+        case .show: return try await json(of: requireJob(parts[1]), TESQuery(call.query).view)
+        case .cancel:
+            try await cancel(requireJob(String(parts[1].dropLast(":cancel".count))))
             return "{}"
-        default:
+        case nil:
             throw APIError(
                 .notFound,
                 "TES has GET service-info, GET and POST tasks, GET tasks/ID and POST tasks/ID:cancel"

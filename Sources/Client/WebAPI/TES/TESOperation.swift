@@ -1,0 +1,28 @@
+import ControlMessages
+import Methods
+import NIOHTTP1
+
+/// The routes of TES; of two that match a request, the earlier one answers.
+enum TESOperation: CaseIterable {
+    case serviceInfo, legacyServiceInfo, list, create, show, cancel
+
+    /// The verb, the path below `/ga4gh/tes/v1`, and the method that decides the role.
+    var declaration: (verb: HTTPMethod, path: String, method: MethodFacts?) {
+        switch self {
+        case .serviceInfo: (.GET, "/service-info", nil)
+        case .legacyServiceInfo: (.GET, "/tasks/service-info", nil)
+        case .list: (.GET, "/tasks", Method.jobSearch.facts)
+        case .create: (.POST, "/tasks", Method.jobSubmit.facts)
+        case .show: (.GET, "/tasks/{id}", Method.jobShow.facts)
+        case .cancel: (.POST, "/tasks/{id}:cancel", Method.jobCancel.facts)
+        }
+    }
+
+    func matches(_ verb: HTTPMethod, _ parts: [String]) -> Bool {
+        let segments = declaration.path.split(separator: "/")
+        guard verb == declaration.verb, parts.count == segments.count else { return false }
+        return zip(segments, parts).allSatisfy { segment, part in
+            segment.hasPrefix("{id}") ? part.hasSuffix(String(segment.dropFirst("{id}".count))) : segment == part
+        }
+    }
+}
