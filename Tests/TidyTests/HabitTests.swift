@@ -120,13 +120,13 @@ struct HabitTests {
         guard text.contains("@unchecked") || text.contains("nonisolated(unsafe)") else { return [] }
         return SwiftText(text).lines.enumerated().compactMap { number, line in
             line.firstMatch(of: /@unchecked\s+Sendable|nonisolated\(unsafe\)/).map {
-                "\(path):\(number + 1): '\($0.0)': let the compiler prove it, or name the module's tests in `watched` of integration/test"
+                "\(path):\(number + 1): '\($0.0)': let the compiler prove it, or name the module's tests in `watched` of integration/stages/stages.bash"
             }
         }
     }
 
     @Test func onlyWatchedModulesVouchForThreads() throws {
-        let script = try Repository.text(of: "integration/test")
+        let script = try Repository.text(of: "integration/stages/stages.bash")
         let tests = try #require(script.firstMatch(of: /watched='([^']+)'/)).1.split(separator: " ")
         let watched = Set(tests.map { String($0.dropLast("Tests".count)) })
         for file in try Repository.files(below: "Sources", suffix: ".swift") where !file.isGenerated {
