@@ -11,7 +11,7 @@ struct QueueOrder: Scenario {
     static let name = "QueueOrder"
     static let promise =
         "alone and across a change of leader, jobs start in the order that they were told, a short one fills a gap, one "
-        + "that slips names who overtook it, and one makes way for a reservation and goes on after it; "
+        + "that slips names who overtook it, and one is preempted by a reservation and resumes after it; "
         + "a deadline in a reservation is refused"
 
     func run(_ run: ScenarioRun) async throws {
