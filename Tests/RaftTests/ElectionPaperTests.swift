@@ -180,6 +180,17 @@ struct ElectionPaperTests {
         #expect(!group[1].isLeader)
     }
 
+    @Test(arguments: [(5, true), (11, false)])
+    func `The only voter waits out a busy disk, but not a hung one`(seconds: Int, leads: Bool) throws {
+        var group = Group(1)
+        group.elect(1)
+        _ = try group[1].propose([[1]], now: group.now)
+        let unwritten = group[1].ready()
+        #expect(unwritten?.needsPersisting == true)
+        group[1].tick(now: group.now + .seconds(seconds))
+        #expect(group[1].isLeader == leads)
+    }
+
     @Test func `A leader whose disk has stalled steps down, although its heartbeats are answered`() throws {
         var group = Group(3)
         group.elect(1)

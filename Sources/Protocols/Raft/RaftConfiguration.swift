@@ -24,6 +24,8 @@ package struct RaftConfiguration: Sendable, Equatable {
     package var leaseMargin: Duration = .milliseconds(25)
     /// A leader whose disk has not answered for so long steps down, since it cannot lead; a voter in that state does
     /// not stand.
+    ///
+    /// The only voter of a group waits 20 times as long.
     package var persistTimeout: Duration = .milliseconds(500)
     /// A group that has had no entry and no trouble for so long rests, if ``RaftNode/mayRest``.
     package var restDelay: Duration = .seconds(10)

@@ -196,7 +196,9 @@ extension RaftNode {
     /// Whether the disk has kept silent for so long that this member can do nothing for the others.
     var isDiskStalled: Bool {
         guard let oldest = beingPersisted.first else { return false }
-        return oldest.since + configuration.persistTimeout <= now
+        // Nobody can take over from the only voter, so it waits out a busy disk. It still gives up on a hung one.
+        let isOnlyVoter = membership.voters.count == 1 && !membership.isJoint
+        return oldest.since + configuration.persistTimeout * (isOnlyVoter ? 20 : 1) <= now
     }
 }
 
