@@ -1,10 +1,12 @@
 """The agents that a scenario has started, and the services on them."""
 
 import contextlib
+import functools
 import json
 import os
 import signal
 import subprocess
+import threading
 from collections.abc import Sequence
 from pathlib import Path
 from typing import Any
@@ -15,6 +17,11 @@ from paths import WORKLOADS
 
 # The exit codes of `godwit` for an agent that does not answer, and for a timeout.
 LATE = (5, 7)
+# Checks act as this user, who has the role `submit`, unless they name another.
+USER = "tester"
+ADMINISTRATOR = "administrator"
+NOBODY = 65534
+CAP_SYS_RESOURCE = 1 << 24
 
 
 def read_words(path: str) -> list[str]:
@@ -32,6 +39,23 @@ def is_running(process: int) -> bool:
 def resident_megabytes(processes: list[int]) -> float:
     pages = sum(int(Path(f"/proc/{process}/statm").read_text().split()[1]) for process in processes)
     return pages * os.sysconf("SC_PAGE_SIZE") / 1e6
+
+
+@functools.cache
+def restorable_unix_user() -> int:
+    """The Unix user for jobs that have mounts and checkpoints: CRIU needs a capability for any user but root."""
+    capabilities = int(Path("/proc/self/status").read_text().partition("CapEff:")[2].split()[0], 16)
+    if capabilities & CAP_SYS_RESOURCE:
+        return NOBODY
+    note("not tried: mounted folders under a Unix user other than 0 (CAP_SYS_RESOURCE); the stage `machines` has them")
+    return 0
+
+
+def user_folder(folder: Path, unix_user: int = NOBODY) -> Path:
+    """Creates a folder that belongs to the Unix user of `Cluster.allow_paths`."""
+    folder.mkdir(parents=True, exist_ok=True)
+    os.chown(folder, unix_user, unix_user)
+    return folder
 
 
 def compile_web(folder: Path) -> Path:
@@ -87,13 +111,15 @@ class Cluster:
         compile_web(self.root)
         self.services: list[Service] = []
         self.jobs: list[str] = []
+        self._packing = threading.Lock()
+        self._has_hosts = False
 
-    def environment(self, user: str = "administrator") -> dict[str, str]:
+    def environment(self, user: str = USER) -> dict[str, str]:
         """Points `godwit` at the agents that are running."""
         agents = ",".join(node.address for node in self.nodes.values() if is_running(node.process))
         return os.environ | {"GODWIT_AGENT": agents, "GODWIT_IDENTITY": str(self.folder / f"{user}.pem")}
 
-    def attempt(self, *words: object, text: str = "", user: str = "administrator") -> subprocess.CompletedProcess[str]:
+    def attempt(self, *words: object, text: str = "", user: str = USER) -> subprocess.CompletedProcess[str]:
         variables = self.environment(user)
         command = [str(word) for word in (self.programs / "godwit", *words)]
         try:
@@ -103,7 +129,7 @@ class Cluster:
         except subprocess.TimeoutExpired as error:
             raise Late(f"`godwit {' '.join(command[1:])}` did not end") from error
 
-    def godwit(self, *words: object, text: str = "", status: int = 0, user: str = "administrator") -> str:
+    def godwit(self, *words: object, text: str = "", status: int = 0, user: str = USER) -> str:
         """Returns standard output, or everything that was printed if `status` is a failure."""
         done = self.attempt(*words, text=text, user=user)
         said = done.stdout + done.stderr
@@ -112,17 +138,41 @@ class Cluster:
             raise kind(f"`godwit {' '.join(map(str, words))}` exited with {done.returncode}, not {status}: {said}")
         return " ".join(said.split()) if status else done.stdout
 
-    def ask(self, *words: object) -> dict[str, Any]:
-        return json.loads(self.godwit(*words, "--output", "json"))
+    def admin(self, *words: object, text: str = "", status: int = 0) -> str:
+        return self.godwit(*words, text=text, status=status, user=ADMINISTRATOR)
+
+    def ask(self, *words: object, user: str = USER) -> dict[str, Any]:
+        return json.loads(self.godwit(*words, "--output", "json", user=user))
+
+    def image(self, root: Path | None = None) -> dict[str, str]:
+        """A folder, by default the one with `web`, as an archive. That is uploaded, so it needs no allowed path."""
+        root = root or self.root
+        archive = root.with_name(f"{root.name}.tar")
+        with self._packing:
+            changed = max(path.lstat().st_ctime_ns for path in (root, *root.rglob("*")))
+            if not archive.exists() or archive.stat().st_mtime_ns <= changed:
+                subprocess.run(["tar", "--sort=name", "-cf", f"{archive}.new", "-C", root, "."], check=True)
+                Path(f"{archive}.new").replace(archive)
+        return {"rootfsArchive": str(archive)}
+
+    def allow_paths(self, user: str = USER, unix_user: int = NOBODY) -> None:
+        """Lets a user's jobs mount the scenario's folders and /usr; such jobs run as the Unix user."""
+        self.folder.chmod(0o711)
+        self.admin("access", "unix-users", "set", user, f"{unix_user}:{unix_user}", "--allow-root")
+        self.admin("access", "paths", "add", self.folder, "--user", user, "--writable")
+        self.admin("access", "paths", "add", "/usr", "--user", user)
 
     def submit(self, name: str, *arguments: object, **keys: Any) -> None:
         """Runs `web ARGUMENT ...` as a job."""
-        document = {"name": name, "image": {"rootfs": str(self.root)}, "command": ["/web", *map(str, arguments)]}
+        document = {"name": name, "image": self.image(), "command": ["/web", *map(str, arguments)]}
         self.jobs.append(name)
         self.godwit("job", "submit", "-", text=json.dumps(document | keys))
 
     def service(self, name: str, **keys: Any) -> "Service":
-        """Describes a service, which `apply` creates."""
+        """Describes a service, which `apply` creates. The user may claim the host names below example.org."""
+        if not self._has_hosts:
+            self.admin("access", "hosts", "add", "*.example.org", "--user", USER)
+            self._has_hosts = True
         self.services.append(Service(self, name, keys))
         return self.services[-1]
 
@@ -133,7 +183,7 @@ class Cluster:
         commands = [("service", verb, service.name) for service in self.services for verb in ("show", "explain")]
         for words in [("status",), ("job", "list"), *commands]:
             with contextlib.suppress(Failure):
-                done = self.attempt(*words, "--timeout", "5s")
+                done = self.attempt(*words, "--timeout", "5s", user=ADMINISTRATOR)
                 note("\n    ".join([f"$ godwit {' '.join(words)}", *(done.stdout + done.stderr).splitlines()[-40:]]))
 
     def reset(self) -> None:
@@ -142,9 +192,9 @@ class Cluster:
             if not is_running(node.process):
                 node.start()
         for job in self.jobs:
-            self.attempt("job", "cancel", job, "--grace", "1ms")
+            self.attempt("job", "cancel", job, "--grace", "1ms", user=ADMINISTRATOR)
         for service in self.services:
-            self.attempt("service", "remove", service.name)
+            self.attempt("service", "remove", service.name, user=ADMINISTRATOR)
         self.services, self.jobs = [], []
 
 
@@ -154,7 +204,7 @@ class Service:
         self.endpoint = Endpoint(cluster.ingress.address, 80, f"{name}.example.org")
         self.document = {
             "service": name,
-            "image": {"rootfs": str(cluster.root)},
+            "image": cluster.image(),
             "command": ["/web", "serve"],
             "port": 8080,
             "resources": {"cpus": 0.5, "memory": "64MiB"},
@@ -220,6 +270,5 @@ def python_root(cluster: Cluster) -> Path:
 
 
 def reachable(cluster: Cluster) -> None:
-    """With the network enabled, a service answers through the proxy."""
-    cluster.godwit("network", "enable")
+    """A service answers through the proxy."""
     cluster.service("hello").begin()

@@ -2,6 +2,7 @@
 
 `PythonScenario.swift` starts the agents, and removes everything afterwards. All checks run, also after a failure.
 GODWIT_CHECKS can name some of them. Exit status: 0 all passed; 1 one failed; 3 some only ran out of time.
+The cluster network is enabled first, unless the module has `NETWORK = False`.
 With MODULE alone, it lists the checks.
 """
 
@@ -18,7 +19,10 @@ def main(module: str, programs: str, folder: str, *agents: str) -> int:
     words = [agent.split("=") for agent in agents]
     nodes = [Node(Path(folder, name), address, int(process)) for name, address, process in words]
     cluster = Cluster(Path(programs), Path(folder), nodes)
-    checks = importlib.import_module(module).CHECKS
+    scenario = importlib.import_module(module)
+    if getattr(scenario, "NETWORK", True):
+        cluster.admin("network", "enable")
+    checks = scenario.CHECKS
     chosen = os.environ.get("GODWIT_CHECKS", "").split()
     if chosen:
         checks = [check for check in checks if check.__name__ in chosen or check is reachable]
