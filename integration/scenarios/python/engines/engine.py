@@ -78,8 +78,8 @@ class Engine:
 
     def jobs(self, *states: str) -> list[dict[str, Any]]:
         """Of this engine, without array tasks."""
-        found = eventually("a list of jobs", lambda: [self.cluster.ask("job", "list", "--all")])[0].get("jobs", [])
-        own = [job for job in found if job["id"] not in self.earlier and not job.get("parentId")]
+        (reply,) = eventually("a list of jobs", lambda: [self.cluster.ask("job", "list", "--all", user="ada")])
+        own = [job for job in reply.get("jobs", []) if job["id"] not in self.earlier and not job.get("parentId")]
         return [job for job in own if not states or job["state"] in states]
 
     def await_step(self, has_begun: Callable[[], object] = lambda: True) -> dict[str, Any]:
@@ -118,10 +118,10 @@ def disturbed(cluster: Cluster, job: dict[str, Any], migrates: bool = True) -> I
     if leader.name == job["node"]:
         leader.start()
         await_voters(cluster)
-    cluster.godwit("node", "drain", job["node"])
+    cluster.admin("node", "drain", job["node"])
 
     def has_moved() -> bool:
-        now = cluster.ask("job", "show", job["id"])["job"]
+        now = cluster.ask("job", "show", job["id"], user="ada")["job"]
         expect(now["state"] == "running" and now["node"] != job["node"], str(now))
         return True
 
@@ -131,4 +131,4 @@ def disturbed(cluster: Cluster, job: dict[str, Any], migrates: bool = True) -> I
         note(f"killed the leader {leader.name}, and drained {job['node']}")
         yield
     finally:
-        cluster.godwit("node", "undrain", job["node"])
+        cluster.admin("node", "undrain", job["node"])

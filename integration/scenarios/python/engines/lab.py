@@ -38,7 +38,7 @@ def manual(cluster: Cluster, heading: str, number: int = 0, page: str = "engines
 def administer(cluster: Cluster, lines: slice) -> None:
     """Runs some of the manual's commands for the administrator."""
     for line in manual(cluster, "Setup").splitlines()[lines]:
-        cluster.godwit(*line.split()[1:])
+        cluster.admin(*line.split()[1:])
 
 
 @functools.cache

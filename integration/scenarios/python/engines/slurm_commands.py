@@ -17,7 +17,7 @@ COMMAND_LOOP = "while sleep 0.1; do [ -e order ] && mv order taken && { sh taken
 @functools.cache
 def installed(cluster: Cluster) -> Path:
     shared = lab.shared(cluster)
-    cluster.godwit("access", "scripts", "--on-nodes")
+    cluster.admin("access", "scripts", "--on-nodes")
     program = shutil.copy(cluster.programs / "godwit", shared)
     subprocess.run([program, "slurm", "install", shared / "bin"], capture_output=True, check=True)
     # Outside the shared folder, so that jobs cannot use it.
@@ -92,12 +92,13 @@ def numbers(cluster: Cluster) -> None:
     shell(f"godwit job release {first}; godwit job wait {array}")
     task = shell(f"cat slurm-{array}_7.out")
     shell.expect(f"cat slurm-{first}.out", first)
-    eventually("the archive", lambda: "(not kept)" in cluster.ask("job", "show", array)["specificationJson"])
+    show = functools.partial(cluster.ask, "job", "show", user="ada")
+    eventually("the archive", lambda: "(not kept)" in show(array)["specificationJson"])
     ends = f"{first}|FAILED|3:0\n{array}_5|COMPLETED|0:0\n{array}_7|COMPLETED|0:0"
     shell.expect("sacct -nXPb -S now-1hour --name same", ends)
     shell.expect(f"sacct -nXP -o jobid -j {task}", f"{array}_7")
-    expect(cluster.ask("job", "show", f"{array}_7")["job"]["number"] == task, "the task has two numbers")
-    message = cluster.ask("job", "show", first)["job"]["message"]
+    expect(show(f"{array}_7")["job"]["number"] == task, "the task has two numbers")
+    message = show(first)["job"]["message"]
     expect(f"slurm-{first}.out" in message, message)
 
 
@@ -115,7 +116,7 @@ def refusals(cluster: Cluster) -> None:
 
 
 def calls_from_a_job(cluster: Cluster) -> None:
-    """A job without any network submits and cancels as its owner; its key ends with it."""
+    """An isolated job submits and cancels as its owner; its key ends with it."""
     shell = Shell(cluster)
     job = shell.submit("", COMMAND_LOOP)
     child = shell.inside('cp "$GODWIT_IDENTITY" key.pem; sbatch --parsable --hold --wrap true')

@@ -4,14 +4,11 @@ import functools
 import os
 import shutil
 import signal
-from pathlib import Path
 
-from cluster import Cluster
+from cluster import Cluster, restorable_unix_user
 from engines import lab
 from engines.engine import SECONDS, Engine, disturbed, if_installed
 from expectations import eventually, expect, note
-
-CAP_SYS_RESOURCE = 1 << 24
 
 
 @functools.cache
@@ -69,8 +66,7 @@ def snakemake_with_faults(cluster: Cluster) -> None:
     """A workflow goes on while the leader is killed and its step's node is drained; the step starts only once."""
     engine = prepare(cluster, "Snakemake", "profiles/default/config.yaml")
     starts = engine.folder / "starts"
-    capabilities = int(Path("/proc/self/status").read_text().partition("CapEff:")[2].split()[0], 16)
-    if not (migrates := bool(capabilities & CAP_SYS_RESOURCE)):
+    if not (migrates := restorable_unix_user() == lab.UID):
         note("not tried: the migration of a step that is not root's (CAP_SYS_RESOURCE); the drain waits for its end")
     with engine.running("snakemake last.txt") as process:
         step = engine.await_step(starts.exists)

@@ -11,6 +11,9 @@ from engines.engine import await_voters
 from engines.slurm_commands import COMMAND_LOOP, Shell, installed
 from expectations import eventually, expect
 
+# The first checks are about jobs without any network; `moves_with_address` then enables it.
+NETWORK = False
+
 
 def expect_own_view(shell: Shell, job: str) -> None:
     said = shell.inside("squeue -h -j $SLURM_JOB_ID -o '%i %T'")
@@ -26,12 +29,12 @@ def in_an_image(cluster: Cluster) -> None:
     listing = subprocess.check_output(["ldd", cluster.programs / "godwit", *tools], text=True)
     subprocess.run(["cp", "--parents", "--dereference", *set(re.findall(r"(/\S+) \(0x", listing)), root], check=True)
     # An agent without CAP_SYS_RESOURCE can checkpoint only root's programs.
-    cluster.godwit("access", "unix-users", "set", "ada", "0:0", "--allow-root")
+    cluster.admin("access", "unix-users", "set", "ada", "0:0", "--allow-root")
     shell = Shell(cluster)
     said = shell(f"srun --container-image={root} squeue", status=127)
     expect("the job has no godwit program" in said, said)
     shutil.copy(cluster.programs / "godwit", root / "bin")
-    cluster.godwit("access", "scripts", "--image", f"{root}/")
+    cluster.admin("access", "scripts", "--image", f"{root}/")
     shell.expect("srun squeue -h -o %j", "squeue")
 
 
@@ -56,7 +59,7 @@ def moves(cluster: Cluster) -> None:
 
 def moves_with_address(cluster: Cluster) -> None:
     """The same in the cluster network."""
-    cluster.godwit("network", "enable")
+    cluster.admin("network", "enable")
     moves(cluster)
 
 
@@ -115,13 +118,13 @@ def lost_leader(cluster: Cluster) -> None:
 def accounts_and_nodes(cluster: Cluster) -> None:
     """Labels are features, a cordoned node is drained, and memory and a deadline end a job."""
     shell = Shell(cluster)
-    cluster.godwit("account", "set", "lab", "--add-member", "ada")
+    cluster.admin("account", "set", "lab", "--add-member", "ada")
     shell.expect("sacctmgr -n -s list user nobody format=account%256 | grep -w lab", "lab")
     await_voters(cluster)
-    cluster.godwit("node", "label", "north2", "ssd=true")
-    cluster.godwit("node", "cordon", "north3")
+    cluster.admin("node", "label", "north2", "ssd=true")
+    cluster.admin("node", "cordon", "north3")
     eventually("the states", lambda: shell.expect("sinfo -h -o '%t %N'", "idle north[1-2]\ndrain north3"))
-    cluster.godwit("node", "undrain", "north3")
+    cluster.admin("node", "undrain", "north3")
     job = shell.submit("-A lab -C ssd --mem=20", "exec tail /dev/zero")
     shell.await_state(job, "OUT_OF_MEMORY")
     shell.expect(f"sacct -nXP -o account,nodelist -j {job}", "lab|north2")
@@ -130,7 +133,7 @@ def accounts_and_nodes(cluster: Cluster) -> None:
 
 def moves_without_privacy(cluster: Cluster) -> None:
     """The same for a job in its node's network."""
-    cluster.godwit("access", "relax", "privacy")
+    cluster.admin("access", "relax", "privacy")
     moves(cluster)
 
 
@@ -138,7 +141,7 @@ def disabled_user(cluster: Cluster) -> None:
     """The job of a user who is disabled loses its token."""
     shell = Shell(cluster)
     expect_own_view(shell, shell.submit("", COMMAND_LOOP))
-    cluster.godwit("user", "disable", "ada")
+    cluster.admin("user", "disable", "ada")
     eventually("the refusal", lambda: shell.inside("squeue").startswith("squeue: error:"))
 
 

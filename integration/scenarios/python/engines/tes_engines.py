@@ -92,7 +92,7 @@ def py_tes_with_faults(cluster: Cluster) -> None:
             job = engine.await_step()
             with disturbed(cluster, job):
                 # The container may end before the command has.
-                cluster.attempt("job", "exec", job["id"], "--", "touch", "/go")
+                cluster.attempt("job", "exec", job["id"], "--", "touch", "/go", user="ada")
         engine.expect_ends(completed=2, failed=1, cancelled=1)
 
 

@@ -136,7 +136,8 @@ def ends(cluster: Cluster) -> None:
 
         running = tasks.submit("sleep 600", resources={"backend_parameters": {"Deadline": "1h", "cpu_time": "1s"}})
         eventually("the start", lambda: tasks.state(running) == "RUNNING")
-        expect(cluster.ask("job", "show", running)["job"].get("deadlineUnixSeconds"), "the job has no deadline")
+        job = cluster.ask("job", "show", running, user="ada")["job"]
+        expect(job.get("deadlineUnixSeconds"), "the job has no deadline")
         for task in (running, failing):
             expect(tasks.client.ask("POST", f"{TASKS}/{task}:cancel") == {}, "a cancellation has fields")
         tasks.end(running, "CANCELED")
@@ -192,7 +193,7 @@ def privacy(cluster: Cluster) -> None:
     """Inline content and the environment reach only the owner, and no database; other users see no task."""
     for user, role in [("auditor", "read"), ("bo", "submit")]:
         identity = cluster.folder / f"{user}.pem"
-        cluster.godwit(
+        cluster.admin(
             "ca", "issue", "--folder", cluster.folder / "ca", "--user", user, "--role", role, "--out", identity
         )
     with connected(cluster) as tasks:

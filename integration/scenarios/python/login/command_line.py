@@ -3,22 +3,22 @@
 import json
 from typing import Any
 
-from cluster import Cluster
+from cluster import ADMINISTRATOR, Cluster
 from expectations import eventually, expect
 from login.people import Person, provider_of
 
 
 def job(cluster: Cluster, name: str, **keys: Any) -> str:
-    return json.dumps({"name": name, "image": {"rootfs": str(cluster.root)}, "command": ["/web", "serve"]} | keys)
+    return json.dumps({"name": name, "image": cluster.image(), "command": ["/web", "serve"]} | keys)
 
 
 def configure(cluster: Cluster, *words: object, status: int = 0) -> str:
     provider_of(cluster)
-    return cluster.godwit("access", "login", "set", "lab", *words, status=status)
+    return cluster.admin("access", "login", "set", "lab", *words, status=status)
 
 
 def is_held(cluster: Cluster, name: str) -> bool:
-    return " held" in cluster.godwit("job", "list").split(name, 1)[1].splitlines()[0]
+    return " held" in cluster.admin("job", "list").split(name, 1)[1].splitlines()[0]
 
 
 def first_login(cluster: Cluster) -> None:
@@ -28,7 +28,7 @@ def first_login(cluster: Cluster) -> None:
     expect("comand" in configure(cluster, "--setup-job", setup, status=1), "a wrong set-up job is accepted")
     setup.write_text(job(cluster, "setup"))
     configure(cluster, "--unix-users", "20000-29999", "--setup-job", setup)
-    cluster.godwit("access", "login", "map", "lab", "students", "--jobs", 2)
+    cluster.admin("access", "login", "map", "lab", "students", "--jobs", 2)
     cluster.godwit("secret", "set", "local", text="x", user="ada")
 
     ada = Person(cluster, "ada", "physics", "students", "admin")
@@ -41,8 +41,9 @@ def first_login(cluster: Cluster) -> None:
     ada.godwit("token", "create", "--role", "admin", status=6)
 
     cluster.jobs.append("setup-ada-lab")
-    eventually("the set-up job", lambda: cluster.ask("user", "show", ada.user)["user"]["setup"] != "pending")
-    expect("LOGIN_UID" in json.dumps(cluster.ask("job", "show", "setup-ada-lab")), "the set-up job lacks its variables")
+    eventually("the set-up job", lambda: ada.ask("user", "show")["user"]["setup"] != "pending")
+    shown = cluster.ask("job", "show", "setup-ada-lab", user=ADMINISTRATOR)
+    expect("LOGIN_UID" in json.dumps(shown), "the set-up job lacks its variables")
     configure(cluster, "--setup-job", "none", "--unix-users", "none")
 
     ada.godwit("logout")
@@ -54,7 +55,7 @@ def refusals(cluster: Cluster) -> None:
     """Nobody gets in without a mapped group, and nobody logs in at a cluster with another CA."""
     eve = Person(cluster, "eve", "chemistry")
     expect("none of your groups" in eve.log_in("--browser", status=6), "the refusal does not say why")
-    cluster.godwit("user", "show", eve.user, status=3)
+    cluster.admin("user", "show", eve.user, status=3)
     expect("fingerprint" in eve.log_in("--ca-fingerprint", "0" * 64, status=6), "the CA is not checked")
     expect("calls itself" in configure(cluster, "--issuer", eve.provider.issuer + "/", status=1), "a wrong issuer")
 
@@ -72,7 +73,6 @@ def device_flow(cluster: Cluster) -> None:
 
 def leaving(cluster: Cluster) -> None:
     """Disabling, the loss of a group and a lapse end tokens and hold schedules."""
-    cluster.godwit("access", "relax", "paths")
     cy = Person(cluster, "cy", "physics")
     cy.log_in("--browser")
     cluster.jobs.append("yearly")
@@ -81,7 +81,7 @@ def leaving(cluster: Cluster) -> None:
     def expect_out() -> None:
         eventually("the hold", lambda: is_held(cluster, "yearly"))
         eventually("the end of the login", cy.expect_refused_everywhere)
-        expect(not cluster.ask("token", "list", "--user", cy.user), "a token is left")
+        expect(not cluster.ask("token", "list", "--user", cy.user, user=ADMINISTRATOR), "a token is left")
 
     def come_back() -> None:
         cy.log_in("--browser")
@@ -89,10 +89,10 @@ def leaving(cluster: Cluster) -> None:
         cy.godwit("token", "create", "--for", "20d")
 
     come_back()
-    cluster.godwit("user", "disable", cy.user)
+    cluster.admin("user", "disable", cy.user)
     expect_out()
     expect("disabled" in cy.log_in("--browser", status=6), "a disabled user is not told")
-    cluster.godwit("user", "enable", cy.user)
+    cluster.admin("user", "enable", cy.user)
     come_back()
     cy.provider.set_user("cy")
     cy.log_in("--browser", status=6)
@@ -104,9 +104,9 @@ def leaving(cluster: Cluster) -> None:
     configure(cluster, "--membership-for", "30d")
     come_back()
 
-    cluster.godwit("user", "disable", "ada", "--force")
+    cluster.admin("user", "disable", "ada", "--force")
     eventually("the refusal of a certificate", lambda: cluster.godwit("status", user="ada", status=6))
-    cluster.godwit("user", "enable", "ada")
+    cluster.admin("user", "enable", "ada")
     eventually("its return", lambda: cluster.godwit("job", "list", user="ada"))
 
 
@@ -126,7 +126,7 @@ def outages(cluster: Cluster) -> None:
     di.provider.stop()
     expect("cannot be reached" in di.log_in("--browser", status=5), "the outage is not named")
     eventually("a token without the provider", lambda: di.godwit("token", "create"))
-    cluster.godwit("access", "login", "unmap", "lab", "physics")
+    cluster.admin("access", "login", "unmap", "lab", "physics")
     eventually("the end of the login", di.expect_refused_everywhere)
 
 

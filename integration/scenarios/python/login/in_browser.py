@@ -64,7 +64,7 @@ def login(cluster: Cluster) -> None:
         expect("godwit_" not in page.url, "a token stays in the address")
         kinds = [token["kind"] for token in ada.ask("token", "list")["tokens"]]
         expect(sorted(kinds) == ["login", "session"], f"she has {kinds}")
-        cluster.godwit("user", "disable", ada.user)
+        cluster.admin("user", "disable", ada.user)
         page.get_by_role("link", name="Sign in with lab").wait_for()
 
         page = browser.new_context(ignore_https_errors=True).new_page()
@@ -86,7 +86,7 @@ def tokens(cluster: Cluster) -> None:
     eventually("the lower role", lambda: ask("users", child)[0] == 403 and ask("jobs", child)[0] == 200)
     own = ask("tokens", token, {})[1]
     expect(ask(f"tokens/{own['token']['id']}", own["secret"], verb="DELETE")[0] == 200, "a token cannot revoke itself")
-    cluster.godwit("token", "revoke", token)
+    cluster.admin("token", "revoke", token)
     eventually("the end of both", lambda: ask("jobs", token)[0] == ask("jobs", child)[0] == 401)
 
 

@@ -27,12 +27,12 @@ def provider_of(cluster: Cluster) -> Provider:
     provider = Provider(cluster.folder / "provider", cluster.ingress.address, redirects)
     atexit.register(provider.stop)
     client = ["--client-id", "godwit", "--scopes", "", "--redirect-port", REDIRECT_PORT]
-    cluster.godwit(
+    cluster.admin(
         "access", "login", "set", "lab", "--issuer", provider.issuer, "--ca-file", provider.certificate, *client
     )
-    cluster.godwit("account", "set", "physics")
-    cluster.godwit("access", "login", "map", "lab", "physics", "--account", "physics")
-    cluster.godwit("access", "login", "map", "lab", "operators", "--role", "admin")
+    cluster.admin("account", "set", "physics")
+    cluster.admin("access", "login", "map", "lab", "physics", "--account", "physics")
+    cluster.admin("access", "login", "map", "lab", "operators", "--role", "admin")
     return provider
 
 
@@ -48,7 +48,7 @@ class Person:
     def log_in(self, *options: str, status: int = 0) -> str:
         """Returns what the command printed; the first login uses the line that the administrator hands out."""
         if not os.path.exists(self.environment["HOME"]):
-            words = self.cluster.godwit("access", "login", "show").splitlines()[-1].split()[2:]
+            words = self.cluster.admin("access", "login", "show").splitlines()[-1].split()[2:]
             words[words.index("--agent") + 1] = self.cluster.environment()["GODWIT_AGENT"]
             options = (*words, *options)
         command = [self.cluster.programs / "godwit", "login", "--no-open", *options]
