@@ -37,9 +37,9 @@ def lost_node(cluster: Cluster, trials: list[Trial]) -> None:
     """Each job is held at its moment, so that one loss hits them all. The node returns when they have ended."""
     survivor, victim = cluster.nodes.values()
     perform(trials, Trial.prepare)
-    cluster.godwit("node", "cordon", survivor.name)
+    cluster.admin("node", "cordon", survivor.name)
     perform(trials, Trial.start, Trial.checkpoint, Trial.hold, Trial.speed_up)
-    cluster.godwit("node", "undrain", survivor.name)
+    cluster.admin("node", "undrain", survivor.name)
     perform(trials, Trial.await_copies)
     victim.kill()
     perform(trials, Trial.lose_power)

@@ -1,4 +1,4 @@
-"""A job of ada's. It is watched through the kernel, which is exact and costs far less than the command line."""
+"""A job that is watched through the kernel, which is exact and costs far less than the command line."""
 
 import contextlib
 import json
@@ -51,23 +51,20 @@ class Job:
         self.name = name
         self.members = [name] if members == 1 else [f"{name}[{number}]" for number in range(members)]
         # A gang has no members before it is placed.
-        shown = eventually(f"the start of {name}", lambda: [self.ask("job", "show", one) for one in self.members])
+        shown = eventually(f"the start of {name}", lambda: [cluster.ask("job", "show", one) for one in self.members])
         self.ids = [one["job"]["id"] for one in shown]
 
     @classmethod
     def submit(cls, cluster: Cluster, name: str, script: str, keys: dict[str, Any]) -> "Job":
         document = {"name": name, "command": ["bash", "-ec", script], "checkpoint": {"interval": "6h"}} | keys
-        cluster.godwit("job", "submit", "-", text=json.dumps(document), user="ada")
+        cluster.godwit("job", "submit", "-", text=json.dumps(document))
         return cls(cluster, name, keys.get("nodes", 1))
 
-    def ask(self, *words: object) -> dict[str, Any]:
-        return json.loads(self.cluster.godwit(*words, "--output", "json", user="ada"))
-
     def command(self, verb: str, *words: object) -> str:
-        return self.cluster.godwit("job", verb, self.name, *words, user="ada")
+        return self.cluster.godwit("job", verb, self.name, *words)
 
     def summary(self) -> dict[str, Any]:
-        return self.ask("job", "show", self.name)["job"]
+        return self.cluster.ask("job", "show", self.name)["job"]
 
     def container(self, member: int = 0) -> Container:
         """The newest one that runs."""
@@ -108,7 +105,7 @@ class Job:
         raise Late(f"{what} did not happen; it is {summary.get('state')}: {summary.get('message')}")
 
     def await_completion(self) -> dict[str, Any]:
-        return self.ask("job", "wait", self.name)
+        return self.cluster.ask("job", "wait", self.name)
 
     def history(self) -> str:
         try:
@@ -117,9 +114,9 @@ class Job:
             return str(failure)
 
     def log(self) -> str:
-        done = self.cluster.attempt("job", "logs", self.members[0], user="ada")
+        done = self.cluster.attempt("job", "logs", self.members[0])
         return done.stdout + done.stderr
 
     def cancel(self) -> None:
         with contextlib.suppress(Late):
-            self.cluster.attempt("job", "cancel", self.name, "--grace", "1ms", user="ada")
+            self.cluster.attempt("job", "cancel", self.name, "--grace", "1ms")

@@ -1,4 +1,4 @@
-"""Where the jobs of the user `ada` write: a mounted folder or a volume. All security settings stay enforced."""
+"""Where the jobs write: a mounted folder or a volume. All security settings stay enforced."""
 
 import functools
 import os
@@ -7,36 +7,25 @@ import subprocess
 from pathlib import Path
 from typing import Any
 
-from cluster import Cluster
-from expectations import note
+from cluster import ADMINISTRATOR, USER, Cluster, restorable_unix_user
 
 PLACES = ("mount", "volume")
 SOURCES = Path(__file__).resolve().with_name("sources")
-CAP_SYS_RESOURCE = 1 << 24
 # Root of an isolated container, as the node sees it.
 ISOLATED_ROOT = 0x7000_0000
 
 
-@functools.cache
-def unix_user() -> int:
-    """A job with a mount runs as its owner's Unix user, and CRIU needs a capability for any user but root."""
-    capabilities = int(Path("/proc/self/status").read_text().partition("CapEff:")[2].split()[0], 16)
-    if capabilities & CAP_SYS_RESOURCE:
-        return 65534
-    note("not tried: mounted folders under a Unix user other than 0 (CAP_SYS_RESOURCE); the stage `machines` has them")
-    return 0
-
-
 def create_volume(cluster: Cluster, name: str, quota: str) -> Path:
-    cluster.godwit("volume", "create", name, "--quota", quota, user="ada")
-    folder = Path(cluster.ask("volume", "show", name, "--user", "ada")["volume"]["folder"])
+    cluster.godwit("volume", "create", name, "--quota", quota)
+    # Only administrators are told where a volume is.
+    folder = Path(cluster.ask("volume", "show", name, "--user", USER, user=ADMINISTRATOR)["volume"]["folder"])
     # The agent would make it only for the first job, and the inputs must be there before that.
     folder.mkdir(parents=True, exist_ok=True)
     return folder
 
 
 def make_image(root: Path) -> None:
-    """A root file system, and an archive of it, with this machine's programs once /usr is mounted."""
+    """A root file system with this machine's programs once /usr is mounted."""
     shutil.copytree(SOURCES, root / "sources")
     for name in ("etc", "tmp", "usr", "data"):
         (root / name).mkdir()
@@ -46,28 +35,22 @@ def make_image(root: Path) -> None:
     patterns = ("alternatives", "ld.so.cache", "openmpi", "R", "java-*")
     settings = [path for pattern in patterns for path in Path("/etc").glob(pattern)]
     subprocess.run(["cp", "-a", *settings, root / "etc"], check=True)
-    (root / "etc/passwd").write_text("root:x:0:0::/tmp:/bin/sh\nada:x:65534:65534::/tmp:/bin/sh\n")
-    subprocess.run(["tar", "-cf", f"{root}.tar", "-C", root, "."], check=True)
+    (root / "etc/passwd").write_text("root:x:0:0::/tmp:/bin/sh\ntester:x:65534:65534::/tmp:/bin/sh\n")
 
 
 @functools.cache
 def home(cluster: Cluster) -> Path:
-    """Sets the cluster up, and returns the folder that ada may mount."""
+    """Sets the cluster up, and returns the folder for the jobs' mounts."""
     os.umask(0o022)
-    cluster.folder.chmod(0o711)
     # Other scenarios read the traces of all lives of a job.
     (cluster.folder / ".godwit-no-rollback").unlink(missing_ok=True)
     for name in ("home", "storage", "upper", "work"):
         (cluster.folder / name).mkdir()
     (cluster.folder / "storage/godwit-volumes").mkdir(mode=0o700)
     make_image(cluster.folder / "image")
-    cluster.godwit("network", "enable")
-    cluster.godwit("access", "unix-users", "set", "ada", f"{unix_user()}:{unix_user()}", "--allow-root")
-    cluster.godwit("access", "paths", "add", cluster.folder / "home", "--user", "ada", "--writable")
-    for path in ("/usr", cluster.folder / "image"):
-        cluster.godwit("access", "paths", "add", path)
+    cluster.allow_paths(unix_user=restorable_unix_user())
     storage = cluster.folder / "storage"
-    cluster.godwit("volume", "storage", "set", "shared", storage, "--site", "north", "--user-limit", "1TiB")
+    cluster.admin("volume", "storage", "set", "shared", storage, "--site", "north", "--user-limit", "1TiB")
     # Only a job without mounts has a user namespace, so those get the programs as a volume. The overlay protects /usr.
     layers = f"lowerdir=/usr,upperdir={cluster.folder}/upper,workdir={cluster.folder}/work"
     programs = create_volume(cluster, "programs", "100GiB")
@@ -86,7 +69,7 @@ class Place:
         self.keys: dict[str, Any] = {"workingDirectory": "/data"}
         if kind == "mount":
             self.folder.mkdir()
-            self.owner = unix_user()
+            self.owner = restorable_unix_user()
             self.keys["image"] = {"rootfs": f"{cluster.folder}/image"}
             self.keys["mounts"] = [
                 {"source": "/usr", "target": "/usr", "readOnly": True},
@@ -95,7 +78,7 @@ class Place:
         else:
             self.folder = create_volume(cluster, name, "8GiB")
             self.owner = ISOLATED_ROOT
-            self.keys["image"] = {"rootfsArchive": f"{cluster.folder}/image.tar"}
+            self.keys["image"] = cluster.image(cluster.folder / "image")
             self.keys["volumes"] = [{"name": "programs", "to": "/usr", "readOnly": True}, {"name": name, "to": "/data"}]
         os.chown(self.folder, self.owner, self.owner)
 
@@ -105,6 +88,6 @@ class Place:
 
     def remove(self) -> None:
         if self.kind == "volume":
-            self.cluster.attempt("volume", "remove", self.name, "--yes", user="ada")
+            self.cluster.attempt("volume", "remove", self.name, "--yes")
         else:
             shutil.rmtree(self.folder, ignore_errors=True)

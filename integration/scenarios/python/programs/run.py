@@ -8,12 +8,12 @@ import subprocess
 from pathlib import Path
 from typing import Any, NamedTuple
 
-from cluster import Cluster
+from cluster import Cluster, restorable_unix_user
 from expectations import Failure, expect
 from programs.cases import STEPS, Case
 from programs.folders import Listing, describe, listing
 from programs.job import Job
-from programs.places import SOURCES, Place, home, unix_user
+from programs.places import SOURCES, Place, home
 
 # The job outlives its program until this file is emptied, so that no fault comes too late. The file has the times at
 # which the program began and ended, which show whether the fault hit it and whether it began anew.
@@ -64,7 +64,7 @@ class Run:
             keys |= {"nodes": self.case.members, "launch": "mpi", "resources": {"cpus": 0.2}}
         if self.case.stores_stdout:
             self.output.mkdir()
-            os.chown(self.output, unix_user(), unix_user())
+            os.chown(self.output, restorable_unix_user(), restorable_unix_user())
             keys["output"] = {"to": str(self.output)}
         self.job = Job.submit(self.cluster, self.name, script, self.place.keys | keys)
 
@@ -73,7 +73,7 @@ class Run:
             [self.cluster.programs / "godwit", "slurm", "sbatch", "--export=NONE", "--parsable"],
             input=DIRECTIVES.format(name=self.name, image=self.cluster.folder / "image") + script,
             cwd=self.place.folder,
-            env=self.cluster.environment("ada"),
+            env=self.cluster.environment(),
             capture_output=True,
             text=True,
             check=False,

@@ -138,8 +138,8 @@ class Trial:
             container.signal_all(signal.SIGSTOP)
 
     def await_copies(self) -> None:
-        job = self.run.job
-        eventually("a safe checkpoint", lambda: job.ask("checkpoint", "show", job.name).get("isSafe"), TIMEOUT, pause=2)
+        show = ("checkpoint", "show", self.run.job.name)
+        eventually("a safe checkpoint", lambda: self.cluster.ask(*show).get("isSafe"), TIMEOUT, pause=2)
 
     def kill(self) -> None:
         self.record("killed")
@@ -168,7 +168,7 @@ class Trial:
         job = self.run.job
         source = job.container().node
         with self.turn("migration"):
-            self.migration = job.ask("job", "migrate", job.members[0])
+            self.migration = self.cluster.ask("job", "migrate", job.members[0])
         # The command also waits for the memory, and the program may end meanwhile.
         arrived = job.watch("the new container", job.container)
         expect(arrived.node != source, f"it is still on {source}")
@@ -179,7 +179,7 @@ class Trial:
             resize = ("job", "resize", self.run.name, "--cpu-limit", 2)
             self.run.job.watch("a container", self.run.job.container)
             # If it is refused because the job is still being restored, the trial only takes longer.
-            self.cluster.attempt(*resize, user="ada")
+            self.cluster.attempt(*resize)
 
     def judge(self) -> None:
         try:
