@@ -1,6 +1,6 @@
 """DatasetAccess: ada owns a data set and bob may read it. Nobody else gets a byte of it."""
 
-from cluster import Cluster
+from cluster import ADMINISTRATOR, Cluster
 from datasets.catalog import HOLD, MARKER, User
 from datasets.content import restricted
 from datasets.provenance import COPY, into, shared, states
@@ -11,7 +11,7 @@ def grants(cluster: Cluster) -> None:
     """Without a grant every method is refused; a revocation stops the job and deletes its checkpoint."""
     ada, bob, colleague, stranger = (User(cluster, name) for name in ("ada", "bob", "carl", "eve"))
     auditor, target = User(cluster, "auditor", "read"), cluster.folder / "taken"
-    cluster.godwit("account", "set", "lab", "--add-member", "bob", "--add-member", "carl", "--share-work")
+    cluster.admin("account", "set", "lab", "--add-member", "bob", "--add-member", "carl", "--share-work")
     ada.upload("create scans")
     bob.refused_job("scans", "no data set")
     ada.run("dataset grant scans --user bob")
@@ -28,7 +28,7 @@ def grants(cluster: Cluster) -> None:
         user.refused(f"job exec {job} -- /bin/sh -c true")
         user.refused(f"job cp {job}:/data {target}")
         user.refused(f"checkpoint export {job} --file {target}")
-    for user in (stranger, auditor, User(cluster, "administrator")):
+    for user in (stranger, auditor, User(cluster, ADMINISTRATOR)):
         user.refused(f"dataset get scans {target}")
     for line in (f"job logs {job}", "dataset show scans", "dataset lineage scans@1", f"dataset lineage --job {job}"):
         stranger.refused(line)

@@ -29,7 +29,7 @@ class User:
         self.cluster, self.name = cluster, name
         if not (file := cluster.folder / f"{name}.pem").exists():
             authority = cluster.folder / "ca"
-            cluster.godwit("ca", "issue", "--folder", authority, "--user", name, "--role", role, "--out", file)
+            cluster.admin("ca", "issue", "--folder", authority, "--user", name, "--role", role, "--out", file)
 
     def run(self, line: str, text: str = "", status: int = 0) -> str:
         return self.cluster.godwit(*line.split(), text=text, status=status, user=self.name)

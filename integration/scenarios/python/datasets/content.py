@@ -9,14 +9,16 @@ from collections.abc import Iterator
 from pathlib import Path
 from typing import Any
 
-from cluster import Cluster
+from cluster import ADMINISTRATOR, Cluster
 from datasets.catalog import MARKER, User
 from expectations import eventually, expect, note
-from services.autoscaling import add_machine_class, route_to_machines
+from services.autoscaling import add_machine_class, machines, route_to_machines
 from triggers.peers import PROGRAMS, MinIO
 
 MIB = 1 << 20
 SUM = "cd /data && find . -type f | sort | while read -r name; do cat \"$name\"; done | sha256sum"
+# `prepare` enables it later: with it, a node forwards packets to the machines only if it forwarded before.
+NETWORK = False
 
 
 def sample(cluster: Cluster, name: str, size: int = 3 * MIB) -> Path:
@@ -89,11 +91,11 @@ def only_node(cluster: Cluster, name: str) -> Iterator[None]:
     others = cluster.nodes.keys() - {name}
     try:
         for other in others:
-            cluster.godwit("node", "cordon", other)
+            cluster.admin("node", "cordon", other)
         yield
     finally:
         for other in others:
-            cluster.godwit("node", "undrain", other)
+            cluster.admin("node", "undrain", other)
 
 
 def await_nodes(cluster: Cluster) -> None:
@@ -103,6 +105,12 @@ def await_nodes(cluster: Cluster) -> None:
     for node in cluster.nodes:
         eventually(f"an answer of {node}", lambda node=node: cluster.godwit("job", "list", *at(cluster, node).split()))
     eventually("the return of all nodes", are_active)
+
+
+def prepare(cluster: Cluster) -> None:
+    """The cluster network is enabled."""
+    route_to_machines(cluster)
+    cluster.admin("network", "enable")
 
 
 def versions(cluster: Cluster) -> None:
@@ -206,7 +214,8 @@ def output(cluster: Cluster) -> None:
 
 def migration(cluster: Cluster) -> None:
     """A job keeps its open file through a migration and a restore on nodes that lacked the data set."""
-    for user, keys in (("ada", {}), ("administrator", {}), ("bo", {"checkpoint": {"portable": True}})):
+    # The administrator's job has no user namespace, so its mounts differ.
+    for user, keys in (("ada", {}), (ADMINISTRATOR, {}), ("bo", {"checkpoint": {"portable": True}})):
         owner, folder = User(cluster, user), cluster.folder / "sources" / user
         folder.mkdir(parents=True)
         (folder / "lines").write_text("first\nsecond\nthird\n")
@@ -231,11 +240,11 @@ def shared_folder(cluster: Cluster) -> None:
     cy, bo, folder = User(cluster, "cy"), User(cluster, "bo"), sample(cluster, "shared")
     line = f"dataset create shared {folder} --shared"
     cy.refused(line, "no Unix user")
-    cluster.godwit("access", "unix-users", "set", "cy", "4321:4321")
+    cluster.admin("access", "unix-users", "set", "cy", "4321:4321")
     cluster.folder.chmod(0o711)
     subprocess.run(["chmod", "-R", "a+rX", folder.parent], check=True)
     eventually("the Unix user", lambda: cy.refused(line, "may not use") is None)
-    cluster.godwit("access", "paths", "add", folder, "--user", "cy")
+    cluster.admin("access", "paths", "add", folder, "--user", "cy")
     (folder / "large").chmod(0o600)
     eventually("the path", lambda: cy.refused(line, "large: a file cannot be accessed") is None)
     (folder / "large").chmod(0o644)
@@ -275,7 +284,7 @@ def bucket(cluster: Cluster) -> None:
         line = f"dataset create atlas s3://inbox/in --login storage {here}"
         ada.run("secret set storage", store.login())
         ada.refused(line, "access addresses add")
-        cluster.godwit("access", "addresses", "add", "127.0.0.1:9000")
+        cluster.admin("access", "addresses", "add", "127.0.0.1:9000")
         eventually("the scan", lambda: ada.run(line))
         holders(ada, "atlas")
         expect(not stored(cluster, "atlas/*/tree"), "its objects were copied")
@@ -351,7 +360,7 @@ def small_disk(cluster: Cluster) -> None:
         ada.refused(f"dataset create wide {folder} --replicas 4 {at(cluster, 'south1')}", "too little")
         ada.run(f"dataset update wide {folder}")
         expect_failure(ada, "wide", "south1", "too little")
-        eventually("the warning", lambda: "lack replicas" in cluster.attempt("status").stdout)
+        eventually("the warning", lambda: "lack replicas" in cluster.attempt("status", user="ada").stdout)
         ada.run("dataset remove wide")
         (folder / "large").write_text("small")
         ada.run(f"dataset create narrow {folder}")
@@ -376,10 +385,10 @@ def repair(cluster: Cluster) -> None:
     await_nodes(cluster)
 
     ada.run(f"dataset create single {folder} --replicas 1 {at(cluster, 'north3')}")
-    expect("only replica" in cluster.godwit("node", "leave", "north3", status=1), "the only holder may leave")
-    cluster.godwit("node", "drain", "north3")
+    expect("only replica" in cluster.admin("node", "leave", "north3", status=1), "the only holder may leave")
+    cluster.admin("node", "drain", "north3")
     (holder,) = holders(ada, "single", 1, without="north3")
-    cluster.godwit("node", "undrain", "north3")
+    cluster.admin("node", "undrain", "north3")
     # Now only the cache of north3 has it.
     shutil.rmtree(stored(cluster, "single", holder)[0])
     eventually("the repair from a cache", lambda: expect_download(ada, "single", folder))
@@ -409,21 +418,20 @@ def autoscaling(cluster: Cluster) -> None:
     # The machine's network is behind the first node, where a leader in the south would not reach it.
     cluster.nodes["south1"].kill()
     eventually("a leader in the north", lambda: cluster.leader().name != "south1")
-    route_to_machines(cluster)
     ada.run(f"dataset create remote {folder}")
     keys = {"constraints": {"labels": {"godwit-class": "extra"}}, "output": {"dataset": "far", "paths": ["/out/*"]}}
     job = ada.submit("far", "remote", "cp -dR /data /out", **keys)
     eventually("the job", lambda: ada.await_state(job, "completed"), 120)
-    eventually("the end of the machine", lambda: not cluster.ask("scale", "status").get("machines"), 120)
+    eventually("the end of the machine", lambda: not machines(cluster), 120)
     expect_download(ada, "far", folder)
 
 
 def file_names(cluster: Cluster) -> None:
     """After all of that, no log has the name of a file."""
-    texts = [cluster.godwit("audit", "export"), cluster.godwit("job", "list", "--all", "-o", "json")]
+    texts = [cluster.admin("audit", "export"), cluster.admin("job", "list", "--all", "-o", "json")]
     texts += [(node.folder / "agent.log").read_text() for node in cluster.nodes.values()]
     expect(MARKER not in "".join(texts), "a file's name is shown")
 
 
-CHECKS = (versions, mistakes, resumption, restricted, output, migration, shared_folder, bucket, withdrawal, repair)
-CHECKS += (small_disk, damage, eviction, autoscaling, file_names)
+CHECKS = (prepare, versions, mistakes, resumption, restricted, output, migration, shared_folder, bucket, withdrawal)
+CHECKS += (repair, small_disk, damage, eviction, autoscaling, file_names)

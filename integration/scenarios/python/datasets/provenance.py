@@ -12,7 +12,7 @@ import tempfile
 from pathlib import Path
 from typing import Any
 
-from cluster import Cluster
+from cluster import ADMINISTRATOR, Cluster
 from datasets.catalog import HOLD, MARKER, READ, User, image
 from expectations import eventually, expect
 from paths import WORKLOADS
@@ -46,7 +46,7 @@ def restart_all(cluster: Cluster, *settings: str) -> None:
     for node in cluster.nodes.values():
         node.kill()
         node.start(*settings)
-    eventually("a change", lambda: cluster.godwit("account", "set", "probe"))
+    eventually("a change", lambda: cluster.admin("account", "set", "probe"))
 
 
 def withdrawal(cluster: Cluster) -> None:
@@ -108,7 +108,7 @@ def registry_image(cluster: Cluster) -> None:
         shutil.copy(folder / "registry.crt", trusted)
         node.kill()
         node.start(within=["env", f"HOME={folder}"])
-        eventually("the rule", lambda: cluster.godwit("access", "addresses", "add", address))
+        eventually("the rule", lambda: cluster.admin("access", "addresses", "add", address))
         for name in ("pulled", "cached", "moved"):
             if name == "moved":
                 subprocess.run(["umoci", "config", "--image", "layout:v", "--config.env", "A=b"], cwd=folder, check=True)
@@ -134,11 +134,11 @@ def ends_of_grants(cluster: Cluster) -> None:
     ada.run("dataset grant lent --user bob --until 5s")
     bob.await_state(job, "failed", "has ended")
 
-    cluster.godwit("account", "set", "lab", "--add-member", "bob")
+    cluster.admin("account", "set", "lab", "--add-member", "bob")
     ada.run("dataset grant lent --account lab")
     bob.await_log(bob.submit("leaving", "lent", HOLD))
     bob.run("job checkpoint leaving --stop")
-    cluster.godwit("account", "set", "lab", "--remove-member", "bob")
+    cluster.admin("account", "set", "lab", "--remove-member", "bob")
     bob.await_state("leaving", "failed", "has ended")
     ada.refused("dataset grant lent --user bob --until 2001-01-01", "in the past")
     ada.refused("dataset grant lent --account nobody", "no account")
@@ -149,11 +149,11 @@ def kept_output(cluster: Cluster) -> None:
     """Output that could not be stored needs the grant too, even when the cluster has forgotten its job."""
     ada, bob = shared(cluster, "kept")
     colleague, fetch = User(cluster, "carl"), f"output fetch keeper {cluster.folder}/fetched"
-    cluster.godwit("account", "set", "team", "--add-member", "bob", "--add-member", "carl", "--share-work")
+    cluster.admin("account", "set", "team", "--add-member", "bob", "--add-member", "carl", "--share-work")
     with tempfile.TemporaryDirectory() as folder:
         Path(folder).chmod(0o777)
-        cluster.godwit("access", "unix-users", "set", "bob", "4321:4321")
-        cluster.godwit("access", "paths", "add", folder, "--writable")
+        cluster.admin("access", "unix-users", "set", "bob", "4321:4321")
+        cluster.admin("access", "paths", "add", folder, "--writable")
         job = bob.submit("keeper", "kept", HOLD, output=folder, account="team")
         bob.await_log(job)
         Path(folder).chmod(0o755)
@@ -168,22 +168,27 @@ def kept_output(cluster: Cluster) -> None:
     bob.refused(fetch, "may not read")
     expect(bob.ask("dataset lineage --job keeper")["jobs"][0]["destinations"] == [folder], "its record is gone")
     bob.run("output discard keeper")
-    cluster.godwit("account", "remove", "team")
+    cluster.admin("account", "remove", "team")
 
 
 def arrays_and_schedules(cluster: Cluster) -> None:
     """All tasks read one version and each has its record; each run of a schedule reads the newest."""
     ada, bob = shared(cluster, "tiles")
-    bob.submit("tasks", "tiles", array={"indices": "1-24", "atOnce": 2, "reuse": True}, hold=True)
+    ada.run(f"dataset grant tiles --user {ADMINISTRATOR}")
+    # With the cluster network, only an administrator's tasks run in blocks and reused containers.
+    readers = (bob, User(cluster, ADMINISTRATOR))
+    for reader in readers:
+        reader.submit("tasks", "tiles", array={"indices": "1-24", "atOnce": 2, "reuse": True}, hold=True)
     bob.submit("yearly", "tiles", schedule="@yearly")
     ada.upload("update tiles", "second")
-    bob.run("job release tasks")
-    bob.await_state("tasks", "completed")
+    for reader in readers:
+        reader.run("job release tasks")
+        reader.await_state("tasks", "completed")
     graph = ada.ask("dataset lineage tiles@1")
-    expect(sum("imageDigests" in job for job in graph["jobs"]) == 24 == int(graph["readerCounts"]["tiles@1"]), str(graph))
+    expect(sum("imageDigests" in job for job in graph["jobs"]) == 48 == int(graph["readerCounts"]["tiles@1"]), str(graph))
     expect("nextPageToken" in ada.ask("dataset lineage tiles@1 --limit 7"), "the limit is ignored")
-    uses = cluster.ask("audit", "search", "--object", "tiles@1", "--kind", "datasetUsed")["events"]
-    expect(len(uses) == 24, "not each task is audited")
+    uses = User(cluster, "auditor", "read").ask("audit search --object tiles@1 --kind datasetUsed")["events"]
+    expect(len(uses) == 48, "not each task is audited")
     bob.run("job trigger yearly")
     bob.await_log("yearly[1]", "second")
     ada.run("dataset revoke tiles --user bob")
@@ -196,7 +201,7 @@ def collected_tasks(cluster: Cluster) -> None:
     """As in the manual, tasks write to a volume, and a later step makes a version of it that a withdrawal reaches."""
     ada, bob = shared(cluster, "raw")
     (storage := cluster.folder / "storage").mkdir()
-    cluster.godwit("volume", "storage", "set", "disk", storage, "--site", "north", "--user-limit", "1GiB")
+    cluster.admin("volume", "storage", "set", "disk", storage, "--site", "north", "--user-limit", "1GiB")
     bob.run("volume create work --quota 64MiB")
     volumes = [{"name": "work", "to": "/work"}]
     steps = [
@@ -212,7 +217,6 @@ def collected_tasks(cluster: Cluster) -> None:
 
 def strangers(cluster: Cluster) -> None:
     """Users who are in no account do not share one: a job that serves its data is closed to a stranger's job."""
-    cluster.godwit("network", "enable")
     (ada, _), eve = shared(cluster, "served"), User(cluster, "eve")
     address = ada.await_state(ada.submit("server", "served", "httpd -f -p 8080 -h /data"), "running")["address"]
     fetch = f"timeout 3 wget -qO- http://{address.partition('/')[0]}:8080/{MARKER}"
@@ -222,7 +226,8 @@ def strangers(cluster: Cluster) -> None:
 
 def exported_checkpoints(cluster: Cluster) -> None:
     """An imported checkpoint reads the version that it had, and is refused once that is withdrawn."""
-    admin, file = User(cluster, "administrator"), cluster.folder / "exported.tar"
+    # Only administrators may import.
+    admin, file = User(cluster, ADMINISTRATOR), cluster.folder / "exported.tar"
     admin.upload("create moved")
     admin.await_log(admin.submit("exported", "moved", HOLD))
     admin.run("job checkpoint exported --stop")
@@ -235,7 +240,6 @@ def exported_checkpoints(cluster: Cluster) -> None:
 
 def services(cluster: Cluster) -> None:
     """A service waits while it has no usable data, and a restart takes the newest version."""
-    cluster.godwit("network", "enable")
     ada, bob = shared(cluster, "weights")
     bob.run("service apply - --wait", json.dumps(bob.document("weights", HOLD, service="serve", stop={"grace": "1s"})))
     bob.await_log("serve[1]")
@@ -267,7 +271,6 @@ def functions(cluster: Cluster) -> None:
 
 def gangs(cluster: Cluster) -> None:
     """The first member writes the version, and a revocation stops all members."""
-    cluster.godwit("network", "enable")
     ada, bob = shared(cluster, "mesh")
     bob.await_state(bob.submit("solve", "mesh", COPY, nodes=2, output=into("field")), "completed")
     expect(list(states(bob.ask("dataset lineage --job solve"))) == ["mesh@1", "field@1"], "the gang has no lineage")
@@ -301,7 +304,7 @@ def loss(cluster: Cluster) -> None:
     before = bob.ask("dataset lineage --job traced")
     # Snapshots replace the entries from which the record could be derived again.
     for number in range(70):
-        cluster.godwit("account", "set", "probe", "--weight", number + 2)
+        cluster.admin("account", "set", "probe", "--weight", number + 2)
     leader = cluster.leader()
     for node in (node for node in cluster.nodes.values() if node is not leader):
         node.kill()
@@ -332,7 +335,7 @@ def backup(cluster: Cluster) -> None:
     ada.run("dataset withdraw saved@2")
     eventually("the replicas", lambda: len(ada.ask("dataset show saved@1")["dataset"]["versions"][0]["holders"]) == 3)
     before = ada.ask("dataset lineage saved")
-    cluster.godwit("cluster", "backup", file)
+    cluster.admin("cluster", "backup", file)
     for node in cluster.nodes.values():
         node.kill()
         shutil.rmtree(node.folder / "state/state")
@@ -360,7 +363,6 @@ CHECKS = [
     collected_tasks,
     arrays_and_schedules,
     exported_checkpoints,
-    # These enable the network, with which tasks have addresses and do not run in blocks.
     strangers,
     services,
     functions,

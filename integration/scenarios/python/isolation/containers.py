@@ -4,9 +4,12 @@ import os
 import tempfile
 from pathlib import Path
 
-from cluster import Cluster
+from cluster import ADMINISTRATOR, Cluster
 from expectations import eventually, expect
 from isolation.tenants import FIRST_ID, HERE, Job, document, expect_same_program
+
+# The first check is about a cluster without its network; the second enables it.
+NETWORK = False
 
 
 def without_network(cluster: Cluster) -> None:
@@ -15,7 +18,8 @@ def without_network(cluster: Cluster) -> None:
     job = Job(cluster, "ada", "alone", constraints=HERE)
     job.await_state("running")
     token = job.answer()["token"]
-    for said in (planned.stdout + planned.stderr, job.command("explain"), cluster.attempt("status").stdout):
+    status = cluster.attempt("status", user="ada")
+    for said in (planned.stdout + planned.stderr, job.command("explain"), status.stdout):
         expect("godwit network enable" in " ".join(said.split()), f"the remedy is not named: {said}")
     interfaces = [line.split(":")[0].strip() for line in (job.attempt("read", "/proc/net/dev") or "").splitlines()[2:]]
     expect(interfaces == ["lo"], f"it has the interfaces {interfaces}")
@@ -27,14 +31,14 @@ def without_network(cluster: Cluster) -> None:
 
 def root(cluster: Cluster) -> None:
     """Root in a user's container is an unused ID of the node, and owns the image and its files."""
-    cluster.godwit("network", "enable")
+    cluster.admin("network", "enable")
     job = Job(cluster, "ada", "root", files=[{"text": "given", "to": "/given"}])
     expect(job.node_user() == FIRST_ID, f"it runs as {job.node_user()} on its node")
     expect(job.attempt("read", "/given") == "given", "it cannot read its file")
     for path in ("/given", "/tenant"):
         expect(job.attempt("own", path, 1000) == "1000", f"it cannot give {path} away")
     expect(Job(cluster, "ada", "plain", user="1000").node_user() == FIRST_ID + 1000, "`user` is not shifted")
-    expect(Job(cluster, "administrator", "free").node_user() == 0, "an administrator's job has a user namespace")
+    expect(Job(cluster, ADMINISTRATOR, "free").node_user() == 0, "an administrator's job has a user namespace")
     printer = Job(cluster, "ada", "printer", "/tenant", "write", "/dev/stdout", "printed")
     printer.await_state("completed")
     expect("printed" in printer.command("logs"), "it cannot open /dev/stdout")
@@ -45,8 +49,8 @@ def folders(cluster: Cluster) -> None:
     with tempfile.TemporaryDirectory() as name:
         results = Path(name)
         os.chown(results, 1234, 1234)
-        cluster.godwit("access", "unix-users", "set", "ada", "1234:1234")
-        cluster.godwit("access", "paths", "add", results, "--writable", "--user", "ada")
+        cluster.admin("access", "unix-users", "set", "ada", "1234:1234")
+        cluster.admin("access", "paths", "add", results, "--writable", "--user", "ada")
         output = {"to": str(results), "paths": ["/result"]}
         Job(cluster, "ada", "stored", "/tenant", "write", "/result", "done", output=output).await_state("completed")
         stored = next(results.rglob("result"))
@@ -77,7 +81,7 @@ def logs(cluster: Cluster) -> None:
     kept, old, new = jobs
 
     def is_removed() -> bool:
-        done = cluster.attempt("job", "logs", old.id)
+        done = cluster.attempt("job", "logs", old.id, user="cy")
         return "containerLogs.userLimit" in done.stdout + done.stderr
 
     eventually("the removal of the oldest log", is_removed)

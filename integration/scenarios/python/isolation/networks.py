@@ -6,7 +6,7 @@ import os
 import subprocess
 from collections.abc import Iterator
 
-from cluster import Cluster
+from cluster import ADMINISTRATOR, Cluster
 from expectations import eventually, expect
 from isolation.tenants import HERE, PORT, THERE, Job, expect_same_program, image
 
@@ -29,21 +29,21 @@ def server(cluster: Cluster, machine: str, *addresses: str) -> Iterator[None]:
 
 @contextlib.contextmanager
 def rule(cluster: Cluster, source: str, target: str) -> Iterator[None]:
-    number = cluster.ask("site", "firewall", "add", "--from", source, "--to", target, "--port", PORT)["number"]
+    options = ("--from", source, "--to", target, "--port", PORT)
+    number = cluster.ask("site", "firewall", "add", *options, user=ADMINISTRATOR)["number"]
     try:
         yield
     finally:
-        cluster.godwit("site", "firewall", "remove", number)
+        cluster.admin("site", "firewall", "remove", number)
 
 
 def accounts(cluster: Cluster) -> None:
     """A container reaches its own account's and is reached by name only by its owner, unless a rule says more."""
-    cluster.godwit("network", "enable")
-    cluster.godwit("account", "set", "lab", "--add-member", "ada", "--add-member", "cy")
+    cluster.admin("account", "set", "lab", "--add-member", "ada", "--add-member", "cy")
     ada, own = (Job(cluster, "ada", name, constraints=place) for name, place in (("app", HERE), ("db", THERE)))
     colleague = Job(cluster, "cy", "notebook", constraints=HERE)
     near, far = (Job(cluster, "bob", name, constraints=place) for name, place in (("private", HERE), ("db", THERE)))
-    shared = Job(cluster, "administrator", "shared", network={"address": "automatic"})
+    shared = Job(cluster, ADMINISTRATOR, "shared", network={"address": "automatic"})
     for job in (own, colleague):
         ada.await_reaching(job.address)
     near.await_reaching(far.address)
@@ -106,7 +106,7 @@ def migration(cluster: Cluster) -> None:
 
 def service(cluster: Cluster) -> None:
     """A user's service passes its health checks and is reached through the ingress."""
-    cluster.godwit("access", "hosts", "add", "shop.example.org", "--user", "bob")
+    cluster.admin("access", "hosts", "add", "shop.example.org", "--user", "bob")
     shop = cluster.service("shop", image={"rootfsArchive": image(cluster)})
     cluster.godwit("service", "apply", "-", "--wait", text=json.dumps(shop.document), user="bob")
     eventually("an answer of shop", shop.endpoint.get)

@@ -40,8 +40,8 @@ def kept_output(cluster: Cluster) -> None:
     """Output that cannot be stored is kept up to the user's share, and discarding it makes room."""
     with small_disk(cluster), tempfile.TemporaryDirectory() as folder:
         os.chown(folder, 1234, 1234)
-        cluster.godwit("access", "unix-users", "set", "ada", "1234:1234")
-        cluster.godwit("access", "paths", "add", folder, "--writable", "--user", "ada")
+        cluster.admin("access", "unix-users", "set", "ada", "1234:1234")
+        cluster.admin("access", "paths", "add", folder, "--writable", "--user", "ada")
         # A file cannot take the place of a folder.
         Path(folder, "fill").mkdir()
 
@@ -112,7 +112,7 @@ def many_jobs(cluster: Cluster) -> None:
         eventually("a killed job", lambda: any("nearly full" in job.summary().get("message", "") for job in jobs))
         expect(large.summary()["state"] == "running", "the largest job was killed")
         for job in jobs:
-            cluster.attempt("job", "cancel", job.id, "--grace", "1ms")
+            cluster.attempt("job", "cancel", job.id, "--grace", "1ms", user="ada")
 
 
 CHECKS = [kept_output, uploads, images, checkpoints, inodes, many_jobs]

@@ -3,11 +3,13 @@
 import statistics
 import time
 
-from cluster import Cluster
+from cluster import ADMINISTRATOR, Cluster
 from expectations import expect_in_time, note
 from isolation.tenants import Job
 
 ROUNDS = 20
+# The first figure is without the cluster network.
+NETWORK = False
 
 
 def start_seconds(cluster: Cluster, user: str) -> float:
@@ -24,7 +26,7 @@ def start_seconds(cluster: Cluster, user: str) -> float:
 
 def compare(cluster: Cluster) -> None:
     # The first pair unpacks the image.
-    pairs = [(start_seconds(cluster, "administrator"), start_seconds(cluster, "ada")) for _ in range(ROUNDS + 1)][1:]
+    pairs = [(start_seconds(cluster, ADMINISTRATOR), start_seconds(cluster, "ada")) for _ in range(ROUNDS + 1)][1:]
     plain, isolated = (statistics.median(times) for times in zip(*pairs, strict=True))
     note(f"plain {plain * 1000:.1f} ms, isolated {isolated * 1000:.1f} ms, ratio {isolated / plain:.2f}")
     expect_in_time("an isolated start", isolated, plain * 1.5)
@@ -37,7 +39,7 @@ def loopback(cluster: Cluster) -> None:
 
 def address(cluster: Cluster) -> None:
     """The same with the cluster network, in which only the isolated container gets an address."""
-    cluster.godwit("network", "enable")
+    cluster.admin("network", "enable")
     compare(cluster)
 
 

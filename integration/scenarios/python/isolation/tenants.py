@@ -19,7 +19,7 @@ HERE, THERE = {"node": "north3"}, {"node": "north2"}
 
 def enrol(cluster: Cluster, user: str) -> None:
     if not (identity := cluster.folder / f"{user}.pem").exists():
-        cluster.godwit(
+        cluster.admin(
             "ca", "issue", "--folder", cluster.folder / "ca", "--user", user, "--role", "submit", "--out", identity
         )
 

@@ -8,7 +8,7 @@ import tarfile
 from pathlib import Path
 from typing import Any
 
-from cluster import Cluster
+from cluster import ADMINISTRATOR, Cluster
 from expectations import eventually, expect, note
 from isolation.tenants import FIRST_ID, HERE, THERE, Job, enrol, image
 
@@ -30,8 +30,7 @@ def prepare(cluster: Cluster) -> None:
         storage["local"] = ["--node", "south1"]
     for name, options in storage.items():
         (cluster.folder / name).mkdir()
-        cluster.godwit("volume", "storage", "set", name, cluster.folder / name, "--user-limit", "2GiB", *options)
-    cluster.godwit("network", "enable")
+        cluster.admin("volume", "storage", "set", name, cluster.folder / name, "--user-limit", "2GiB", *options)
     enrol(cluster, "bo")
 
 
@@ -43,13 +42,14 @@ class Volume:
         self.cluster, self.name = cluster, name
         self.mount = {"name": name, "to": "/v"}
         self.command("create", "--quota", quota, "--storage", storage)
-        self.folder = Path(self.show()["folder"])
+        # Only administrators learn where the files are.
+        self.folder = Path(cluster.ask("volume", "show", name, "--user", "ada", user=ADMINISTRATOR)["volume"]["folder"])
 
     def command(self, verb: str, *words: str, status: int = 0) -> str:
         return self.cluster.godwit("volume", verb, self.name, *words, user="ada", status=status)
 
     def show(self) -> dict[str, Any]:
-        return self.cluster.ask("volume", "show", self.name, "--user", "ada")["volume"]
+        return self.cluster.ask("volume", "show", self.name, user="ada")["volume"]
 
     def await_state(self, state: str) -> None:
         eventually(f"the state {state} of {self.name}", lambda: self.show()["state"] == state)
@@ -96,7 +96,7 @@ def owners(cluster: Cluster) -> None:
     expect(said.startswith("secret") and "Read-only" in said, said)
     mounting = ["run", "-v", "notes:/v", image(cluster), "/bin/sh"]
     expect_refused(cluster, "has no volume 'notes'", *mounting, user="bo")
-    running = ["run", "-v", "home:/v", "-u", "1000", cluster.root, "/tenant"]
+    running = ["run", "-v", "home:/v", "-u", "1000", image(cluster), "/tenant"]
     cluster.godwit(*running, "write", "/v/a", "kept")
     expect(cluster.godwit(*running, "read", "/v/a").strip() == "kept", "`godwit run` has lost the file")
     for words in (["list", "--all"], ["show", "notes", "--user", "ada"], ["remove", "notes", "-y", "--user", "ada"]):
@@ -107,15 +107,16 @@ def owners(cluster: Cluster) -> None:
     for user in ("ada", "bo"):
         expect(volume.run(f"echo {user} >>/v/a; cat /v/a", user, volumes=home) == user, "the homes are not apart")
     expect_refused(cluster, "may have 2", "volume", "resize", "notes", "--quota", "2GiB")
-    expect("ada/notes" in cluster.godwit("audit", "search", "--kind", "volumeChanged"), "the audit log lacks it")
+    changes = cluster.godwit("audit", "search", "--kind", "volumeChanged", user="ada")
+    expect("ada/notes" in changes, "the audit log lacks it")
 
 
 def unix_user(cluster: Cluster) -> None:
     """A job that runs as a Unix user writes a volume, but cannot mount its folder by the path."""
     volume = Volume(cluster, "mapped")
-    cluster.godwit("access", "unix-users", "set", "ada", "1000:1000")
+    cluster.admin("access", "unix-users", "set", "ada", "1000:1000")
     for path in ("/usr/share", cluster.folder / "shared"):
-        cluster.godwit("access", "paths", "add", path)
+        cluster.admin("access", "paths", "add", path)
     job = volume.start(COUNT, mounts=[{"source": "/usr/share", "target": "/share", "readOnly": True}])
     expect(job.node_user() == 1000, "it runs as another user")
     volume.expect_counting()
@@ -130,10 +131,10 @@ def placement(cluster: Cluster) -> None:
     expect(job.await_state("running")["node"] == "south1", "it runs elsewhere")
     expect_refused(cluster, "storage of volume 'scratch'", "job", "migrate", job.id, "--to", "north3")
     expect_refused(cluster, "No node has all", "run", "-v", "scratch:/a", "-v", "home:/b", image(cluster), "/bin/sh")
-    cluster.godwit("node", "cordon", "south1")
+    cluster.admin("node", "cordon", "south1")
     waiting = volume.start("true")
     eventually("its reason", lambda: "storage of volume 'scratch'" in waiting.summary()["message"])
-    cluster.godwit("node", "undrain", "south1")
+    cluster.admin("node", "undrain", "south1")
     expect(waiting.await_state("completed")["node"] == "south1", "it ran elsewhere")
     job.command("cancel", "--grace", "1ms")
     shutil.rmtree(volume.folder)
@@ -188,26 +189,27 @@ def labelled_storage(cluster: Cluster) -> None:
     """A drain moves a job only once another node has its storage; removing that keeps the files."""
     (folder := cluster.folder / "rack").mkdir()
     options = ["--site", "north", "--label", "rack=a", "--user-limit", "1GiB"]
-    cluster.godwit("volume", "storage", "set", "rack", folder, *options)
-    cluster.godwit("node", "label", "north2", "rack=a")
+    cluster.admin("volume", "storage", "set", "rack", folder, *options)
+    cluster.admin("node", "label", "north2", "rack=a")
     volume = Volume(cluster, "racked", "1MiB", "rack")
     job = volume.start(COUNT)
     expect(job.await_state("running")["node"] == "north2", "it runs elsewhere")
     volume.command("resize", "--quota", "8MiB")
-    cluster.godwit("node", "drain", "north2")
+    cluster.admin("node", "drain", "north2")
     try:
-        eventually("a blocked drain", lambda: "drainBlocked" in cluster.attempt("status", "-o", "json").stdout)
+        status = ("status", "-o", "json")
+        eventually("a blocked drain", lambda: "drainBlocked" in cluster.attempt(*status, user="ada").stdout)
         (volume.folder / "large").write_bytes(bytes(4 << 20))
-        cluster.godwit("node", "label", "north3", "rack=a")
+        cluster.admin("node", "label", "north3", "rack=a")
         eventually("the migration", lambda: job.await_state("running")["node"] == "north3")
         volume.expect_counting()
     finally:
-        cluster.godwit("node", "undrain", "north2")
+        cluster.admin("node", "undrain", "north2")
     job.command("cancel", "--grace", "1ms")
     job.await_state("cancelled")
-    expect_refused(cluster, "has volumes", "volume", "storage", "remove", "rack", user="administrator")
-    cluster.godwit("volume", "storage", "remove", "rack", "--force")
-    expect("racked" not in cluster.godwit("volume", "list", "--all"), "its volume is still listed")
+    expect_refused(cluster, "has volumes", "volume", "storage", "remove", "rack", user=ADMINISTRATOR)
+    cluster.admin("volume", "storage", "remove", "rack", "--force")
+    expect("racked" not in cluster.admin("volume", "list", "--all"), "its volume is still listed")
     expect(volume.lines("count"), "the files are gone")
     note(cluster.godwit("volume", "storage", "list"))
 
@@ -244,12 +246,17 @@ def kinds_of_work(cluster: Cluster) -> None:
     cluster.godwit("function", "apply", "-", text=json.dumps(common | function), user="ada")
     cluster.godwit("function", "call", "note", user="ada")
     eventually("the call", lambda: volume.lines("calls"))
-    cluster.godwit("access", "hosts", "add", "keeper.example.org")
+    cluster.admin("access", "hosts", "add", "keeper.example.org")
     command = ["/bin/sh", "-c", f"({COUNT}) & exec /web serve"]
     sleepy = {"instances": {"min": 0, "max": 1}, "sleep": {"after": "2s"}}
     service = cluster.service("keeper", command=command, **sleepy, **common)
     cluster.godwit("service", "apply", "-", "--wait", text=json.dumps(service.document), user="ada")
-    eventually("its sleep", lambda: service.instances("asleep"))
+
+    def is_asleep() -> bool:
+        instances = cluster.ask("service", "show", "keeper", user="ada")["service"].get("instances", [])
+        return any(instance["state"] == "asleep" for instance in instances)
+
+    eventually("its sleep", is_asleep)
     before = volume.lines("count")
     eventually("its answer", service.endpoint.get)
     eventually("further lines", lambda: volume.lines("count") != before)
@@ -267,14 +274,15 @@ def restricted(cluster: Cluster) -> None:
     volume.run("cat /in/scan >/v/scan", datasets=[{"name": "scans", "to": "/in"}])
     expect(volume.show().get("sites") == ["north"], "the volume is not restricted")
     earlier.await_state("completed")
-    (version,) = cluster.ask("dataset", "show", "copy")["dataset"]["versions"]
+    (version,) = cluster.ask("dataset", "show", "copy", user="ada")["dataset"]["versions"]
     expect(version.get("sites") == ["north"], f"its output may leave: {version}")
     later = volume.start("cat /v/scan")
     later.await_state("completed")
     expect(later.command("logs") == "patient\n", "it cannot be read at its site")
     expect_refused(cluster, "north", "job", "logs", later.id, "--agent", cluster.nodes["south1"].address)
     expect_refused(cluster, "admin", "volume", "release", "derived")
-    expect("sites" not in cluster.ask("volume", "release", "derived", "--user", "ada")["volume"], "it is not released")
+    released = cluster.ask("volume", "release", "derived", "--user", "ada", user=ADMINISTRATOR)
+    expect("sites" not in released["volume"], "it is not released")
 
 
 def restart_and_removal(cluster: Cluster) -> None:

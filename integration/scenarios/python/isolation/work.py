@@ -5,15 +5,18 @@ import subprocess
 from pathlib import Path
 from typing import Any
 
-from cluster import Cluster
+from cluster import ADMINISTRATOR, USER, Cluster
 from expectations import eventually, expect
 from isolation.networks import server
 from isolation.tenants import FIRST_ID, PORT, Job, agent_within, document, image, node_user
 
+# The agent of the first check is in a user namespace, where it cannot change the network. Later checks enable that.
+NETWORK = False
 
-def running(cluster: Cluster, name: str) -> dict[str, Any]:
+
+def running(cluster: Cluster, name: str, user: str = "ada") -> dict[str, Any]:
     def summary() -> dict[str, Any] | None:
-        job = cluster.ask("job", "show", name)["job"]
+        job = cluster.ask("job", "show", name, user=user)["job"]
         return job if job["state"] == "running" else None
 
     return eventually(f"the start of {name}", summary)
@@ -48,43 +51,43 @@ def no_user_namespaces(cluster: Cluster) -> None:
 
 def older_work(cluster: Cluster) -> None:
     """After `enforce privacy`, the next job of a schedule, service and function is isolated; an administrator's is not."""
-    cluster.godwit("network", "enable")
-    cluster.godwit("access", "relax", "privacy")
-    schedules = [Job(cluster, user, f"of-{user}", schedule="0 0 29 2 *") for user in ("ada", "administrator")]
+    cluster.admin("network", "enable")
+    cluster.admin("access", "relax", "privacy")
+    schedules = [Job(cluster, user, f"of-{user}", schedule="0 0 29 2 *") for user in ("ada", ADMINISTRATOR)]
     apply(cluster, "service", "api", command=["/web", "serve"], port=PORT)
     apply(cluster, "function", "convert", command=["/tenant", "read", "/proc/self/uid_map"])
     expect(node_user(cluster, running(cluster, "api[1]")) == 0, "it is isolated without privacy")
 
-    cluster.godwit("access", "enforce", "privacy")
+    cluster.admin("access", "enforce", "privacy")
     expect("isolated" in schedules[0].command("explain"), "its owner is not told")
     for schedule, expected in zip(schedules, (FIRST_ID, 0), strict=True):
         schedule.command("trigger")
-        run = running(cluster, f"{schedule.name}[1]")
+        run = running(cluster, f"{schedule.name}[1]", schedule.user)
         expect(node_user(cluster, run) == expected and ("address" in run) == bool(expected), str(run))
     cluster.godwit("service", "restart", "api", "--wait", user="ada")
     expect(node_user(cluster, running(cluster, "api[2]")) == FIRST_ID, "the service's new instance is not isolated")
     cluster.godwit("service", "remove", "api", user="ada")
     cluster.godwit("function", "call", "convert", __file__, user="ada")
-    expect(str(FIRST_ID) in cluster.godwit("job", "logs", "convert[1]"), "the call is not isolated")
+    expect(str(FIRST_ID) in cluster.godwit("job", "logs", "convert[1]", user="ada"), "the call is not isolated")
 
 
 def departed_user(cluster: Cluster) -> None:
     """The functions of a disabled user take no calls until the user is enabled."""
-    apply(cluster, "function", "held", command=["/tenant", "print", "1"], callers=["administrator"])
-    cluster.godwit("user", "disable", "ada")
+    apply(cluster, "function", "held", command=["/tenant", "print", "1"], callers=[USER])
+    cluster.admin("user", "disable", "ada")
     try:
         expect(
             "paused" in (said := cluster.attempt("function", "call", "ada/held", __file__).stderr),
             f"it is not held: {said}",
         )
     finally:
-        cluster.godwit("user", "enable", "ada")
+        cluster.admin("user", "enable", "ada")
     eventually("a call", lambda: cluster.attempt("function", "call", "held", __file__, user="ada").returncode == 0)
 
 
 def connections(cluster: Cluster) -> None:
     """A server of the node is no registry, S3 server or trigger source for a user, until a rule allows it."""
-    cluster.godwit("network", "enable")
+    cluster.admin("network", "enable")
     address = f"{cluster.ingress.address}:{PORT}"
     login = f"AWS_ACCESS_KEY_ID=a\nAWS_SECRET_ACCESS_KEY=b\nAWS_ENDPOINT_URL=http://{address}\n"
     cluster.godwit("secret", "set", "s3", text=login, user="ada")
@@ -111,7 +114,7 @@ def connections(cluster: Cluster) -> None:
 
     with server(cluster, cluster.ingress.name):
         expect_refused(True)
-        cluster.godwit("access", "addresses", "add", address)
+        cluster.admin("access", "addresses", "add", address)
         # This server speaks no S3, which the node would try for half a minute.
         del attempts["output"]
         expect_refused(False)

@@ -7,15 +7,16 @@ import json
 import sqlite3
 from typing import Any
 
-from cluster import Cluster, Node
+from cluster import ADMINISTRATOR, USER, Cluster, Node
 from expectations import eventually, expect
 
 
-def rows(cluster: Cluster, *words: object, user: str = "administrator") -> list[dict[str, Any]]:
+def rows(cluster: Cluster, *words: object, user: str = USER) -> list[dict[str, Any]]:
     return json.loads(cluster.godwit("usage", *words, "-o", "json", user=user)).get("rows", [])
 
 
-def entries(cluster: Cluster, *words: object, user: str = "administrator") -> list[dict[str, Any]]:
+def entries(cluster: Cluster, *words: object, user: str = ADMINISTRATOR) -> list[dict[str, Any]]:
+    """By default everybody's, which a user with `submit` does not see."""
     return json.loads(cluster.godwit("audit", "search", *words, "-o", "json", user=user)).get("events", [])
 
 
@@ -40,8 +41,8 @@ def usage(cluster: Cluster) -> None:
     expect(ended[0]["jobs"] == 1 and ended[0]["cpuHours"] >= running["cpuHours"], str(ended))
     expect(rows(cluster)[0]["cpuHours"] == ended[0]["cpuHours"], "an ended job's usage grows")
     table = list(csv.DictReader(io.StringIO(cluster.godwit("usage", "--by", "month,user", "-o", "csv"))))
-    expect(table[-1]["user"] == "administrator" and table[-1]["jobs"] == "1", str(table))
-    expect("administrator" in cluster.godwit("usage"), "the table lacks the user")
+    expect(table[-1]["user"] == USER and table[-1]["jobs"] == "1", str(table))
+    expect(USER in cluster.godwit("usage"), "the table lacks the user")
     expect(not rows(cluster, user="ada") and not rows(cluster, "--until", "1d"), "usage of others or of another time")
     expect("group by" in cluster.godwit("usage", "--by", "day,week", status=1), "two periods were accepted")
 
@@ -49,17 +50,17 @@ def usage(cluster: Cluster) -> None:
 def search(cluster: Cluster) -> None:
     """Entries are found by person, object, kind and time, and exported."""
     for number in range(24):
-        cluster.godwit("account", "set", f"lab-{number}", "--weight", 2)
+        cluster.admin("account", "set", f"lab-{number}", "--weight", 2)
     cluster.godwit("secret", "set", "ada-key", text="value", user="ada")
-    cluster.godwit("audit", "retention", "500d")
+    cluster.admin("audit", "retention", "500d")
     expect(cluster.ask("audit", "retention")["retentionSeconds"] == 500 * 86400, "the retention time was not set")
     expect(len(entries(cluster, "--object", "lab-1")) == 1, "lab-1 is not found exactly once")
-    kinds = [entry["kind"] for entry in entries(cluster, "--object", "counted")]
+    kinds = [entry["kind"] for entry in entries(cluster, "--object", "counted", user=USER)]
     expect(kinds[0] in ("jobCancelled", "request") and len(kinds) == 2, str(kinds))
     expect(len(entries(cluster, "--kind", "accountChanged", "--since", "1h")) == 24, "accounts are missing")
     expect(not entries(cluster, "--until", "1d"), "entries from before the cluster")
     expect(entries(cluster, user="ada") == entries(cluster, "--user", "ada") != [], "ada sees more or less than her own")
-    exported = [int(row["number"]) for row in csv.DictReader(io.StringIO(cluster.godwit("audit", "export")))]
+    exported = [int(row["number"]) for row in csv.DictReader(io.StringIO(cluster.admin("audit", "export")))]
     expect(exported == list(range(1, len(exported) + 1)), f"the export has gaps: {exported}")
 
 

@@ -1,6 +1,7 @@
 """RecordBenchmark: `godwit usage` and `godwit audit search` over a year with a million jobs.
 
 The records are written into the agent's file directly: 200 users in 20 accounts at three sites, jobs of up to two hours.
+The administrator asks, since the reports cover all users.
 """
 
 import contextlib
@@ -49,7 +50,7 @@ def timed(cluster: Cluster, command: str, wanted: str) -> None:
     seconds = []
     for _ in range(5):
         began = time.monotonic()
-        output = cluster.godwit(*command.split())
+        output = cluster.admin(*command.split())
         seconds.append(time.monotonic() - began)
         expect(wanted in output, f"`godwit {command}` lacks '{wanted}': {output[:300]}")
     note(f"godwit {command}: median {statistics.median(seconds):.3f} s, longest {max(seconds):.3f} s")
@@ -58,13 +59,13 @@ def timed(cluster: Cluster, command: str, wanted: str) -> None:
 def year(cluster: Cluster) -> None:
     """Whole commands, five times each."""
     node = cluster.ingress
-    cluster.godwit("audit", "search")
+    cluster.admin("audit", "search")
     node.kill()
     file = next(node.folder.rglob("records.sqlite"))
     fill(file)
     note(f"the file has {file.stat().st_size / 1e6:.0f} MB")
     node.start()
-    eventually("the agent", lambda: cluster.godwit("audit", "retention"))
+    eventually("the agent", lambda: cluster.admin("audit", "retention"))
     timed(cluster, "usage --since 365d", "user-199")
     timed(cluster, "usage --since 365d --by account,site,month -o csv", "lab-19,site-2")
     timed(cluster, "usage --since 365d --by day --user user-7", "total")
@@ -72,8 +73,8 @@ def year(cluster: Cluster) -> None:
     timed(cluster, "audit search --user user-7 --until 360d", "user-7")
     timed(cluster, "audit search --user nobody", "no entries")
     began = time.monotonic()
-    cluster.godwit("account", "set", "fresh", "--weight", 2)
-    expect("fresh" in cluster.godwit("audit", "search", "--object", "fresh"), "a new entry is not found at once")
+    cluster.admin("account", "set", "fresh", "--weight", 2)
+    expect("fresh" in cluster.admin("audit", "search", "--object", "fresh"), "a new entry is not found at once")
     note(f"a change, and then the search that finds it: {time.monotonic() - began:.3f} s")
 
 

@@ -18,10 +18,11 @@ from collections.abc import Iterator
 from typing import Any
 
 from client import Endpoint
-from cluster import Cluster, python_root
+from cluster import ADMINISTRATOR, Cluster
+from datasets.catalog import image
 from expectations import eventually, expect, note
 from residency.capture import capture
-from services.autoscaling import add_machine_class, route_to_machines
+from services.autoscaling import add_machine_class, machines, route_to_machines
 from web.server import await_port, create_token, free_port, running, shared_server
 from web.workspace import NAVIGATION, Visitor, Workspace, await_copy, offered
 
@@ -33,6 +34,8 @@ PRINT = "cat /data/*"
 # Has the data in its memory, and so in its checkpoints.
 HOLD = "data=$(cat /data/*); echo loaded; while :; do sleep 1; done"
 NORTH = ("north2", "north3")
+# `prepare` enables it later: with it, a node forwards packets to the machines only if it forwarded before.
+NETWORK = False
 
 
 def via(cluster: Cluster, node: str, *words: object) -> subprocess.CompletedProcess[str]:
@@ -65,9 +68,8 @@ def link(what: str, *, carries_data: bool = False) -> Iterator[None]:
 
 def document(cluster: Cluster, script: str, dataset: str | None = "scans") -> dict[str, Any]:
     return {
-        "image": {"rootfs": str(cluster.folder / "python")},
+        "image": {"rootfsArchive": str(image(cluster))},
         "command": ["/bin/sh", "-ec", script],
-        "mounts": [{"source": "/usr", "target": "/usr", "readOnly": True}],
         "resources": {"cpus": 0.1},
     } | ({"datasets": [{"name": dataset, "to": "/data"}]} if dataset else {})
 
@@ -109,11 +111,11 @@ def hold(cluster: Cluster, name: str, dataset: str) -> list[str]:
 def closed(cluster: Cluster, verb: str, *nodes: str) -> Iterator[None]:
     try:
         for node in nodes:
-            cluster.godwit("node", verb, node)
+            cluster.admin("node", verb, node)
         yield
     finally:
         for node in nodes:
-            cluster.godwit("node", "undrain", node)
+            cluster.admin("node", "undrain", node)
 
 
 def await_healthy(cluster: Cluster) -> None:
@@ -152,10 +154,8 @@ def create(cluster: Cluster, name: str, text: str, *options: object) -> None:
 
 def prepare(cluster: Cluster) -> None:
     """A restricted data set is uploaded while south leads."""
-    python_root(cluster)
-    # The cluster network lets a node forward other packets only if it did so before.
     route_to_machines(cluster)
-    cluster.godwit("network", "enable")
+    cluster.admin("network", "enable")
     lead_from_south(cluster)
     with link("an idle cluster"):
         time.sleep(5)
@@ -173,17 +173,18 @@ def ranking(cluster: Cluster) -> None:
         expect(node.startswith(site) and text in history, history)
 
     try:
-        cluster.godwit("site", "set", "north", "--preference", -20)
+        cluster.admin("site", "set", "north", "--preference", -20)
         placed("preferred", None, "south", "north scores -20")
         placed("near", "public", "north", "south lacks 10")
-        cluster.godwit("site", "set", "south", "--price", 0.04)
+        cluster.admin("site", "set", "south", "--price", 0.04)
         placed("cheap", None, "north", "south scores -50")
         expect("price 0.04" in cluster.godwit("site", "show", "south"), "the price is not shown")
         for option, value in (("--preference", 101), ("--price", "nan"), ("--storage-networks", "minio.example")):
-            expect(cluster.attempt("site", "set", "south", option, value).returncode, f"{option} {value} was taken")
+            done = cluster.attempt("site", "set", "south", option, value, user=ADMINISTRATOR)
+            expect(done.returncode, f"{option} {value} was taken")
     finally:
         for site in ("north", "south"):
-            cluster.godwit("site", "set", site, "--preference", 0, "--price", 0)
+            cluster.admin("site", "set", site, "--preference", 0, "--price", 0)
 
 
 def control(cluster: Cluster) -> None:
@@ -218,7 +219,7 @@ def drain(cluster: Cluster) -> None:
         with closed(cluster, "drain", second):
             eventually("the reason", lambda: "may not leave" in " ".join(cluster.attempt("status").stdout.split()))
             expect(show(cluster, "held")["node"] == second, "it has left")
-            cluster.godwit("node", "drain", second, "--now")
+            cluster.admin("node", "drain", second, "--now")
             eventually("the wait", lambda: "data residency" in await_state(cluster, "held", "queued")["message"])
     expect(await_state(cluster, "held", "running")["node"] in NORTH, "it has left")
 
@@ -231,7 +232,7 @@ def lost_node(cluster: Cluster) -> None:
         subprocess.run(network, check=True)
         try:
             eventually("the wait", lambda: "data residency" in str(cluster.ask("job", "list")), 120, pause=1)
-            cluster.godwit("node", "undrain", "north2")
+            cluster.admin("node", "undrain", "north2")
             expect(await_state(cluster, "orphan", "running")["node"] == "north2", "it has left")
         finally:
             subprocess.run([network[0], "plug", *network[2:]], check=True)
@@ -241,7 +242,7 @@ def lost_node(cluster: Cluster) -> None:
 
 def logs(cluster: Cluster) -> None:
     """The logs of ended jobs, tasks, gangs and scheduled runs bypass the leader."""
-    cluster.godwit("site", "set", "south", "--preference", 100)
+    cluster.admin("site", "set", "south", "--preference", 100)
     lead_from_south(cluster)
     for name, log, keys in (
         ("plain", "plain", {}),
@@ -290,7 +291,7 @@ def output(cluster: Cluster) -> None:
         expect("--storage-networks" in await_state(cluster, "kept", "failed")["message"], "no remedy")
         expect(not sizes, "a server outside the storage networks has got output")
 
-        cluster.godwit("site", "set", "north", "--storage-networks", "10.1.0.0/24")
+        cluster.admin("site", "set", "north", "--storage-networks", "10.1.0.0/24")
         submit(cluster, "stored", script, stageOut=staged)
         await_state(cluster, "stored")
         expect(sizes == [len(CONTENT)], f"the server has got {sizes}")
@@ -357,9 +358,9 @@ def two_sites(cluster: Cluster) -> None:
 
 @contextlib.contextmanager
 def restricted_workspace(cluster: Cluster, **keys: Any) -> Iterator[Workspace]:
-    cluster.godwit("access", "paths", "add", cluster.root)
+    cluster.admin("access", "paths", "add", cluster.image()["rootfsArchive"])
     cluster.godwit("dataset", "grant", "scans", "--user", "ada")
-    program = {"image": {"rootfs": str(cluster.root)}, "command": ["/web", "serve"], "resources": {"cpus": 0.1}}
+    program = {"image": cluster.image(), "command": ["/web", "serve"], "resources": {"cpus": 0.1}}
     with offered(cluster, {"workspace": "lab", "port": 8080, "stop": {"grace": "1s"}} | program | keys) as lab:
         lab.open("--dataset", "scans")
         yield lab
@@ -381,7 +382,7 @@ def workspace(cluster: Cluster) -> None:
             expect(reply.status == 403 and b"site north" in reply.body, f"south gave {reply}")
         lab.command("stop")
         await_copy(cluster, job)
-        expect("south1" not in str(cluster.ask("checkpoint", "list", job)), "south has a copy")
+        expect("south1" not in str(cluster.ask("checkpoint", "list", job, user="ada")), "south has a copy")
         with closed(cluster, "cordon", *NORTH):
             eventually("the reason in the browser", lambda: b"data residency" in inside.request("/", NAVIGATION).body)
         expect(inside.visit().json()["token"] == token and lab.show()["node"] in NORTH, "it has lost its memory")
@@ -396,7 +397,7 @@ def on_machine(cluster: Cluster) -> dict[str, Any]:
 
 
 def await_no_machine(cluster: Cluster) -> None:
-    eventually("the end of the machine", lambda: not cluster.ask("scale", "status").get("machines"), 120, pause=1)
+    eventually("the end of the machine", lambda: not machines(cluster), 120, pause=1)
 
 
 def workspace_on_machine(cluster: Cluster) -> None:
@@ -444,11 +445,11 @@ def traces(cluster: Cluster, node: str) -> list[str]:
 
 def no_voter(cluster: Cluster) -> None:
     """Without a voter at north, the job's node answers for its log, also when the job is archived."""
-    cluster.godwit("access", "voters", "south1")
+    cluster.admin("access", "voters", "south1")
     await_voters(cluster, "south1")
     cluster.nodes["south1"].kill()
     cluster.nodes["south1"].start("limits.endedJobs=0")
-    eventually("the leader", lambda: cluster.godwit("node", "undrain", "north2"))
+    eventually("the leader", lambda: cluster.admin("node", "undrain", "north2"))
     with link("the log of an archived job"):
         submit(cluster, "old", PRINT, constraints={"node": "north2"})
         job = await_state(cluster, "old")["id"]
