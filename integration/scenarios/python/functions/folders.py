@@ -7,7 +7,7 @@ from collections import Counter
 from pathlib import Path
 from typing import Any
 
-from cluster import Cluster
+from cluster import Cluster, user_folder
 from expectations import eventually, expect, note
 
 COPY = 'cat "$INPUT_FILE_PATH" > "$TMP_OUTPUT_DIR/copy"'
@@ -17,12 +17,11 @@ PRIVATE = "Doe Jane; $(touch x) 'é'.txt"
 class Function:
     """A function that runs a shell script for each file of its folder."""
 
-    def __init__(self, cluster: Cluster, name: str, script: str = COPY, user: str = "administrator", **keys: Any):
-        self.cluster, self.name, self.user = cluster, name, user
+    def __init__(self, cluster: Cluster, name: str, script: str = COPY, **keys: Any):
+        self.cluster, self.name = cluster, name
         self.folder = cluster.folder / "functions" / name
-        self.inbox, self.results, self.shared = (self.folder / part for part in ("in", "out", "shared"))
-        for folder in (self.inbox, self.results, self.shared):
-            folder.mkdir(parents=True)
+        self.inbox, self.results, self.shared = (user_folder(self.folder / part) for part in ("in", "out", "shared"))
+        cluster.allow_paths()
         root = cluster.folder / "functions/shell"
         if not root.exists():
             root.mkdir()
@@ -44,7 +43,7 @@ class Function:
     def apply(self, status: int = 0, **keys: Any) -> str:
         self.document |= keys
         text = json.dumps(self.document)
-        return self.cluster.godwit("function", "apply", "-", text=text, status=status, user=self.user)
+        return self.cluster.godwit("function", "apply", "-", text=text, status=status)
 
     def command(self, verb: str, *words: object, **options: Any) -> str:
         return self.cluster.godwit("function", verb, self.name, *words, **options)
@@ -94,12 +93,13 @@ def versions(cluster: Cluster) -> None:
     (function.inbox / "withdrawn.txt").unlink()
     function.command("resume")
     eventually("the second version", lambda: function.result(f"{PRIVATE}/copy") == "second")
-    (function.inbox / PRIVATE).chmod(0o600)
+    (function.inbox / PRIVATE).chmod(0o444)
     function.await_count("completed", 2)
     function.expect_only(2)
     expect(function.calls()[0]["inputs"] == [PRIVATE], "the owner does not see the name of the file")
     commands = [("job", "list", "--all"), ("job", "explain", "copy[1]"), ("function", "explain", "copy")]
-    said = "".join(cluster.godwit(*words) for words in [*commands, ("cluster", "events")]).encode()
+    commands.append(("cluster", "events"))
+    said = "".join(cluster.godwit(*words) + cluster.admin(*words) for words in commands).encode()
     for node in cluster.nodes.values():
         for path in [node.folder / "agent.log", *node.folder.glob("state/*.db*"), *node.folder.glob("state/*/*.db*")]:
             said += path.read_bytes()

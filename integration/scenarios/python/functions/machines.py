@@ -2,16 +2,11 @@
 
 import json
 import os
-from typing import Any
 
 from cluster import Cluster
 from expectations import eventually, expect
 from functions.folders import COPY, Function
-from services.autoscaling import add_machine_class
-
-
-def machines(cluster: Cluster) -> list[dict[str, Any]]:
-    return cluster.ask("scale", "status").get("machines", [])
+from services.autoscaling import add_machine_class, machines
 
 
 def short_calls(cluster: Cluster) -> None:
@@ -29,7 +24,7 @@ def short_calls(cluster: Cluster) -> None:
 
 def backlog(cluster: Cluster) -> None:
     """Files that the node would not reach for an hour start a machine, which works them off and goes."""
-    cluster.godwit("scale", "set", "extra", "--boot", "3s", "--idle", "3s")
+    cluster.admin("scale", "set", "extra", "--boot", "3s", "--idle", "3s")
     cpus = cluster.ask("node", "list")["nodes"][0]["capacityVcpus"]
     # The first call holds the permanent node.
     script = f'until test "$GODWIT_CALL" != 1 -o -e /shared/go; do sleep 0.2; done; {COPY}'

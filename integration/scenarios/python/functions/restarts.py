@@ -8,7 +8,7 @@ from collections.abc import Callable, Iterator
 from cluster import Cluster, Node
 from expectations import Late, eventually, expect
 from functions.folders import Function
-from services.calls import model_server, network
+from services.calls import model_server
 
 # The program waits until its check lets it end.
 HELD = 'mktemp /shared/run.XXXXXX > "$TMP_OUTPUT_DIR/run"; until test -e /shared/go; do sleep 0.05; done'
@@ -86,11 +86,11 @@ def superseded(cluster: Cluster) -> None:
     """A node that was declared lost does not replace the result of the node that has run its call since."""
     await_voters(cluster)
     function, worker = Function(cluster, "late", HELD), cluster.nodes["north2"]
-    cluster.godwit("node", "cordon", "north3")
+    cluster.admin("node", "cordon", "north3")
     function.drop("a")
     function.apply()
     await_start(function)
-    cluster.godwit("node", "undrain", "north3")
+    cluster.admin("node", "undrain", "north3")
     worker.kill()
     (function.shared / "go").touch()
     function.await_count("completed", 1, 90)
@@ -105,4 +105,4 @@ def superseded(cluster: Cluster) -> None:
     expect(function.result("a/run") == result, "the result of the first attempt has replaced that of the second")
 
 
-CHECKS = (network, container, warm, superseded)
+CHECKS = (container, warm, superseded)

@@ -2,9 +2,10 @@
 
 import json
 import subprocess
+from typing import Any
 
 from client import Load, values
-from cluster import Cluster, reachable
+from cluster import ADMINISTRATOR, Cluster, reachable
 from expectations import eventually, expect
 
 # One instance can answer ten such requests a second.
@@ -40,8 +41,12 @@ def add_machine_class(cluster: Cluster, *options: object, **keys: object) -> int
     node.start(f"machines.providers={providers}")
     memory = int(eventually("the agent", lambda: cluster.ask("node", "list"))["nodes"][0]["memoryBytes"]) >> 20
     size = ("--memory", f"{memory}MiB", "--maximum", 1, "--site", "north", *options)
-    eventually("the provider", lambda: cluster.godwit("scale", "set", "extra", "--provider", "local", *size))
+    eventually("the provider", lambda: cluster.admin("scale", "set", "extra", "--provider", "local", *size))
     return memory
+
+
+def machines(cluster: Cluster) -> list[dict[str, Any]]:
+    return cluster.ask("scale", "status", user=ADMINISTRATOR).get("machines", [])
 
 
 def route_to_machines(cluster: Cluster) -> None:
@@ -58,7 +63,7 @@ def machine(cluster: Cluster) -> None:
     memory = add_machine_class(cluster, "--cpus", 1, "--boot", "3s")
     resources = SMALL | {"memory": f"{memory * 6 // 10}MiB"}
     large = cluster.service("large", instances={"min": 1, "max": 2}, resources=resources, objective=LATENCY).begin()
-    expect(not cluster.ask("scale", "status").get("machines"), "a machine was started before it was needed")
+    expect(not machines(cluster), "a machine was started before it was needed")
     try:
         with Load(large.endpoint, PATH, rate=RATE) as load:
             nodes = {instance["node"] for instance in large.await_ready(2)}
@@ -67,8 +72,8 @@ def machine(cluster: Cluster) -> None:
         load.expect_no_loss()
         large.command("scale", 1, "--wait")
     finally:
-        cluster.godwit("scale", "set", "extra", "--maximum", 0)
-    eventually("the end of the machine", lambda: not cluster.ask("scale", "status").get("machines"), 120)
+        cluster.admin("scale", "set", "extra", "--maximum", 0)
+    eventually("the end of the machine", lambda: not machines(cluster), 120)
 
 
 CHECKS = (reachable, up_and_down, machine)

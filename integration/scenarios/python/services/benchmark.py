@@ -13,6 +13,7 @@ from client import Load
 from cluster import Cluster, processes_of, python_root, reachable, resident_megabytes
 from expectations import eventually, expect, note
 from paths import WORKLOADS
+from services.calls_model import allow_model
 from services.failures import drain, seconds_until_replaced
 from services.latency import step_load
 from services.scaling import SLEEPY, await_sleep
@@ -67,6 +68,7 @@ def wake(cluster: Cluster) -> None:
     if not (environment := os.environ.get("GODWIT_MODEL")):
         note("not measured: GODWIT_MODEL is not set")
         return
+    allow_model(cluster, environment)
     root = python_root(cluster)
     shutil.copy(WORKLOADS / "model.py", root)
     keys = HERE | {
@@ -96,12 +98,12 @@ def wake(cluster: Cluster) -> None:
 def steps(cluster: Cluster) -> None:
     """The time until a service is within its objective again, after its load has risen fourfold."""
     # Both agents offer this machine's CPUs, so only one of them may run anything.
-    cluster.godwit("node", "cordon", "north2")
+    cluster.admin("node", "cordon", "north2")
     seconds = []
     for number in range(ROUNDS):
         seconds.append(step_load(cluster, f"fast-{number}", 10)[1])
         cluster.reset()
-    cluster.godwit("node", "undrain", "north2")
+    cluster.admin("node", "undrain", "north2")
     note(spread(seconds))
 
 

@@ -3,11 +3,10 @@
 import json
 import os
 import signal
-import tarfile
 from pathlib import Path
 from typing import Any
 
-from cluster import Cluster, Service, processes_of
+from cluster import Cluster, Service, processes_of, user_folder
 from expectations import eventually, expect
 from services.scaling import SLEEPY, await_sleep
 
@@ -19,8 +18,8 @@ class Function:
 
     def __init__(self, cluster: Cluster, name: str, **keys: Any) -> None:
         self.cluster, self.name = cluster, name
-        self.inbox, self.results = cluster.folder / f"{name}-in", cluster.folder / f"{name}-out"
-        self.inbox.mkdir()
+        self.inbox, self.results = (user_folder(cluster.folder / f"{name}-{part}") for part in ("in", "out"))
+        cluster.allow_paths()
         document = {
             "function": name,
             "trigger": {"folder": str(self.inbox)},
@@ -29,7 +28,7 @@ class Function:
             "retries": {"limit": 0},
         }
         if "service" not in keys:
-            document |= {"image": {"rootfs": str(cluster.root)}, "command": ["/web", "measure"]}
+            document |= {"image": cluster.image(), "command": ["/web", "measure"]}
         cluster.godwit("function", "apply", "-", text=json.dumps(document | keys))
 
     def drop(self, name: str, size: int = 5) -> None:
@@ -63,11 +62,6 @@ def model_server(cluster: Cluster, name: str, **keys: Any) -> Service:
     del service.document["route"]
     service.apply()
     return service
-
-
-def network(cluster: Cluster) -> None:
-    """The cluster network can be enabled."""
-    cluster.godwit("network", "enable")
 
 
 def containers(cluster: Cluster) -> None:
@@ -120,16 +114,11 @@ def warm_failures(cluster: Cluster) -> None:
     expect("status 500" in function.call(1, status=1), "the service's error is not reported")
 
 
-def ordinary_user(cluster: Cluster) -> None:
-    """The isolated service of a user without the admin role sleeps, and her warm function wakes it with its memory."""
-    archive = cluster.folder / "web.tar"
-    with tarfile.open(archive, "w") as tar:
-        tar.add(cluster.root, ".")
-    service = {"service": "own", "image": {"rootfsArchive": str(archive)}, "command": ["/web", "serve"], "port": 8080}
-    cluster.godwit("service", "apply", "-", "--wait", text=json.dumps(service | SLEEPY), user="ada")
-    function = {"function": "hers", "service": "own", "input": "none"}
-    cluster.godwit("function", "apply", "-", text=json.dumps(function), user="ada")
-    first = json.loads(cluster.godwit("function", "call", "hers", user="ada"))
-    await_sleep(Service(cluster, "ada/own", {}))
-    second = json.loads(cluster.godwit("function", "call", "hers", user="ada"))
-    expect(second["token"] == first["token"], "her service was not woken warm")
+def without_input(cluster: Cluster) -> None:
+    """A warm function without input needs no allowed path, and wakes its service with its memory."""
+    server = model_server(cluster, "own", **SLEEPY)
+    cluster.godwit("function", "apply", "-", text=json.dumps({"function": "ask", "service": "own", "input": "none"}))
+    first = json.loads(cluster.godwit("function", "call", "ask"))
+    await_sleep(server)
+    second = json.loads(cluster.godwit("function", "call", "ask"))
+    expect(second["token"] == first["token"], "the service was not woken warm")

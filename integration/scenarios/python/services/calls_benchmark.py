@@ -6,7 +6,7 @@ from collections.abc import Callable
 
 from cluster import Cluster
 from expectations import note
-from services.calls import Function, model_server, network
+from services.calls import Function, model_server
 from services.scaling import SLEEPY, await_sleep
 
 
@@ -39,4 +39,4 @@ def asleep(cluster: Cluster) -> None:
     measure(Function(cluster, "asleep", service="asleep-server"), 7, lambda: (await_sleep(server), time.sleep(1)))
 
 
-CHECKS = (network, container, awake, asleep)
+CHECKS = (container, awake, asleep)

@@ -7,10 +7,9 @@ import json
 import os
 import re
 
-from cluster import Cluster, python_root
+from cluster import Cluster, python_root, user_folder
 from expectations import eventually, expect, note
 from paths import REPOSITORY
-from services.calls import network
 
 PAGE = REPOSITORY / "agents/docs/using/warm-functions.md"
 TEXTS = {
@@ -20,11 +19,20 @@ TEXTS = {
 }
 
 
+def allow_model(cluster: Cluster, folder: str) -> int:
+    """Maps the user to the Unix user who has installed a model, perhaps in a closed home, and returns that."""
+    owner = os.stat(folder).st_uid
+    cluster.allow_paths(unix_user=owner)
+    cluster.admin("access", "paths", "add", folder)
+    return owner
+
+
 def example(cluster: Cluster) -> None:
     """Texts become embeddings, in which those of similar texts are close; also after the model has slept."""
     if not (model := os.environ.get("GODWIT_EMBED")):
         note("not tried: GODWIT_EMBED is not set; `integration/test model` sets it")
         return
+    user_folder(cluster.folder / "vectors", allow_model(cluster, model))
     page = PAGE.read_text().replace("/data/", f"{cluster.folder}/").replace("after: 5m", "after: 2s")
     page = page.replace("/srv/embed", model).replace("python:3.11-slim", f"{{rootfs: {python_root(cluster)}}}")
     page = page.replace("mounts: [", "mounts: [{source: /usr, target: /usr, readOnly: true}, ")
@@ -47,4 +55,4 @@ def example(cluster: Cluster) -> None:
     expect(again == vectors["bird"], "the woken model gives another embedding")
 
 
-CHECKS = (network, example)
+CHECKS = (example,)

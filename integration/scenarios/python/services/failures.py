@@ -56,14 +56,14 @@ def drain(cluster: Cluster) -> None:
     (before,) = state.instances()
     with WebSocket(state.endpoint) as socket, Load(state.endpoint, method="POST") as load:
         token = socket.get()["token"]
-        cluster.godwit("node", "drain", before["node"])
+        cluster.admin("node", "drain", before["node"])
         try:
             eventually(
                 "the migration", lambda: [one for one in state.instances("ready") if one["node"] != before["node"]]
             )
             load.next(20)
         finally:
-            cluster.godwit("node", "undrain", before["node"])
+            cluster.admin("node", "undrain", before["node"])
         expect(socket.get()["token"] == token, "the WebSocket leads to another server")
     note(str(load))
     load.expect_no_loss()

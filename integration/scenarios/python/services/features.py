@@ -8,7 +8,7 @@ import tarfile
 from client import Endpoint, Load, values
 from cluster import Cluster, Service, reachable
 from expectations import eventually, expect
-from services.calls import ordinary_user, warm_failures
+from services.calls import warm_failures, without_input
 from services.formats import compose, kubernetes, marathon, nomad
 from services.stops import cancelled_and_reserved, direct_request, silent_ingress
 
@@ -26,11 +26,11 @@ def every_node(cluster: Cluster) -> None:
         each.apply(2)
         await_version(each, 2, count=2)
         each.expect_spread("north2", "north3")
-        cluster.godwit("node", "drain", "north2")
+        cluster.admin("node", "drain", "north2")
         try:
             each.expect_spread("north3")
         finally:
-            cluster.godwit("node", "undrain", "north2")
+            cluster.admin("node", "undrain", "north2")
         each.expect_spread("north2", "north3")
     load.expect_no_loss()
 
@@ -88,7 +88,7 @@ def dependents(cluster: Cluster) -> None:
     """An array and a schedule wait until a service is ready."""
     base = cluster.service("base", health={"http": "/healthz", "interval": "300ms", "timeout": "30s"})
     base.apply(wait=False, MODE="unready")
-    waits = {"after": [{"job": "base", "on": "ready"}], "network": {"address": "automatic"}, "retries": {"limit": 5}}
+    waits = {"after": [{"job": "base", "on": "ready"}], "retries": {"limit": 5}}
     cluster.submit("tasks", "get", "base.godwit", 8080, array=2, **waits)
     cluster.submit("timer", "get", "base.godwit", 8080, schedule={"when": "R1//PT2S"}, **waits)
     words = ("/web", "get", "127.0.0.1", 8080)
@@ -116,6 +116,8 @@ def pinned(cluster: Cluster) -> None:
         return cluster.attempt("job", "exec", instance["id"], "/new", "get", "127.0.0.1", 8080).returncode == 0
 
     pack()
+    # Otherwise the archive would be uploaded, and no node would read its path.
+    cluster.allow_paths()
     pin = cluster.service("pin", image={"rootfsArchive": str(archive)}).begin()
     shutil.copy(root / "web", root / "new")
     pack()
@@ -160,6 +162,7 @@ def secrets(cluster: Cluster) -> None:
 def proxy_protocol(cluster: Cluster) -> None:
     """With `proxyProtocol`, an instance learns the address of a TCP client."""
     plain = cluster.service("plain").begin()
+    cluster.admin("access", "ports", "add", 7001)
     raw = cluster.service("raw", route={"tcp": 7001, "proxyProtocol": True}, health={"tcp": True})
     raw.endpoint = Endpoint(cluster.ingress.address, 7001, "raw")
     seen = raw.begin(MODE="proxied").endpoint.get()["client"]
@@ -199,7 +202,7 @@ def distant_clone(cluster: Cluster) -> None:
 CHECKS = (
     reachable,
     *(compose, kubernetes, marathon, nomad),
-    *(plan, promote_after, paused, follow, dependents, pinned, every_node, secrets),
+    *(plan, promote_after, paused, follow, dependents, without_input, pinned, every_node, secrets),
     *(proxy_protocol, command_checks, distant_clone, direct_request, cancelled_and_reserved, silent_ingress),
-    *(warm_failures, ordinary_user),
+    warm_failures,
 )

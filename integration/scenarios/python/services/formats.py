@@ -152,7 +152,7 @@ def write_image(cluster: Cluster) -> str:
     index = {"schemaVersion": 2, "manifests": [blob("manifest.v1+json", json.dumps(manifest).encode())]}
     (folder / "index.json").write_text(json.dumps(index))
     (folder / "oci-layout").write_text(json.dumps({"imageLayoutVersion": "1.0.0"}))
-    return f"oci:{folder}"
+    return str(folder)
 
 
 def apply(cluster: Cluster, text: str, *names: str) -> list[Service]:
@@ -178,6 +178,7 @@ def expect_reaches(client: Service, server: Service, port: int) -> None:
 
 def compose(cluster: Cluster) -> None:
     """The services of a Compose file find each other by their short names, and a published port answers."""
+    cluster.admin("access", "ports", "add", 8081)
     front, back = apply(cluster, COMPOSE, "front", "back")
     front.endpoint = Endpoint(cluster.ingress.address, 8081, "any")
     expect_answers(front, 1)

@@ -4,7 +4,7 @@ import json
 import time
 from typing import Any
 
-from cluster import Cluster, reachable
+from cluster import ADMINISTRATOR, Cluster, reachable
 from expectations import eventually, expect, note
 from isolation.tenants import enrol
 from services.private_routes import WebClient, web_server
@@ -17,7 +17,7 @@ def submit(cluster: Cluster, user: str, name: str, node: str = "north3", **keys:
     """Runs a web server as a job of a user, and returns its ID."""
     document = {
         "name": name,
-        "image": {"rootfs": str(cluster.root)},
+        "image": cluster.image(),
         "command": ["/web", "serve"],
         "resources": {"cpus": 0.1},
         "constraints": {"node": node},
@@ -32,7 +32,7 @@ def shown(cluster: Cluster, user: str, name: str) -> dict[str, Any]:
 
 
 def await_running(cluster: Cluster, *jobs: str) -> None:
-    eventually("the jobs' start", lambda: all(shown(cluster, "administrator", j)["state"] == "running" for j in jobs))
+    eventually("the jobs' start", lambda: all(shown(cluster, ADMINISTRATOR, j)["state"] == "running" for j in jobs))
 
 
 def expect_hidden(cluster: Cluster, job: str) -> None:
@@ -51,9 +51,6 @@ def users(cluster: Cluster) -> None:
     """A new cluster is private."""
     expect("privacy" in cluster.ask("access", "show")["closedGates"], "privacy is relaxed")
     enrol(cluster, "bo")
-    cluster.godwit("access", "paths", "add", cluster.root)
-    for user in ("ada", "bo"):
-        cluster.godwit("access", "unix-users", "set", user, "0:0", "--allow-root")
 
 
 def same_names(cluster: Cluster) -> None:
@@ -62,8 +59,8 @@ def same_names(cluster: Cluster) -> None:
     await_running(cluster, *jobs.values())
     for user, job in jobs.items():
         expect(shown(cluster, user, "train")["id"] == job, f"{user} gets another job")
-        expect(shown(cluster, "administrator", f"{user}/train")["id"] == job, f"{user}/train is another job")
-    said = cluster.godwit("job", "cancel", "train", status=1)
+        expect(shown(cluster, ADMINISTRATOR, f"{user}/train")["id"] == job, f"{user}/train is another job")
+    said = cluster.admin("job", "cancel", "train", status=1)
     expect("ada/train, bo/train" in said, said)
     follower = submit(cluster, "bo", "follower", after=[{"job": "train", "on": "end"}])
     cluster.godwit("job", "cancel", "train", "--grace", "1ms", user="ada")
@@ -73,14 +70,14 @@ def same_names(cluster: Cluster) -> None:
 
 def sharing(cluster: Cluster) -> None:
     """Members of an account see each other's work only while it is shared, and never control it."""
-    cluster.godwit("account", "set", "lab", "--add-member", "ada", "--add-member", "bo")
+    cluster.admin("account", "set", "lab", "--add-member", "ada", "--add-member", "bo")
     job = submit(cluster, "ada", MARKER)
     await_running(cluster, job)
     expect_hidden(cluster, job)
-    cluster.godwit("account", "set", "lab", "--share-work")
+    cluster.admin("account", "set", "lab", "--share-work")
     eventually("the shared job", lambda: cluster.attempt("job", "logs", MARKER, user="bo").returncode == 0)
     expect("belongs to ada" in cluster.godwit("job", "cancel", MARKER, user="bo", status=6), "bo controls it")
-    cluster.godwit("account", "set", "lab", "--no-share-work")
+    cluster.admin("account", "set", "lab", "--no-share-work")
     eventually("the end of sharing", lambda: expect_hidden(cluster, job) is None)
 
 
@@ -92,7 +89,7 @@ def http_routes(cluster: Cluster) -> None:
     cluster.godwit("service", "apply", "-", text=json.dumps(document), user="ada")
     cluster.godwit("secret", "set", f"{MARKER}-secret", text=MARKER, user="ada")
     cluster.godwit("token", "create", f"{MARKER}-token", user="ada")
-    cluster.godwit("access", "rate", 100000)
+    cluster.admin("access", "rate", 100000)
     await_running(cluster, job)
     with web_server(cluster) as port:
         ada, bo = (WebClient(port, cluster.godwit("token", "create", user=user).strip()) for user in ("ada", "bo"))
@@ -115,12 +112,12 @@ def http_routes(cluster: Cluster) -> None:
 
 def request_rate(cluster: Cluster) -> None:
     """A user over the rate is slowed down, and is not refused."""
-    cluster.godwit("access", "rate", 1)
+    cluster.admin("access", "rate", 1)
     began = time.monotonic()
     for _ in range(14):
         cluster.godwit("secret", "list", user="bo")
     took = time.monotonic() - began
-    cluster.godwit("access", "rate", 100)
+    cluster.admin("access", "rate", 100)
     expect(took >= 3, f"14 requests with a burst of 10 took only {took:.1f} s")
 
 

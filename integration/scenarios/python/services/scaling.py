@@ -78,7 +78,7 @@ def workspace(cluster: Cluster) -> None:
     """A user's work space sleeps when it is idle, and a visit wakes it with its memory."""
     program = {"image": {"rootfsArchive": image(cluster)}, "command": ["/web", "serve"], "port": 8080}
     template = program | {"workspace": "lab", "resources": {"cpus": 0.5, "memory": "64MiB"}, "sleep": {"after": "3s"}}
-    cluster.godwit("access", "paths", "add", image(cluster))
+    cluster.admin("access", "paths", "add", image(cluster))
     with offered(cluster, template) as lab, shared_server(cluster) as server:
         owner = server.with_token(create_token(cluster)["secret"])
         lab.open()

@@ -12,7 +12,7 @@ def direct_request(cluster: Cluster) -> None:
     inner = cluster.service("inner")
     del inner.document["route"]
     inner.apply()
-    cluster.submit("client", "get", "inner.godwit", 8080, "/slow/10000", network={"address": "automatic"})
+    cluster.submit("client", "get", "inner.godwit", 8080, "/slow/10000")
     eventually("the client", lambda: cluster.ask("job", "show", "client")["job"]["state"] != "queued")
     eventually("its request", lambda: "slow" in inner.command("logs"))
     inner.apply(2)
@@ -29,11 +29,11 @@ def cancelled_and_reserved(cluster: Cluster) -> None:
         said = cluster.godwit("job", "cancel", fixed.await_ready(1)[0]["id"])
         expect("completed" in said, f"the instance has not been drained: {said}")
         (second,) = fixed.await_ready(1)
-        cluster.godwit("queue", "reserve", "repair", "--node", "north2", "--from", "2s", "--for", "10m")
+        cluster.admin("queue", "reserve", "repair", "--node", "north2", "--from", "2s", "--for", "10m")
         try:
             eventually("its stop", lambda: second["id"] not in [instance["id"] for instance in fixed.instances()])
         finally:
-            cluster.godwit("queue", "unreserve", "repair")
+            cluster.admin("queue", "unreserve", "repair")
         fixed.await_ready(1)
     load.expect_no_loss()
 

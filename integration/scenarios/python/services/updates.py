@@ -15,7 +15,11 @@ CLIENT = "10.1.0.250"
 
 def without_network(cluster: Cluster) -> None:
     """Without the network a service is refused, with the command that enables it."""
-    said = cluster.service("early").apply(status=1)
+    cluster.admin("network", "disable")
+    try:
+        said = cluster.service("early").apply(status=1)
+    finally:
+        cluster.admin("network", "enable")
     expect("godwit network enable" in said, f"the refusal names no remedy: {said}")
 
 
@@ -23,7 +27,7 @@ def life(cluster: Cluster) -> None:
     """A service spreads over the sites, is found by name by a job that waited for it, and is removed."""
     shop = cluster.service("shop", instances=2)
     shop.apply(wait=False, START_MS="500")
-    waits = {"after": [{"job": "shop", "on": "ready"}], "network": {"address": "automatic"}}
+    waits = {"after": [{"job": "shop", "on": "ready"}]}
     cluster.submit("buyer", "get", "shop.godwit", 8080, retries={"limit": 5}, **waits)
     shop.expect_spread("north3", "south3")
     eventually("answers of both instances", lambda: len({shop.endpoint.get()["host"] for _ in range(6)}) == 2)
@@ -96,7 +100,8 @@ def routes(cluster: Cluster) -> None:
     names = ["-addext", "subjectAltName=DNS:own.example.org", "-keyout", key, "-out", certificate]
     subprocess.run(["openssl", *request.split(), *names], check=True, capture_output=True)
     (cluster.folder / "own.pem").write_text(certificate.read_text() + key.read_text())
-    cluster.godwit("node", "label", cluster.ingress.name, "ingress-keys=yes")
+    cluster.admin("node", "label", cluster.ingress.name, "ingress-keys=yes")
+    cluster.admin("access", "ports", "add", 5432)
     cluster.godwit("secret", "set", "own", "--file", cluster.folder / "own.pem")
 
     with WebSocket(site.endpoint) as socket, Load(site.endpoint, method="POST") as load:
@@ -131,11 +136,10 @@ def claims(cluster: Cluster) -> None:
         done = cluster.attempt("service", "apply", "-", text=json.dumps(cluster.service("odd", route=route).document))
         expect(done.returncode != 0 and "route" in done.stderr, f"{route}: {done}")
 
-    # A user may not use a directory as the image. The plan does not fetch this one.
-    document = json.dumps(cluster.service("mine", image="docker://127.0.0.1:1/web@sha256:" + "0" * 64).document)
+    document = json.dumps(cluster.service("mine").document)
     done = cluster.attempt("service", "plan", "-", text=document, user="ada")
     expect(done.returncode != 0 and "access hosts" in done.stderr, f"a user may claim any host: {done}")
-    cluster.godwit("access", "hosts", "add", "*.example.org", "--user", "ada")
+    cluster.admin("access", "hosts", "add", "*.example.org", "--user", "ada")
     cluster.godwit("service", "plan", "-", text=document, user="ada")
 
 

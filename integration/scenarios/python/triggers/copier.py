@@ -6,7 +6,7 @@ import time
 from pathlib import Path
 from typing import Any, Self
 
-from cluster import Cluster
+from cluster import USER, Cluster, user_folder
 from expectations import eventually, expect
 
 # The node that lists the sources and runs the calls; it does not lead.
@@ -14,16 +14,16 @@ WORKER = "north3"
 
 
 class Copier:
-    def __init__(self, cluster: Cluster, name: str, user: str = "administrator", **trigger: object) -> None:
+    def __init__(self, cluster: Cluster, name: str, user: str = USER, **trigger: object) -> None:
         self.cluster, self.name, self.user = cluster, name, user
-        self.results = cluster.folder / f"{name}-results"
-        self.results.mkdir(exist_ok=True)
+        self.results = user_folder(cluster.folder / f"{name}-results")
+        cluster.allow_paths()
         if not (cluster.root / "copy").exists():
             source = Path(__file__).with_name("copy.c")
             subprocess.run(["cc", "-O1", "-static", "-o", cluster.root / "copy", source], check=True)
         self.document = {
             "function": name,
-            "image": {"rootfs": str(cluster.root)},
+            "image": cluster.image(),
             "command": ["/copy"],
             "resources": {"cpus": 0.1, "memory": "32MiB"},
             "constraints": {"node": WORKER},

@@ -3,7 +3,7 @@
 import os
 from pathlib import Path
 
-from cluster import Cluster
+from cluster import NOBODY, Cluster
 from expectations import eventually, expect
 from triggers.copier import Copier
 
@@ -41,7 +41,7 @@ def arrivals(cluster: Cluster) -> None:
         tree = inbox(cluster, "elsewhere")
         (tree / "deep").write_bytes(b"deep")
         tree.rename(folder / "tree")
-        (folder / "empty").chmod(0o400)
+        (folder / "empty").chmod(0o444)
         (folder / name).write_bytes(b"other")
         for result, content in {"slow": b"first second", "later": b"later", "tree/deep": b"deep", name: b"other"}.items():
             copier.await_result(result, content)
@@ -113,15 +113,13 @@ def permissions(cluster: Cluster) -> None:
         (folder / name).write_bytes(b"content")
     (allowed / "link").symlink_to(other)
     copier = Copier(cluster, "own", user="ada", folder=str(folder), settle="0s")
-    for path in (cluster.folder, cluster.root, cluster.root / "copy", allowed, other, folder / "open"):
+    for path in (allowed, other, folder / "open"):
         path.chmod(0o755)
     for path in (folder, folder / "closed"):
         path.chmod(0o700)
-    os.chown(copier.results, 4321, 4321)
-    cluster.godwit("access", "unix-users", "set", "ada", "4321:4321")
-    for path in (cluster.root, allowed):
-        cluster.godwit("access", "paths", "add", path)
-    cluster.godwit("access", "paths", "add", copier.results, "--writable")
+    cluster.admin("access", "unix-users", "set", "ada", f"{NOBODY}:{NOBODY}")
+    cluster.admin("access", "paths", "add", allowed)
+    cluster.admin("access", "paths", "add", copier.results, "--writable")
 
     expect("Permission denied" in copier.apply(status=4), "a folder of root was listed")
     linked = Copier(cluster, "own", user="ada", folder=str(allowed / "link"))
@@ -130,7 +128,7 @@ def permissions(cluster: Cluster) -> None:
     with copier:
         copier.await_result("open", b"content")
         copier.expect_calls(1)
-        cluster.godwit("access", "paths", "remove", allowed)
+        cluster.admin("access", "paths", "remove", allowed)
         eventually("the refusal", lambda: "may not use" in copier.trigger().get("error", ""))
 
 

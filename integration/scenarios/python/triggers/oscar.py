@@ -1,4 +1,4 @@
-"""FunctionsOfOSCAR: a function definition file with two chained services, as an ordinary user, on a real MinIO."""
+"""FunctionsOfOSCAR: a function definition file with two chained services, on a real MinIO."""
 
 import json
 import re
@@ -68,16 +68,15 @@ def chain(cluster: Cluster) -> None:
         (folder / name).write_text(text)
     with store.running():
         store.put("in/old.txt", b"old")
-        cluster.godwit("secret", "set", "minio.default", text=store.login(), user="ada")
-        # The store runs on the node itself, which an ordinary user's function reaches only with a rule.
-        cluster.godwit("access", "addresses", "add", store.url.removeprefix("http://"))
-        cluster.godwit("function", "apply", folder / "services.yaml", user="ada")
+        cluster.godwit("secret", "set", "minio.default", text=store.login())
+        store.allow(cluster)
+        cluster.godwit("function", "apply", folder / "services.yaml")
         store.put("in/a b.txt", b"hello")
         signed = eventually("the result of the second service", lambda: store.s3("GET", "/out/a%20b.txt"), 90)
         expect(signed == "HELLO ada\n", f"the result is {signed!r}")
         keys = re.findall("<Key>((?:middle|out)/.*?)<", store.s3("GET", "?list-type=2"))
         expect(keys == ["middle/a b.txt", "out/a b.txt"], f"the results are {keys}")
-    said = cluster.godwit("function", "call", "say", folder / "say.sh", user="ada")
+    said = cluster.godwit("function", "call", "say", folder / "say.sh")
     return expect(said == SCRIPTS["say.sh"], f"the direct call returned {said!r}")
 
 

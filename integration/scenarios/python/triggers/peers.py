@@ -8,7 +8,7 @@ from collections.abc import Iterator
 from pathlib import Path
 from urllib.parse import quote
 
-from cluster import Node
+from cluster import Cluster, Node
 from expectations import Failure, eventually
 
 # Where `install` puts MinIO and SeaweedFS.
@@ -38,6 +38,10 @@ class Server:
 
     def curl(self, path: str, *words: object, data: bytes = b"") -> str:
         return self.run("curl", "-sS", "--noproxy", "*", "--fail-with-body", *words, self.url + path, data=data)
+
+    def allow(self, cluster: Cluster) -> None:
+        """Nodes connect to their own addresses for a user's work only if an administrator allows it."""
+        cluster.admin("access", "addresses", "add", self.url.removeprefix("http://"))
 
     @contextlib.contextmanager
     def serving(self, *words: object, **variables: str) -> Iterator[None]:

@@ -92,7 +92,9 @@ def with_store(kind: type[Store], check: Callable[[Cluster, Store, str], None], 
     def run(cluster: Cluster) -> None:
         if not PROGRAMS.exists():
             return note("not tried: run integration/scenarios/python/triggers/install")
-        return check(cluster, kind(cluster.nodes[WORKER], cluster.folder / name), name)
+        store = kind(cluster.nodes[WORKER], cluster.folder / name)
+        store.allow(cluster)
+        return check(cluster, store, name)
 
     run.__name__, run.__doc__ = name, text
     return run
@@ -101,6 +103,7 @@ def with_store(kind: type[Store], check: Callable[[Cluster, Store, str], None], 
 def studies(cluster: Cluster) -> None:
     """A study counts when it is stable, again after a late image, and also when Orthanc omits `StableStudy`."""
     orthanc = Orthanc(cluster.nodes[WORKER], cluster.folder / "orthanc")
+    orthanc.allow(cluster)
     copier = Copier(cluster, "studies", dicom=orthanc.url, login="orthanc")
 
     def await_images(*counts: int) -> None:
@@ -127,7 +130,7 @@ def studies(cluster: Cluster) -> None:
             await_images(2, 3)
             copier.expect_calls(3)
         commands = ("job list --all", "function show studies", "function explain studies", "audit export")
-        texts = [cluster.godwit(*command.split()) for command in commands]
+        texts = [run(*command.split()) for command in commands for run in (cluster.godwit, cluster.admin)]
         texts += [(node.folder / "agent.log").read_text() for node in cluster.nodes.values()]
         expect(orthanc.PATIENT.lower() not in "".join(texts).lower(), "the patient's name is shown")
 

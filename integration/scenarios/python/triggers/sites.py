@@ -5,7 +5,7 @@ import subprocess
 
 from cluster import Cluster
 from expectations import eventually, expect, note
-from services.calls import Function, model_server, network
+from services.calls import Function, model_server
 from triggers.copier import Copier
 from triggers.peers import PROGRAMS, MinIO
 
@@ -30,6 +30,7 @@ def chain(cluster: Cluster) -> None:
     second = Copier(cluster, "second", s3="s3://inbox/middle", login="minio")
     second.document["constraints"] = {"site": "south"}
     cluster.godwit("secret", "set", "minio", text=store.login())
+    store.allow(cluster)
     with store.running(), first, second:
         (inbox / "a").write_text("a")
         second.await_result("a/copy", b"a")
@@ -59,4 +60,4 @@ def warm(cluster: Cluster) -> None:
     expect(function.result("a")["bytes"] == 100_000, "the service has not got the file")
 
 
-CHECKS = (chain, network, warm)
+CHECKS = (chain, warm)
