@@ -30,6 +30,8 @@ struct BenchmarkContext: Sendable {
     var agents: [Int]
     /// Whether rounds count that begin while other work uses the machine.
     var anyLoad = false
+    /// Whether jobs belong to the administrator, and so are not isolated.
+    var submitsAsAdministrator = false
     /// How many run through the queue, and how many wait in it.
     var jobs = (short: 0, waiting: 0)
     /// How many tasks an array has.
@@ -49,6 +51,8 @@ struct BenchmarkContext: Sendable {
 
     /// On the disk that usually holds an agent's state.
     var folder: String { "/var/tmp/\(label)" }
+    /// The log of all agents that run jobs.
+    var agentLog: String { folder + "/agent.log" }
     /// Where an agent and runc keep what a boot may take away.
     var runtimeFolder: String { "/run/\(label)" }
     /// In memory, as checkpoints under way are.
@@ -117,7 +121,7 @@ struct BenchmarkContext: Sendable {
 
     /// The end of the agent's log, for the report of a failure; empty without an agent.
     var lastWordsOfAgent: String {
-        guard let text = try? FileSystem.readText(folder + "/agent.log", limit: 64 << 20) else { return "" }
+        guard let text = try? FileSystem.readText(agentLog, limit: 64 << 20) else { return "" }
         return text.split(separator: "\n").suffix(5).map { "\n    agent: \($0)" }.joined()
     }
 
@@ -144,6 +148,7 @@ struct BenchmarkContext: Sendable {
             else { continue }
             kill(pid, SIGKILL)
         }
+        try? changeSites("down", [])
         if let hierarchy = try? CgroupHierarchy.detect(),
             let slice = try? CgroupSlice(in: hierarchy, path: cgroupParent)
         {

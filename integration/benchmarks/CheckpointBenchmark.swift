@@ -15,16 +15,15 @@ struct CheckpointBenchmark: Benchmark {
 
     func run(_ context: BenchmarkContext) async throws -> [BenchmarkRow] {
         _ = try context.requireCRIU()
-        let root = try await context.makeRoot()
         var rows: [BenchmarkRow] = []
         for size in Self.sizes {
             // A folder, an agent and a peer for each size, as on a node where nothing was before.
-            let agent = try await BenchmarkAgent.start(context)
-            let job = try await agent.submit("holder-\(size)", ["hold", "\(size)"], root: root)
-            _ = try await agent.waitForStart(of: job)
-            try await run(context, agent, job, size: size, root: root, into: &rows)
-            try await agent.cancel(job)
-            try await agent.stop()
+            let cluster = try await BenchmarkCluster.start(context)
+            let job = try await cluster.submit("holder-\(size)", ["hold", "\(size)"])
+            _ = try await cluster.waitForStart(of: job)
+            try await run(context, cluster, job, size: size, into: &rows)
+            try await cluster.cancel(job)
+            try await cluster.stop()
             await context.cleanUpState()
         }
         return rows
@@ -39,17 +38,16 @@ struct CheckpointBenchmark: Benchmark {
 
     private func run(
         _ context: BenchmarkContext,
-        _ agent: BenchmarkAgent,
+        _ cluster: BenchmarkCluster,
         _ job: String,
         size: Int,
-        root: String,
         into rows: inout [BenchmarkRow]
     ) async throws {
-        let plain = try PlainContainer(copying: agent.containerFolder(of: job), of: context, image: root)
+        let plain = try await cluster.plainContainers(["hold", "\(size)"])[0]
         try plain.start()
         let images = context.memoryFolder + "/plain"
         _ = try await context.eventually("filled memory") {
-            try await agent.output(of: job).contains("ready") ? true : nil
+            try await cluster.output(of: job).contains("ready") ? true : nil
         }
         _ = try await context.eventually("filled memory of the peer") {
             plain.output.lines.contains("ready") ? true : nil
@@ -59,13 +57,13 @@ struct CheckpointBenchmark: Benchmark {
         var reported: [Double] = []
         // Its times are not counted: the first of each side makes the host supply memory.
         var warmUp = Side()
-        let first = try await measureOurs(agent, job, &warmUp)
+        let first = try await measureOurs(cluster, job, &warmUp)
         // Later generations store only what has changed.
         var sizes = (raw: Double(first.rawBytes), stored: Double(first.storedBytes), peer: 0.0)
         _ = try plain.checkpoint(to: images, leavesRunning: true)
         try FileSystem.removeAll(images)
         for _ in 0..<context.rounds {
-            let checkpoint = try await measureOurs(agent, job, &ours)
+            let checkpoint = try await measureOurs(cluster, job, &ours)
             reported.append(checkpoint.frozenSeconds)
 
             let began = Gap.now
@@ -80,7 +78,7 @@ struct CheckpointBenchmark: Benchmark {
             try FileSystem.removeAll(images)
         }
         for _ in 0..<context.rounds {
-            ours.restored.append(try await agent.restart(job))
+            ours.restored.append(try await cluster.restart(job))
 
             _ = try plain.checkpoint(to: images, leavesRunning: false)
             let began = Gap.now
@@ -94,14 +92,14 @@ struct CheckpointBenchmark: Benchmark {
     }
 
     private func measureOurs(
-        _ agent: BenchmarkAgent,
+        _ cluster: BenchmarkCluster,
         _ job: String,
         _ side: inout Side
     ) async throws -> WireCheckpoint {
         let began = Gap.now
-        let checkpoint = try await agent.checkpoint(job)
+        let checkpoint = try await cluster.checkpoint(job)
         side.total.append(Gap.now - began)
-        side.frozen.append(try await agent.gap("our checkpoint", of: job, after: began).length)
+        side.frozen.append(try await cluster.gap("our checkpoint", of: job, after: began).length)
         return checkpoint
     }
 

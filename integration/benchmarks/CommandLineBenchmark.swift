@@ -10,11 +10,11 @@ struct CommandLineBenchmark: Benchmark {
 
     func run(_ context: BenchmarkContext) async throws -> [BenchmarkRow] {
         let program = try context.program("godwit")
-        let agent = try await BenchmarkAgent.start(context)
+        let cluster = try await BenchmarkCluster.start(context)
         let listener = try LoopbackListener()
         defer { listener.close() }
-        let identity = ["--identity", agent.identityPath]
-        let status = ["status", "--agent", "127.0.0.1:\(agent.port)"] + identity
+        let identity = ["--identity", cluster.setup.userIdentity]
+        let status = try cluster.godwit("status").arguments
         let nobody = ["status", "--agent", "127.0.0.1:\(listener.port)"] + identity
         var (floor, version, whole, firstByte): ([Double], [Double], [Double], [Double]) = ([], [], [], [])
         for _ in 0..<context.rounds * Self.repetitions {
@@ -28,7 +28,7 @@ struct CommandLineBenchmark: Benchmark {
             _ = try ProcessControl.waitForChild(pid)
             firstByte.append(Double(came - began) / 1e6)
         }
-        try await agent.stop()
+        try await cluster.stop()
         return [
             BenchmarkRow(
                 "godwit status: start to first byte sent, p50; peer: /bin/true from start to end",

@@ -10,7 +10,7 @@ import Transport
 /// of the images.
 ///
 /// How long a container stood still, and when it ran again, is told by its own program, for both sides alike. The three
-/// agents are on this machine: the way between them is the loopback, with TLS, and they share its processors; the peer
+/// agents are on this machine: the way between them is a bridge, with TLS, and they share its processors; the peer
 /// copies from memory to memory.
 struct CopiesBenchmark: Benchmark {
     static let name = "checkpoints"
@@ -22,30 +22,14 @@ struct CopiesBenchmark: Benchmark {
 
     func run(_ context: BenchmarkContext) async throws -> [BenchmarkRow] {
         _ = try context.requireCRIU()
-        let root = try await context.makeRoot()
-        let count = Self.replicas + 1
-        let ports = try freePorts(2 * count)
-        let agents = try BenchmarkAgents(
-            context,
-            ports: Array(ports.prefix(count)),
-            metricsPorts: Array(ports.suffix(count))
-        )
-        let processes = ProcessSet()
-        defer {
-            processes.endAll()
-            agents.remove()
-        }
-        for number in 0..<count {
-            try processes.start(number, agents.command(number), log: agents.logPath(of: number))
-            try await agents.waitForNodes(number + 1)
-        }
+        let cluster = try await BenchmarkCluster.start(context, nodeCount: Self.replicas + 1)
         var rows: [BenchmarkRow] = []
         for size in Self.sizes {
-            let ours = try await Holder.run(context, agents, size: size, root: root)
-            try processes.requireAll { agents.logPath(of: $0) }
-            guard let plain = ours.plain else { continue }
-            rows += Self.rows(size, ours, try await peer(context, size: size, plain))
+            let ours = try await Holder.run(cluster, size: size)
+            let plain = try await cluster.plainContainers(["hold", "\(size)"])[0]
+            rows += Self.rows(size, ours, try await peer(context, size: size, plain: plain))
         }
+        try await cluster.stop()
         return rows
     }
 
@@ -56,7 +40,7 @@ struct CopiesBenchmark: Benchmark {
         var restored: [Double] = []
     }
 
-    private func peer(_ context: BenchmarkContext, size: Int, _ plain: PlainContainer) async throws -> Peer {
+    private func peer(_ context: BenchmarkContext, size: Int, plain: PlainContainer) async throws -> Peer {
         var peer = Peer()
         try plain.start()
         _ = try await context.eventually("filled memory of the peer", within: .seconds(120)) {
@@ -172,8 +156,6 @@ private struct Holder {
         var sentShare: [Double] = []
     }
 
-    /// The bundle of such a container for the peer, not started.
-    var plain: PlainContainer?
     var taken: [Kind: Taken] = [:]
     /// Seconds.
     var restored: [Double] = []
@@ -181,42 +163,31 @@ private struct Holder {
     private static let received = "godwit_checkpoint_copy_received_bytes_total"
 
     /// Submits a job for each round, takes its checkpoints, restarts it, and ends it.
-    static func run(
-        _ context: BenchmarkContext,
-        _ agents: BenchmarkAgents,
-        size: Int,
-        root: String
-    ) async throws -> Holder {
-        let connection = AgentConnection(context: context, client: try await agents.connect(0))
-        defer { Task { await connection.client.close() } }
+    static func run(_ cluster: BenchmarkCluster, size: Int) async throws -> Holder {
+        let context = cluster.context
         var holder = Holder()
         // Not counted: the first makes the host supply memory.
         for round in 0...context.rounds {
-            let job = try await connection.submit(
+            let job = try await cluster.submit(
                 "holder-\(size)-\(round)",
                 ["hold", "\(size)"],
-                root: root,
                 more: "checkpoint: {interval: 10h, replicas: 2}"
             )
-            let started = try await connection.waitForStart(of: job)
-            if holder.plain == nil {
-                let folder = "\(context.folder)/ours/\(started.node)/state/containers/\(job)-1"
-                holder.plain = try PlainContainer(copying: folder, of: context, image: root)
-            }
+            _ = try await cluster.waitForStart(of: job)
             _ = try await context.eventually("filled memory", within: .seconds(120)) {
-                try await connection.output(of: job).contains("ready") ? true : nil
+                try await cluster.output(of: job).contains("ready") ? true : nil
             }
             for (number, kind) in Kind.allCases.enumerated() {
-                if let signal = kind.signal { try await change(job, signal, times: number, connection) }
+                if let signal = kind.signal { try await change(job, signal, times: number, cluster) }
                 var taken = holder.taken[kind] ?? Taken()
-                try await take(job, &taken, connection, agents)
+                try await take(job, &taken, cluster)
                 if round > 0 { holder.taken[kind] = taken }
             }
-            let restored = try await connection.restart(job)
+            let restored = try await cluster.restart(job)
             if round > 0 { holder.restored.append(restored) }
-            try await connection.cancel(job)
+            try await cluster.cancel(job)
             _ = try await context.eventually("the end of the holder") {
-                try await connection.summary(job).endedUnixSeconds > 0 ? true : nil
+                try await cluster.summary(job).endedUnixSeconds > 0 ? true : nil
             }
         }
         return holder
@@ -226,44 +197,46 @@ private struct Holder {
         _ job: String,
         _ signal: Int32,
         times: Int,
-        _ connection: AgentConnection
+        _ cluster: BenchmarkCluster
     ) async throws {
-        let context = connection.context
-        let cgroup = try CgroupSlice(in: try CgroupHierarchy.detect(), path: context.cgroupParent).cgroup("\(job)-1")
-        for pid in try cgroup.processes() { kill(pid, signal) }
+        let context = cluster.context
+        // Not to the container's init, which would pass the signal on a second time.
+        for pid in try cluster.cgroup(of: job).processes() where try FileSystem.readLine("/proc/\(pid)/comm") == "bench"
+        {
+            kill(pid, signal)
+        }
         _ = try await context.eventually("changed memory", within: .seconds(60)) {
-            try await connection.output(of: job).count { $0 == "changed" } == times ? true : nil
+            try await cluster.output(of: job).count { $0 == "changed" } == times ? true : nil
         }
     }
 
     private static func take(
         _ job: String,
         _ taken: inout Taken,
-        _ connection: AgentConnection,
-        _ agents: BenchmarkAgents
+        _ cluster: BenchmarkCluster
     ) async throws {
-        let context = connection.context
-        let before = try agents.sum(of: received)
+        let context = cluster.context
+        let before = try await cluster.sum(of: received)
         let began = Gap.now
-        let checkpoint = try await connection.checkpoint(job)
+        let checkpoint = try await cluster.checkpoint(job)
         let stored = Gap.now
         func holders(_ count: Int) async throws -> Double {
             try await context.eventually("a checkpoint on \(count) nodes", within: .seconds(120)) {
                 var show = WireCheckpointShowRequest()
                 show.job.nameOrID = job
                 show.generation = checkpoint.generation
-                let reply = try await connection.client.call(.checkpointShow, show)
+                let reply = try await cluster.administrator.call(.checkpointShow, show)
                 return reply.checkpoint.checkpoint.holders.count >= count ? Gap.now : nil
             }
         }
         let (safe, complete) = (try await holders(2), try await holders(3))
-        let gap = try await connection.gap("our checkpoint", of: job, after: began)
+        let gap = try await cluster.gap("our checkpoint", of: job, after: began)
         let raw = Double(checkpoint.rawBytes)
         taken.frozen.append(gap.length)
         taken.stored.append(stored - gap.end)
         taken.safe.append(safe - gap.end)
         taken.complete.append(complete - gap.end)
         taken.storedShare.append(Double(checkpoint.storedBytes) / raw)
-        taken.sentShare.append((try agents.sum(of: received) - before) / 2 / raw)
+        taken.sentShare.append((try await cluster.sum(of: received) - before) / 2 / raw)
     }
 }

@@ -20,15 +20,14 @@ struct DeadlineBenchmark: Benchmark {
         guard Machine.processorCount >= Self.processors else {
             throw BenchmarkFailure("the mix is for two processors, and this machine has one")
         }
-        let root = try await context.makeRoot()
         var shape = JobMix.Shape()
         shape.capacity = Double(Self.processors)
         shape.work = 4...20
         // Waits and start overheads of the generator are not scaled with the work.
         (shape.iterative, shape.uneven) = (0, 0)
         let mix = JobMix(seed: Self.seed, shape: shape)
-        let ours = try await run(mix, .deadline, context, root)
-        let paper = try await run(mix, .paper, context, root)
+        let ours = try await run(mix, .deadline, context)
+        let paper = try await run(mix, .paper, context)
         let count = ours.met + ours.missed
         return [
             BenchmarkRow(
@@ -57,12 +56,11 @@ struct DeadlineBenchmark: Benchmark {
     private func run(
         _ mix: JobMix,
         _ policy: JobSpecification.Policy,
-        _ context: BenchmarkContext,
-        _ root: String
+        _ context: BenchmarkContext
     ) async throws -> Outcome {
-        let agent = try await BenchmarkAgent.start(
+        let cluster = try await BenchmarkCluster.start(
             context,
-            settings: "qos: {paperInterval: 12s}",
+            settings: ["qos.paperInterval=12s"],
             processors: Machine.processorCount > Self.processors ? Self.processors : nil
         )
         let start = ContinuousClock.now
@@ -75,17 +73,17 @@ struct DeadlineBenchmark: Benchmark {
         while !open.isEmpty || waiting.contains(where: { $0.declared.objective != nil }) {
             while let job = waiting.first, start.duration(to: .now).inSeconds >= job.declared.submitted.seconds {
                 waiting.removeFirst()
-                let id = try await submit(job, policy, agent, root)
+                let id = try await submit(job, policy, cluster)
                 if job.declared.objective == nil {
                     greedy.append(id)
                 } else {
                     open.append(id)
-                    watch.add(job: id, cgroup: try agent.cgroup(of: id), width: job.declared.parallelism.rawValue)
+                    watch.add(job: id, cgroup: try cluster.cgroup(of: id), width: job.declared.parallelism.rawValue)
                 }
             }
             watch.look()
             for job in open {
-                let shown = try await agent.summary(job)
+                let shown = try await cluster.summary(job)
                 guard shown.endedUnixSeconds > 0 else { continue }
                 guard shown.state == "completed" else {
                     throw BenchmarkFailure("job \(shown.name) ended as \(shown.state): \(shown.message)")
@@ -96,8 +94,8 @@ struct DeadlineBenchmark: Benchmark {
             next = max(next + .milliseconds(500), .now)
             try await Task.sleep(until: next, clock: .continuous)
         }
-        for job in greedy { try await agent.cancel(job) }
-        try await agent.stop()
+        for job in greedy { try await cluster.cancel(job) }
+        try await cluster.stop()
         // The second policy starts with the same empty state.
         await context.cleanUpState()
         let met = ended.count { $0.endedUnixSeconds <= $0.deadlineUnixSeconds }
@@ -107,18 +105,16 @@ struct DeadlineBenchmark: Benchmark {
     private func submit(
         _ job: SimulatedJob,
         _ policy: JobSpecification.Policy,
-        _ agent: BenchmarkAgent,
-        _ root: String
+        _ cluster: BenchmarkCluster
     ) async throws -> String {
         let width = Int(job.declared.parallelism.rawValue.rounded())
         var more = "policy: \(policy.rawValue)\nresources: {cpus: \(width)}\n"
         if case .cpuTime(let amount, let frame) = job.declared.objective {
             more += "objective: {cpuTime: \(amount.inSeconds)s, frame: \(frame.inSeconds)s}\n"
         }
-        return try await agent.submit(
+        return try await cluster.submit(
             job.declared.id.rawValue,
             ["spin", "\(job.cpuSeconds)", "\(width)"],
-            root: root,
             more: more
         )
     }

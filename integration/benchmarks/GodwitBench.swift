@@ -25,7 +25,10 @@ struct GodwitBench: AsyncParsableCommand {
             peer      the same work by the tool that the row names
             verdict   whether the goal was reached; a row without a goal is for information
 
-            Needs root, runc, CRIU and cc, for gossip also serf, for consensus and writes also etcd, for queue also Slurm, \
+            Jobs belong to a user with the role submit, in a cluster from `godwitd init` and `join` with the cluster \
+            network on. --list names the exceptions.
+
+            Needs root, runc, CRIU, cc and curl, for gossip also serf, for consensus and writes also etcd, for queue also Slurm, \
             for tasks and single-jobs what integration/benchmarks/peers/install installs, \
             for migration also socat, for network also iperf3, openvpn, babeld and wireguard-tools, and the programs as \
             `agents/packaging/build` makes them. Run it from the project's folder on a machine that does nothing else. What it makes carries
@@ -64,6 +67,8 @@ struct GodwitBench: AsyncParsableCommand {
             "Count rounds of gossip, consensus and writes that begin while other work uses the machine, which are discarded else."
     )
     var anyLoad = false
+    @Flag(help: "Submit jobs as the administrator, whose containers are not isolated.")
+    var administrator = false
     @Option(help: ArgumentHelp("Also write the figures to this file.", valueName: "file"))
     var json: String?
     @Option(
@@ -92,11 +97,11 @@ struct GodwitBench: AsyncParsableCommand {
             return
         }
         guard geteuid() == 0 else { throw BenchmarkFailure("containers and cgroups need root") }
-        let inSites = [SitesBenchmark.name, NetworkBenchmark.name, SteadyPathsBenchmark.name, MachinesBenchmark.name]
-        if only.isEmpty || only.contains(where: inSites.contains) { try leaveNetworkOfMachine() }
-        if only.contains(QueueBenchmark.name) { try leaveNetworkOfMachine() }
+        try leaveNetworkOfMachine()
         let load = try Machine.load().oneMinute
         say("load \(load.text(decimals: 2)) on \(Machine.processorCount) processors, \(runs) rounds\n")
+        let role = administrator ? "admin" : "submit"
+        say("jobs belong to a user with the role \(role)\n")
         let criu = await NodeProbe().run().facts.criu
         var reports: [BenchmarkReport] = []
         for benchmark in Self.benchmarks where only.isEmpty || only.contains(benchmark.name) {
@@ -109,6 +114,7 @@ struct GodwitBench: AsyncParsableCommand {
                 benchmark: benchmark.name
             )
             context.anyLoad = anyLoad
+            context.submitsAsAdministrator = administrator
             context.jobs = (shortJobs, waitingJobs)
             context.taskCount = tasks
             reports.append(try await measure(benchmark, context))
@@ -122,6 +128,7 @@ struct GodwitBench: AsyncParsableCommand {
                 processors: Machine.processorCount,
                 loadAtStart: load,
                 rounds: runs,
+                role: role,
                 reports: reports
             ).write(to: json)
         }
@@ -154,12 +161,21 @@ struct GodwitBench: AsyncParsableCommand {
         return report
     }
 
-    /// Begins this program anew with nothing but a loopback, unless it has done so: `harness/sites` wants that.
+    /// Begins this program anew with nothing but a loopback, unless it has done so: agents change their network.
     private func leaveNetworkOfMachine() throws {
         guard ProcessRunner.environmentVariable("GODWIT_OWN_NETWORK") == nil else { return }
         // Slurm resolves no address on a machine whose only one is 127.0.0.1.
-        let script = #"ip link set lo up && ip address add 127.0.0.2/8 dev lo && GODWIT_OWN_NETWORK=1 exec "$@""#
-        let words = ["unshare", "--net", "sh", "-c", script, "-", try ownProgram()] + CommandLine.arguments.dropFirst()
+        // The network namespaces of containers end with the private /run/netns, also if their agent was killed.
+        let script = """
+            ip link set lo up
+            ip address add 127.0.0.2/8 dev lo
+            mkdir -p /run/netns
+            mount -t tmpfs netns /run/netns
+            GODWIT_OWN_NETWORK=1 exec "$@"
+            """
+        let words =
+            ["unshare", "--net", "--mount", "sh", "-ec", script, "-", try ownProgram()]
+            + CommandLine.arguments.dropFirst()
         unsafe execvp("unshare", words.map { unsafe strdup($0) } + [nil])
         throw BenchmarkFailure("unshare is missing: install it with `apt-get install util-linux`")
     }

@@ -10,8 +10,8 @@ import Transport
 /// the images.
 ///
 /// How long it stood still is told by its own program, for both sides alike: the longest time in which it could not
-/// run. Both agents are on this machine, so the way between them is the loopback, with TLS; the peer's images go the
-/// same way, from memory to memory, by tar and socat.
+/// run. Both agents are on this machine, so the way between them is a bridge, with TLS; the peer's images go over the
+/// loopback with TLS, from memory to memory, by tar and socat.
 struct MigrationBenchmark: Benchmark {
     static let name = "migration"
     static let summary =
@@ -33,24 +33,14 @@ struct MigrationBenchmark: Benchmark {
         guard ProcessRunner.find("socat") != nil else {
             throw BenchmarkFailure("the peer needs socat: apt-get install socat")
         }
-        let root = try await context.makeRoot()
-        let agents = try BenchmarkAgents(context, ports: try freePorts(2))
-        let processes = ProcessSet()
-        defer {
-            processes.endAll()
-            agents.remove()
-        }
-        for number in 0..<2 {
-            try processes.start(number, agents.command(number), log: agents.logPath(of: number))
-            try await agents.waitForNodes(number + 1)
-        }
+        let cluster = try await BenchmarkCluster.start(context, nodeCount: 2)
         var rows: [BenchmarkRow] = []
         for size in Self.sizes {
-            let ours = try await Traveller.run(context, agents, size: size, root: root)
-            try processes.requireAll { agents.logPath(of: $0) }
-            let peer = try await peer(context, size: size, plain: ours.plain)
-            rows += Self.rows(size, ours, peer)
+            let ours = try await Traveller.run(cluster, size: size)
+            let plain = try await cluster.plainContainers(["hold", "\(size)"])[0]
+            rows += Self.rows(size, ours, try await peer(context, size: size, plain: plain))
         }
+        try await cluster.stop()
         return rows
     }
 
@@ -126,8 +116,6 @@ struct MigrationBenchmark: Benchmark {
 
 /// A job that was moved to and fro, and what that took.
 private struct Traveller {
-    /// The bundle of the same container for the peer, not started.
-    let plain: PlainContainer
     /// Seconds, by round.
     var stoodStill: [Double] = []
     var reported: [Double] = []
@@ -136,38 +124,31 @@ private struct Traveller {
     var sent = 0.0
 
     /// Submits a job that holds memory, moves it as often as there are rounds, and ends it.
-    static func run(
-        _ context: BenchmarkContext,
-        _ agents: BenchmarkAgents,
-        size: Int,
-        root: String
-    ) async throws -> Traveller {
-        let connection = AgentConnection(context: context, client: try await agents.connect(0))
-        defer { Task { await connection.client.close() } }
-        let job = try await connection.submit("traveller-\(size)", ["hold", "\(size)"], root: root)
-        let started = try await connection.waitForStart(of: job)
-        let folder = "\(context.folder)/ours/\(started.node)/state/containers/\(job)-1"
-        var traveller = Traveller(plain: try PlainContainer(copying: folder, of: context, image: root))
+    static func run(_ cluster: BenchmarkCluster, size: Int) async throws -> Traveller {
+        let context = cluster.context
+        let job = try await cluster.submit("traveller-\(size)", ["hold", "\(size)"])
+        _ = try await cluster.waitForStart(of: job)
+        var traveller = Traveller()
         _ = try await context.eventually("filled memory", within: .seconds(120)) {
-            try await connection.output(of: job).contains("ready") ? true : nil
+            try await cluster.output(of: job).contains("ready") ? true : nil
         }
         // Not counted: the first makes the host supply memory.
         for round in 0...context.rounds {
             var request = WireJobMigrateRequest()
             request.job.nameOrID = job
             let began = Gap.now
-            let reply = try await connection.client.call(.jobMigrate, request)
+            let reply = try await cluster.client.call(.jobMigrate, request)
             let total = Gap.now - began
-            let gap = try await connection.gap("our move", of: job, after: began)
+            let gap = try await cluster.gap("our move", of: job, after: began)
             guard round > 0 else { continue }
             traveller.stoodStill.append(gap.length)
             traveller.reported.append(reply.downtimeSeconds)
             traveller.total.append(max(total, reply.totalSeconds))
             (traveller.raw, traveller.sent) = (Double(reply.rawBytes), Double(reply.sentBytes))
         }
-        try await connection.cancel(job)
+        try await cluster.cancel(job)
         _ = try await context.eventually("the end of the traveller") {
-            try await connection.summary(job).endedUnixSeconds > 0 ? true : nil
+            try await cluster.summary(job).endedUnixSeconds > 0 ? true : nil
         }
         return traveller
     }

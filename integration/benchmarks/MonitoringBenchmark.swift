@@ -10,23 +10,22 @@ struct MonitoringBenchmark: Benchmark {
     private static let containers = 50
 
     func run(_ context: BenchmarkContext) async throws -> [BenchmarkRow] {
-        let root = try await context.makeRoot()
-        let agent = try await BenchmarkAgent.start(context)
+        let cluster = try await BenchmarkCluster.start(context)
         var jobs: [String] = []
         for number in 0..<Self.containers {
-            jobs.append(try await agent.submit("watched-\(number)", ["wait"], root: root))
+            jobs.append(try await cluster.submit("watched-\(number)", ["wait"]))
         }
-        for job in jobs { _ = try await agent.waitForStart(of: job) }
+        for job in jobs { _ = try await cluster.waitForStart(of: job) }
         try await Task.sleep(for: .seconds(12))
 
-        let cgroups = try jobs.map { try agent.cgroup(of: $0) }
-        let (before, start) = (try ProcessUse.cpuTime(of: agent.pid), ContinuousClock.now)
+        let cgroups = try jobs.map { try cluster.cgroup(of: $0) }
+        let (before, start) = (try ProcessUse.cpuTime(of: cluster.pid), ContinuousClock.now)
         let readings = try await Self.readings(of: cgroups, for: context.watch)
         let elapsed = start.duration(to: .now)
-        let agentShare = (try ProcessUse.cpuTime(of: agent.pid) - before).inSeconds / elapsed.inSeconds
-        let memory = try ProcessUse.residentBytes(of: agent.pid)
-        for job in jobs { try await agent.cancel(job) }
-        try await agent.stop()
+        let agentShare = (try ProcessUse.cpuTime(of: cluster.pid) - before).inSeconds / elapsed.inSeconds
+        let memory = try ProcessUse.residentBytes(of: cluster.pid)
+        for job in jobs { try await cluster.cancel(job) }
+        try await cluster.stop()
         return [
             BenchmarkRow(
                 "reading the counters of 50 containers and the node at 1 Hz, of a core",

@@ -53,6 +53,8 @@ struct BenchmarkRecord: Encodable {
     var processors: Int
     var loadAtStart: Double
     var rounds: Int
+    /// Of the user who submitted the jobs.
+    var role: String
     var reports: [BenchmarkReport]
 
     func write(to path: String) throws {

@@ -13,15 +13,16 @@ struct ResizeBenchmark: Benchmark {
     private static let peerRepetitions = 4
 
     func run(_ context: BenchmarkContext) async throws -> [BenchmarkRow] {
-        let root = try await context.makeRoot()
-        let agent = try await BenchmarkAgent.start(context)
-        let job = try await agent.submit("resized", ["wait"], root: root)
-        _ = try await agent.waitForStart(of: job)
-        let plain = try PlainContainer(copying: agent.containerFolder(of: job), of: context, image: root)
+        let cluster = try await BenchmarkCluster.start(context)
+        let job = try await cluster.submit("resized", ["wait"])
+        _ = try await cluster.waitForStart(of: job)
+        let plain = try await cluster.plainContainers(["wait"])[0]
         try plain.start()
-        let cgroup = try agent.cgroup(of: job)
+        let cgroup = try cluster.cgroup(of: job)
         var (written, answered, peer): ([Double], [Double], [Double]) = ([], [], [])
         for _ in 0..<context.rounds {
+            // Keeps the user below the request rate.
+            try await Task.sleep(for: .milliseconds(10 * Self.repetitions))
             for number in 0..<Self.repetitions {
                 let limit = number.isMultiple(of: 2) ? 0.5 : 0.75
                 var request = WireJobResizeRequest()
@@ -29,7 +30,7 @@ struct ResizeBenchmark: Benchmark {
                 request.vcpus = limit
                 request.cpuLimitVcpus = limit
                 let began = ContinuousClock.now
-                let reply = try await agent.client.call(.jobResize, request)
+                let reply = try await cluster.client.call(.jobResize, request)
                 answered.append(began.duration(to: .now).inSeconds * 1000)
                 written.append(reply.seconds * 1000)
                 let found = try cgroup.cpuQuota()?.rawValue ?? -1
@@ -43,8 +44,8 @@ struct ResizeBenchmark: Benchmark {
             }
         }
         try plain.remove()
-        try await agent.cancel(job)
-        try await agent.stop()
+        try await cluster.cancel(job)
+        try await cluster.stop()
         return [
             BenchmarkRow(
                 "decision to share and quota written to the cgroup, p99; peer: runc update",

@@ -7,16 +7,16 @@ struct RestingAgentBenchmark: Benchmark {
     static let summary = "memory and CPU of an idle agent, and how soon it answers after its start"
 
     func run(_ context: BenchmarkContext) async throws -> [BenchmarkRow] {
-        let agent = try await BenchmarkAgent.start(context)
+        let cluster = try await BenchmarkCluster.start(context)
         // A connection that nobody uses is part of rest; the start and the ten seconds of looks after it are not.
         try await Task.sleep(for: .seconds(12))
-        let (before, start) = (try ProcessUse.cpuTime(of: agent.pid), ContinuousClock.now)
+        let (before, start) = (try ProcessUse.cpuTime(of: cluster.pid), ContinuousClock.now)
         try await Task.sleep(for: context.watch)
-        let used = try ProcessUse.cpuTime(of: agent.pid) - before
+        let used = try ProcessUse.cpuTime(of: cluster.pid) - before
         let share = used.inSeconds / start.duration(to: .now).inSeconds
-        let memory = try ProcessUse.residentBytes(of: agent.pid)
-        let own = try ProcessUse.residentBytes(of: agent.pid, "RssAnon")
-        try await agent.stop()
+        let memory = try ProcessUse.residentBytes(of: cluster.pid)
+        let own = try ProcessUse.residentBytes(of: cluster.pid, "RssAnon")
+        try await cluster.stop()
         return [
             BenchmarkRow(
                 "agent at rest: resident memory",
@@ -38,7 +38,7 @@ struct RestingAgentBenchmark: Benchmark {
             BenchmarkRow(
                 "agent: start to first answer over TLS",
                 unit: "ms",
-                ours: agent.startTime.inSeconds * 1000
+                ours: cluster.startTime.inSeconds * 1000
             ),
         ]
     }

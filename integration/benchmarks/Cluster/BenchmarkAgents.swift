@@ -7,25 +7,24 @@ import Methods
 import NIO
 import TLS
 
-/// Real agents with the settings that we ship, as many as are asked for: n1 founds a cluster, the others join it.
+/// Agents on one loopback, for benchmarks without jobs: n1 founds a cluster, and the others join it.
 ///
-/// Certificates and configurations are made at once, processes when they are started.
+/// They have no cluster network, and an administrator asks them. Their certificates are issued beforehand, so that
+/// all can start at once, as the peers do.
 struct BenchmarkAgents: Sendable {
     let context: BenchmarkContext
     /// Of the agents, from n1 on.
     let ports: [Int]
-    /// Where each answers with its metrics; empty when they have none.
-    let metricsPorts: [Int]
     private let program: String
     let authority: CertificateAuthority
-    let user: IdentityBundle
+    private let user: IdentityBundle
 
     /// Of all clients of this program; ends with it.
     static let loops = MultiThreadedEventLoopGroup(numberOfThreads: 1)
 
-    /// With `metricsPorts`, one for each, they answer with their metrics there.
-    init(_ context: BenchmarkContext, ports: [Int], metricsPorts: [Int] = []) throws {
-        (self.context, self.ports, self.metricsPorts) = (context, ports, metricsPorts)
+    init(_ context: BenchmarkContext, ports: [Int]) throws {
+        self.context = context
+        self.ports = ports
         program = try context.program("godwitd")
         _ = try context.program("godwit-shim")
         authority = try CertificateAuthority.create(cluster: ClusterID(rawValue: "bench"), now: WallClock.now())
@@ -46,7 +45,7 @@ struct BenchmarkAgents: Sendable {
                 listen: {address: 127.0.0.1, port: \(port)}
                 folders: {state: \(folder)/state, runtime: \(context.runtimeFolder)/\(Self.name(of: number))}
                 cgroup: {parent: \(context.cgroupParent)}
-                metrics: {\(metricsPorts.isEmpty ? "enabled: false" : "port: \(metricsPorts[number])")}
+                metrics: {enabled: false}
                 checkpoints: {tmpfs: \(context.memoryFolder)/\(Self.name(of: number))}
 
                 """,
@@ -91,33 +90,6 @@ struct BenchmarkAgents: Sendable {
         )
     }
 
-    /// The sum of a metric without labels over all agents.
-    func sum(of metric: String) throws -> Double {
-        try metricsPorts.reduce(0) { sum, port in
-            let text = try LoopbackListener.answer(
-                of: port,
-                to: "GET /metrics HTTP/1.1\r\nHost: localhost\r\nConnection: close\r\n\r\n"
-            )
-            let line = text.split(whereSeparator: \.isNewline).first { $0.hasPrefix(metric + " ") }
-            return sum + (line.flatMap { Double($0.dropFirst(metric.utf8.count + 1)) } ?? 0)
-        }
-    }
-
-    /// Starts all of them, and returns a connection to the first when all vote.
-    func startVoters(in processes: ProcessSet) async throws -> AgentConnection {
-        for number in ports.indices {
-            var command = command(number)
-            command.arguments += ["--set", "cluster.voterAfter=5s"]
-            try processes.start(number, command, log: logPath(of: number))
-            try await waitForNodes(number + 1)
-        }
-        let client = try await connect(0)
-        _ = try await context.eventually("a vote for each agent", within: .seconds(120), every: .milliseconds(250)) {
-            try await client.call(.status).voters.count == ports.count ? true : nil
-        }
-        return AgentConnection(context: context, client: client)
-    }
-
     /// Waits until so many nodes are alive.
     func waitForNodes(_ count: Int) async throws {
         _ = try await context.eventually("\(count) nodes that are alive", every: .milliseconds(50)) {
@@ -135,12 +107,6 @@ struct BenchmarkAgents: Sendable {
             try? FileSystem.removeAll(folder)
         }
     }
-}
-
-/// An agent as one asks it about jobs.
-struct AgentConnection: JobDriver {
-    let context: BenchmarkContext
-    let client: ControlClient
 }
 
 /// Processes of a benchmark, each with a log file, by number.

@@ -26,21 +26,20 @@ struct Disturbance {
 extension BenchmarkSites {
     /// Switches the network on, and lets north's plain host talk to south's.
     func joinNetworks() async throws {
-        try start("south1", "south2")
-        _ = try await (agent("south1"), agent("south2"))
-        try await godwit("network enable")
+        try await start("south1", "south2")
+        try await setup.administer("network enable")
         for (site, own, other) in [("north", 1, 2), ("south", 2, 1)] {
-            try await godwit(
+            try await setup.administer(
                 "network set \(site) --subnet 10.21\(own).0.0/24 --lan 10.\(own).0.0/24 --gateway-address 10.\(own).0.200"
             )
-            try await run("ip route add 10.\(other).0.0/24 via 10.\(own).0.200", on: site + "4")
+            try await context.run("ip route add 10.\(other).0.0/24 via 10.\(own).0.200", on: site + "4")
         }
-        try await godwit("site firewall add --from site:north --to site:south")
+        try await setup.administer("site firewall add --from site:north --to site:south")
         try await awaitAnswer(of: HostPair.ours.address, on: HostPair.ours.from)
     }
 
     func awaitAnswer(of address: String, on machine: String) async throws {
-        try await run("until ping -qc 1 -W 0.03 \(address) >/dev/null 2>&1; do sleep 0.005; done", on: machine)
+        try await context.run("until ping -qc 1 -W 0.03 \(address) >/dev/null 2>&1; do sleep 0.005; done", on: machine)
     }
 
     /// Of all gateways.
@@ -71,7 +70,7 @@ extension BenchmarkSites {
     }
 
     private func number(_ line: String, on machine: String) async throws -> Double {
-        let text = try await run(line, on: machine)
+        let text = try await context.run(line, on: machine)
         guard let number = Double(text) else { throw BenchmarkFailure("`\(line)` on \(machine) said '\(text)'") }
         return number
     }

@@ -3,7 +3,8 @@ import Glibc
 /// How long three agents take no write when their leader ends, beside etcd.
 struct ConsensusBenchmark: Benchmark {
     static let name = "consensus"
-    static let summary = "three members: the leader's kill -9 and its orderly end; peer: etcd"
+    static let summary =
+        "three members: the leader's kill -9 and its orderly end (administrator, no cluster network); peer: etcd"
 
     private static let failovers = 20
 

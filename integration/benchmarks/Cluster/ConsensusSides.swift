@@ -34,9 +34,9 @@ extension ConsensusSide {
     static var memberCount: Int { 3 }
 }
 
-/// Ours: three whole agents with our defaults, asked by a user over mutual TLS.
+/// Ours: three whole agents with our defaults, asked by an administrator over mutual TLS.
 ///
-/// A write is the revocation of a certificate's name: of all that a user can ask, the nearest to the put of a small
+/// A write is the revocation of a certificate's name: of all requests, the nearest to the put of a small
 /// value, because it has no consequence that would have to be waited for. It is replicated, on the disks of a majority
 /// and applied before it is answered.
 struct GodwitStore: ConsensusSide {

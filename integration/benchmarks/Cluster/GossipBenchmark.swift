@@ -6,7 +6,7 @@ import JobModel
 struct GossipBenchmark: Benchmark {
     static let name = "gossip"
     static let summary =
-        "n agents: joining at once, noticing kill -9, bytes at rest, false verdicts without CPU; peer: serf"
+        "n agents: joining at once, noticing kill -9, bytes at rest, false verdicts without CPU (no cluster network); peer: serf"
 
     func run(_ context: BenchmarkContext) async throws -> [BenchmarkRow] {
         _ = try context.peer("serf", package: "serf")

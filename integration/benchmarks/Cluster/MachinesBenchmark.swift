@@ -11,7 +11,7 @@ import TLS
 struct MachinesBenchmark: Benchmark {
     static let name = "machines"
     static let summary =
-        "10 to 50 real agents that `exec` starts after a boot of 20 s, and 8 of `local`, until the last has joined"
+        "10 to 50 real agents that `exec` starts after a boot of 20 s, and 8 of `local`, until the last has joined (administrator, no cluster network)"
 
     /// What the published orchestrator took for so many, on real virtual machines.
     private static let published: KeyValuePairs<Int, Int> = [10: 520, 20: 593, 35: 752, 50: 1053]

@@ -20,25 +20,28 @@ struct NetworkBenchmark: Benchmark {
         var rows: [BenchmarkRow] = []
         try await BenchmarkSites.with(context, isRelayed: true, lines: [], further: ["wga", "wgb", "vpna", "vpnb"]) {
             sites in
-            try await sites.run(
+            try await context.run(
                 "cc -O2 -o \(context.folder)/talk integration/fixtures/workloads/talk.c; "
                     + "integration/benchmarks/workloads/network-peers \(context.label) \(context.folder) \(wireGuard)",
                 on: "between"
             )
             try await sites.joinNetworks()
             for pair in [HostPair.ours, .wireGuard, .openVPN] {
-                try await sites.run("iperf3 --server --daemon; setsid --fork \(context.folder)/talk serve", on: pair.to)
+                try await context.run(
+                    "iperf3 --server --daemon; setsid --fork \(context.folder)/talk serve",
+                    on: pair.to
+                )
                 try await sites.awaitAnswer(of: pair.address, on: pair.from)
             }
             let began = ContinuousClock.now
-            try sites.start("west1")
+            try await sites.start("west1")
             // The first node of north.
             try await sites.awaitAnswer(of: "10.211.0.193", on: "west1")
             let joining = began.duration(to: .now).inSeconds
             rows = try await [roundTrip(sites)] + speeds(sites) + failures(sites)
             rows.append(
                 BenchmarkRow(
-                    "start of a new site's gateway until a ping is answered",
+                    "`join` of a new site's gateway until a ping is answered",
                     seconds: [joining],
                     goal: .atMost(2000)
                 )
@@ -79,10 +82,10 @@ struct NetworkBenchmark: Benchmark {
             return medians
         }
         let direct = try await measure([.ours, .wireGuard, .openVPN], relayed: false)
-        try sites.network("swallow", ["north", "2", "100"])
-        try sites.network("swallow", ["south", "1", "100"])
+        try sites.context.changeSites("swallow", ["north", "2", "100"])
+        try sites.context.changeSites("swallow", ["south", "1", "100"])
         let relayed = try await measure([.ours, .wireGuard], relayed: true)
-        for site in ["north", "south"] { try sites.network("mend", [site]) }
+        for site in ["north", "south"] { try sites.context.changeSites("mend", [site]) }
         return ["one TCP stream", "eight TCP streams"].enumerated().flatMap { index, what in
             let (ours, unit) = (direct[index][0], "Mbit/s")
             return [
@@ -115,26 +118,26 @@ struct NetworkBenchmark: Benchmark {
     /// Each of south's gateways in turn, since either may carry either direction; the worst counts.
     private func failures(_ sites: BenchmarkSites) async throws -> [BenchmarkRow] {
         let peers = try await sites.watch([.wireGuard, .openVPN]) {
-            for gateway in ["wgb1", "vpnb1"] { try sites.network("unplug", [gateway]) }
+            for gateway in ["wgb1", "vpnb1"] { try sites.context.changeSites("unplug", [gateway]) }
             // OpenVPN does nothing for the hosts behind it, so it is given that at once.
-            try await sites.run("ip route replace 10.6.0.0/24 via 10.7.0.2", on: "vpnb4")
+            try await sites.context.run("ip route replace 10.6.0.0/24 via 10.7.0.2", on: "vpnb4")
         }
         try await settle(sites)
         var (deaths, lost) = ([Disturbance](), 0)
         for gateway in ["south1", "south2"] {
             lost += try await sites.watch([.ours]) {
-                try await sites.godwit("node drain \(gateway)")
+                try await sites.setup.administer("node drain \(gateway)")
                 // Only its end shows that it carries nothing any more.
                 try await Task.sleep(for: .seconds(1))
-                try sites.network("unplug", [gateway])
+                try sites.context.changeSites("unplug", [gateway])
             }[0].lost
-            try sites.network("plug", [gateway])
-            try await sites.godwit("node undrain \(gateway)")
+            try sites.context.changeSites("plug", [gateway])
+            try await sites.setup.administer("node undrain \(gateway)")
             try await settle(sites)
         }
         for gateway in repeatElement(["south1", "south2"], count: min(2, sites.context.rounds)).joined() {
-            deaths += try await sites.watch([.ours]) { try sites.network("unplug", [gateway]) }
-            try sites.network("plug", [gateway])
+            deaths += try await sites.watch([.ours]) { try sites.context.changeSites("unplug", [gateway]) }
+            try sites.context.changeSites("plug", [gateway])
             try await settle(sites)
         }
         return [
@@ -177,19 +180,19 @@ struct SteadyPathsBenchmark: Benchmark {
     func run(_ context: BenchmarkContext) async throws -> [BenchmarkRow] {
         var changes = 0
         try await BenchmarkSites.with(context, isRelayed: true, lines: []) { sites in
-            try sites.start("west1")
+            try await sites.start("west1")
             try await sites.joinNetworks()
             try await sites.awaitAnswer(of: "10.211.0.193", on: "west1")
             // The first paths are the first that worked, and may yet give way to the shortest.
             try await Task.sleep(for: .seconds(15))
             changes = try await -count(sites)
-            for site in BenchmarkSites.names {
-                for other in ["1", "2", "3"] { try sites.network("swallow", [site, other, "1"]) }
+            for site in ClusterSetup.sites {
+                for other in ["1", "2", "3"] { try sites.context.changeSites("swallow", [site, other, "1"]) }
             }
             for _ in 0..<Machine.processorCount {
-                try await sites.run("setsid --fork sh -c 'while :; do :; done'", on: "laptop")
+                try await context.run("setsid --fork sh -c 'while :; do :; done'", on: "laptop")
             }
-            try await sites.run(
+            try await context.run(
                 "setsid --fork ping -qi 0.01 \(HostPair.ours.address) >/dev/null",
                 on: HostPair.ours.from
             )

@@ -10,7 +10,7 @@ import Transport
 struct SitesBenchmark: Benchmark {
     static let name = "sites"
     static let summary =
-        "through gateways: a copy of 1 GiB, a request, a new site, a gateway killed, the leader's site lost; peer: the direct way"
+        "through gateways: a copy of 1 GiB, a request, a new site, a gateway killed, the leader's site lost (requests by the administrator); peer: the direct way"
 
     /// By round; seconds, but for the copies' Mbit/s.
     private struct Figures {
@@ -41,7 +41,7 @@ struct SitesBenchmark: Benchmark {
                 goal: .atMost(direct.requests.median * 1000 + 0.3)
             ),
             BenchmarkRow(
-                "start of a new site until a job runs there, 20 ms each way",
+                "`join` of a new site until a job runs there, 20 ms each way",
                 seconds: ours.newSites,
                 peer: direct.newSites,
                 goal: .atMost(5000)
@@ -63,11 +63,12 @@ struct SitesBenchmark: Benchmark {
 
     private func measure(_ context: BenchmarkContext, isRelayed: Bool) async throws -> Figures {
         var figures = Figures()
-        let (root, rounds) = (try await context.makeRoot(), min(context.rounds, 3))
+        let rounds = min(context.rounds, 3)
         try await BenchmarkSites.with(context, isRelayed: isRelayed, lines: ["--rate", "1000"]) { sites in
-            try sites.start("south1", "south2", "south3")
-            _ = try await (sites.agent("south2"), sites.gatewaysOnTheWay())
-            let south = try await sites.agent("south3").client
+            try await sites.agent("north3").prepareForJobs()
+            try await sites.start("south1", "south2", "south3")
+            _ = try await sites.gatewaysOnTheWay()
+            let south = try await sites.agent("south3").administrator
             for _ in 0..<1000 {
                 figures.requests.append(try await ContinuousClock().measure { try await askNorth(south) }.inSeconds)
             }
@@ -76,12 +77,13 @@ struct SitesBenchmark: Benchmark {
                 _ = try await south.call(.nodeDrain, .with { $0.node = gateway })
             }
             // The better of two counts: the first makes the host supply memory.
-            for round in 0..<min(rounds, 2) { try await copy("noise-\(round)", sites, root: root, &figures) }
+            for round in 0..<min(rounds, 2) { try await copy("noise-\(round)", sites, &figures) }
             for _ in 0..<rounds { figures.gatewayKills.append(try await killGateway(sites)) }
         }
         try await BenchmarkSites.with(context, isRelayed: isRelayed, lines: ["--delay", "20"]) { sites in
-            for site in BenchmarkSites.names.dropFirst() {
-                figures.newSites.append(try await add(site, to: sites, root: root))
+            try await sites.agent("north3").prepareForJobs()
+            for site in ClusterSetup.sites.dropFirst() {
+                figures.newSites.append(try await add(site, to: sites))
             }
             for _ in 0..<rounds { figures.siteLosses.append(try await loseLeader(sites)) }
         }
@@ -93,12 +95,11 @@ struct SitesBenchmark: Benchmark {
         for try await _ in client.stream(.nodeLogs, .with { ($0.node, $0.tailLines) = ("north3", 1) }) {}
     }
 
-    private func copy(_ name: String, _ sites: BenchmarkSites, root: String, _ figures: inout Figures) async throws {
+    private func copy(_ name: String, _ sites: BenchmarkSites, _ figures: inout Figures) async throws {
         let north = try await sites.agent("north3")
         let job = try await north.submit(
             name,
             ["noise", "1024"],
-            root: root,
             more: "checkpoint: {interval: 10h, replicas: 1}"
         )
         _ = try await north.waitForStart(of: job)
@@ -113,7 +114,7 @@ struct SitesBenchmark: Benchmark {
             within: .seconds(300),
             every: .milliseconds(50)
         ) {
-            let shown = try await north.client.call(.checkpointShow, .with { $0.job.nameOrID = job })
+            let shown = try await north.administrator.call(.checkpointShow, .with { $0.job.nameOrID = job })
             return shown.checkpoint.checkpoint.holders.sorted() == ["north3", "south3"] ? true : nil
         }
         figures.copies.append(Double(checkpoint.storedBytes) * 8e-6 / began.duration(to: .now).inSeconds)
@@ -122,20 +123,21 @@ struct SitesBenchmark: Benchmark {
     }
 
     private func killGateway(_ sites: BenchmarkSites) async throws -> Double {
-        let (south, victim) = try await (sites.agent("south3").client, sites.gatewaysOnTheWay().first ?? "south1")
+        let (south, victim) = try await (
+            sites.agent("south3").administrator, sites.gatewaysOnTheWay().first ?? "south1"
+        )
         let began = try await sites.kill(victim)
         let answered = try await firstSuccess { try await askNorth(south) }
-        try sites.start(victim)
-        _ = try await sites.agent(victim)
+        try await sites.start(victim)
         try await Task.sleep(for: .seconds(2))
         return (answered - began).inSeconds
     }
 
-    private func add(_ site: String, to sites: BenchmarkSites, root: String) async throws -> Double {
+    private func add(_ site: String, to sites: BenchmarkSites) async throws -> Double {
         let north = try await sites.agent("north3")
-        let job = try await north.submit(site, ["wait"], root: root, more: "constraints: {site: \(site)}")
+        let job = try await north.submit(site, ["wait"], more: "constraints: {site: \(site)}")
         let began = ContinuousClock.now
-        try sites.start(site + "1", site + "3")
+        try await sites.start(site + "1", site + "3")
         _ = try await north.waitForStart(of: job)
         let took = began.duration(to: .now).inSeconds
         try await north.cancel(job)
@@ -143,7 +145,7 @@ struct SitesBenchmark: Benchmark {
     }
 
     private func loseLeader(_ sites: BenchmarkSites) async throws -> Double {
-        let north = try await sites.agent("north3").client
+        let north = try await sites.agent("north3").administrator
         _ = try await sites.context.eventually(
             "three voters and no problem",
             within: .seconds(60),
@@ -154,8 +156,8 @@ struct SitesBenchmark: Benchmark {
         }
         try await Task.sleep(for: .seconds(3))
         let site = String(try await north.call(.status).leader.dropLast())
-        let other = try await sites.agent(site == "north" ? "south3" : "north3").client
-        try sites.network("cut", [site])
+        let other = try await sites.agent(site == "north" ? "south3" : "north3").administrator
+        try sites.context.changeSites("cut", [site])
         let began = ContinuousClock.now
         let written = try await firstSuccess {
             _ = try await other.call(
@@ -164,7 +166,7 @@ struct SitesBenchmark: Benchmark {
                 timeout: .seconds(2)
             )
         }
-        try sites.network("mend", [site])
+        try sites.context.changeSites("mend", [site])
         return (written - began).inSeconds
     }
 

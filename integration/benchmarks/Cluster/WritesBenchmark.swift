@@ -1,7 +1,8 @@
 /// How much three agents make durable, beside etcd asked by the same number of clients.
 struct WritesBenchmark: Benchmark {
     static let name = "writes"
-    static let summary = "three members: durable writes per second, and all three killed; peer: etcd"
+    static let summary =
+        "three members: durable writes per second, and all three killed (administrator, no cluster network); peer: etcd"
 
     /// Agents keep at most 10,000 revocations: what is written here in five rounds.
     private static let roundsPerCluster = 5

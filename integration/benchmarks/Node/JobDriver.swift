@@ -1,31 +1,68 @@
 import ControlAPI
 import ControlMessages
 import FoundationEssentials
+import LinuxSystem
 import Methods
+import SwiftProtobuf
 import Transport
 
-/// Somebody with a connection to an agent, who submits jobs and asks about them.
+/// Connections to an agent, over which jobs are submitted and watched.
 protocol JobDriver: Sendable {
-    var context: BenchmarkContext { get }
+    var setup: ClusterSetup { get }
+    /// Of the user who owns the jobs.
     var client: ControlClient { get }
+    /// Also does the polling, which would use up the user's request rate.
+    var administrator: ControlClient { get }
+}
+
+/// Connections to any agent of a cluster.
+struct AgentConnection: JobDriver {
+    let setup: ClusterSetup
+    let client: ControlClient
+    let administrator: ControlClient
 }
 
 extension JobDriver {
-    /// Submits a job that runs the benchmark's program and returns its identity.
-    func submit(_ name: String, _ words: [String], root: String, more: String = "") async throws -> String {
-        let command = ["/bench"] + words
+    var context: BenchmarkContext { setup.context }
+
+    func close() async {
+        await client.close()
+        await administrator.close()
+    }
+
+    /// Enables the cluster network, and uploads the image.
+    func prepareForJobs() async throws {
+        try await setup.administer("network enable")
+        try await uploadImage()
+    }
+
+    func uploadImage() async throws {
+        let bytes = try FileSystem.read(setup.image.path, limit: 16 << 20)
+        var request = WireFileUploadRequest()
+        request.sha256 = setup.image.sha256
+        request.sizeBytes = UInt64(bytes.count)
+        let call = client.exchange(.fileUpload, request)
+        defer { call.cancel() }
+        for try await reply in call.replies where !reply.isComplete {
+            for start in stride(from: 0, to: bytes.count, by: 1 << 16) {
+                try await call.send(.with { $0.data = Data(bytes[start...].prefix(1 << 16)) })
+            }
+            call.finish()
+        }
+    }
+
+    /// The file of a job that runs the benchmark's program.
+    func document(_ name: String, _ words: [String], more: String = "") -> String {
+        "name: \(name)\nimage: {rootfsArchive: \(setup.image.path)}\ncommand: \(["/bench"] + words)\n\(more)\n"
+    }
+
+    /// Submits such a job and returns its ID.
+    func submit(_ name: String, _ words: [String], more: String = "") async throws -> String {
         var request = WireJobSubmitRequest()
         request.document.name = "\(name).yaml"
         request.document.workingDirectory = "/"
-        request.document.content = .init(
-            """
-            name: \(name)
-            image: {rootfs: \(root)}
-            command: [\(command.map { "\"\($0)\"" }.joined(separator: ", "))]
-            \(more)
-
-            """.utf8
-        )
+        request.document.content = Data(document(name, words, more: more).utf8)
+        request.document.enclosures = [setup.image]
         request.allowInfeasible = true
         return try await client.call(.jobSubmit, request).id
     }
@@ -33,7 +70,7 @@ extension JobDriver {
     func summary(_ job: String) async throws -> WireJobSummary {
         var request = WireJobShowRequest()
         request.job.nameOrID = job
-        return try await client.call(.jobShow, request).job
+        return try await administrator.call(.jobShow, request).job
     }
 
     /// Waits until a job's container runs.
@@ -86,7 +123,7 @@ extension JobDriver {
         var request = WireJobLogsRequest()
         request.job.nameOrID = job
         var lines: [String] = []
-        for try await message in client.stream(.jobLogs, request) {
+        for try await message in administrator.stream(.jobLogs, request) {
             lines += message.lines.map { String(decoding: $0.text, as: UTF8.self) }
         }
         return lines

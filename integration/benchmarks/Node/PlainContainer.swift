@@ -3,7 +3,7 @@ import Glibc
 import LinuxSystem
 import Synchronization
 
-/// The peer: one container at a time, by plain runc, from the very bundle that Godwit made for its own.
+/// The peer: one container at a time, by plain runc, from the bundle that Godwit made for an administrator's job.
 ///
 /// Configuration, root file system and overlay options are the same; only paths and the cgroup's name differ. Mounting
 /// the overlay is done once and counts for nobody but Godwit.
@@ -17,8 +17,8 @@ struct PlainContainer: Sendable {
     /// What the container prints; kept open here for writing too, so that it never ends.
     let output: OutputPipe
 
-    /// Copies the bundle of a container's folder, as `Containers` lays it out.
-    init(copying container: String, of context: BenchmarkContext, image: String, id: String = "plain") throws {
+    /// Copies the bundle of a container's folder, as `Containers` lays it out; `words` replace its argument `wait`.
+    init(copying container: String, of context: BenchmarkContext, image: String, words: [String], id: String) throws {
         self.id = id
         guard let runc = ProcessRunner.find("runc", in: context.searchPath) else {
             throw BenchmarkFailure("runc is not installed; on Debian: apt-get install runc")
@@ -26,7 +26,7 @@ struct PlainContainer: Sendable {
         self.runc = runc
         searchPath = context.searchPath
         root = context.runtimeFolder + "/plain"
-        folder = "\(context.folder)/\(id)"
+        folder = "\(context.folder)/plain/\(id)"
         output = try OutputPipe()
         for part in ["bundle/rootfs", "layer/upper", "layer/work", "layer/skeleton/etc", "etc"] {
             try FileSystem.createFolder("\(folder)/\(part)")
@@ -45,6 +45,7 @@ struct PlainContainer: Sendable {
         let name = String(container.split(separator: "/").last ?? "")
         let configuration = try FileSystem.readText("\(container)/bundle/config.json")
             .replacing("\\/", with: "/")
+            .replacing(#""wait""#, with: words.map { "\"\($0)\"" }.joined(separator: ","))
             .replacing(container, with: folder)
             .replacing("\(context.cgroupParent)/\(name)", with: "\(context.cgroupParent)/\(id)")
         try FileSystem.writeAtomically(configuration, to: "\(folder)/bundle/config.json")
@@ -61,11 +62,9 @@ struct PlainContainer: Sendable {
     @discardableResult
     func start() throws -> Duration { try measure(["run", "--detach", "--bundle", "\(folder)/bundle", id]) }
 
-    /// What runs it to its end and removes it, with `true` where its model has `wait`.
-    func shortRun() throws -> ProgramCommand {
-        let file = "\(folder)/bundle/config.json"
-        try FileSystem.writeAtomically(try FileSystem.readText(file).replacing(#""wait""#, with: #""true""#), to: file)
-        return ProgramCommand(runc, ["--root", root, "run", "--bundle", "\(folder)/bundle", id])
+    /// What runs it to its end and removes it.
+    var wholeRun: ProgramCommand {
+        ProgramCommand(runc, ["--root", root, "run", "--bundle", "\(folder)/bundle", id])
     }
 
     /// `runc delete --force`.

@@ -3,7 +3,6 @@ import ControlAPI
 import ControlMessages
 import LinuxSystem
 import Methods
-import TLS
 
 /// Many jobs through three agents, beside runc alone and a real Slurm with as many slots.
 struct QueueBenchmark: Benchmark {
@@ -14,6 +13,8 @@ struct QueueBenchmark: Benchmark {
     private static let slotsOfNode = Machine.processorCount * 2
     /// With a longest run time a job waits for its vCPUs.
     private static let slot = "resources: {cpus: 0.5}\nlongestRun: 1h"
+    /// After so long, a user who was held to the request rate has the whole burst again.
+    private static let rateRecovery = Duration.seconds(10)
 
     /// What both sides do.
     private struct Figures {
@@ -26,69 +27,55 @@ struct QueueBenchmark: Benchmark {
 
     func run(_ context: BenchmarkContext) async throws -> [BenchmarkRow] {
         _ = try context.peer("slurmctld", package: Self.packages)
-        let root = try await context.makeRoot()
-        let agents = try BenchmarkAgents(context, ports: freePorts(3))
-        let processes = ProcessSet()
-        defer { processes.endAll() }
-        let user = try await agents.startVoters(in: processes)
-        try agents.user.save(to: context.folder + "/user.pem")
-        let program = try context.program("godwit")
-        func godwit(_ words: String...) -> ProgramCommand {
-            ProgramCommand(
-                program,
-                words + ["--identity", context.folder + "/user.pem", "--agent", "127.0.0.1:\(agents.ports[0])"]
-            )
-        }
+        let cluster = try await BenchmarkCluster.start(context, nodeCount: 3)
         let (short, waiting) = context.jobs
-        let runc = try await user.plainRate(root: root, lanes: 3 * Self.slotsOfNode, count: short)
+        let runc = try await cluster.plainRate(lanes: 3 * Self.slotsOfNode, count: short)
         var ours = Figures()
         ours.array = try await perSecond("an array", count: context.jobs.short) {
-            _ = try await user.submit("array", ["true"], root: root, more: "array: \(short)\n\(Self.slot)")
-            try await wait(for: "the end of the array", user) { $0.jobsQueued + $0.jobsRunning == 0 }
+            _ = try await cluster.submit("array", ["true"], more: "array: \(short)\n\(Self.slot)")
+            try await wait(for: "the end of the array", cluster) { $0.jobsQueued + $0.jobsRunning == 0 }
         }
         ours.single = try await perSecond("one by one", count: context.jobs.short) {
             try await inLanes(4, count: short) { number, _ in
-                _ = try await user.submit("short-\(number)", ["true"], root: root, more: Self.slot)
+                _ = try await cluster.submit("short-\(number)", ["true"], more: Self.slot)
             }
-            try await wait(for: "the end of the jobs", user) { $0.jobsQueued + $0.jobsRunning == 0 }
+            try await wait(for: "the end of the jobs", cluster) { $0.jobsQueued + $0.jobsRunning == 0 }
         }
-        _ = try await listing(godwit("job", "list", "--state", "completed"), jobs: short + 1, rounds: 1)
+        _ = try await listing(cluster.godwit("job", "list", "--state", "completed"), jobs: short + 1, rounds: 1)
 
         for number in 0..<3 * Self.slotsOfNode {
-            _ = try await user.waitForStart(of: user.submit("busy-\(number)", ["wait"], root: root, more: Self.slot))
+            _ = try await cluster.waitForStart(of: cluster.submit("busy-\(number)", ["wait"], more: Self.slot))
         }
         try await inLanes(32, count: waiting) { number, _ in
-            _ = try await user.submit("w-\(number)", ["true"], root: root, more: Self.slot)
+            _ = try await cluster.submit("w-\(number)", ["true"], more: Self.slot)
         }
+        try await Task.sleep(for: Self.rateRecovery)
         var calls: [Double] = []
         for number in 0..<context.rounds * 40 {
             let file = context.folder + "/job.yaml"
-            try FileSystem.writeAtomically(
-                "name: c-\(number)\nimage: {rootfs: \(root)}\ncommand: [/bench]\n\(Self.slot)",
-                to: file
-            )
-            ours.submissions.append(try await godwit("job", "submit", file).timed().whole * 1000)
+            try FileSystem.writeAtomically(cluster.document("c-\(number)", ["true"], more: Self.slot), to: file)
+            ours.submissions.append(try await cluster.godwit("job", "submit", file).timed().whole * 1000)
             let began = ContinuousClock.now
-            _ = try await user.submit("d-\(number)", ["true"], root: root, more: Self.slot)
+            _ = try await cluster.submit("d-\(number)", ["true"], more: Self.slot)
             calls.append(began.duration(to: .now).inSeconds * 1000)
         }
-        ours.list = try await listing(godwit("job", "list"), jobs: waiting, rounds: context.rounds)
-        let memory = Double(try ProcessUse.residentBytes(of: processes.pids[0] ?? 0).rawValue) / 1e6
+        ours.list = try await listing(cluster.godwit("job", "list"), jobs: waiting, rounds: context.rounds)
+        let memory = Double(try ProcessUse.residentBytes(of: cluster.pid).rawValue) / 1e6
         say(
             "  \(waiting) wait in \(figure(memory)) MB: submission \(figure(ours.submissions.median)) ms, "
                 + "list \(figure(ours.list.firstLine)) and \(figure(ours.list.whole)) ms\n"
         )
-        try await inLanes(32, count: waiting) { number, _ in try await user.cancel("w-\(number)") }
+        try await inLanes(32, count: waiting) { number, _ in try await cluster.cancel("w-\(number)") }
+        try await Task.sleep(for: Self.rateRecovery)
         let ended = try await listing(
-            godwit("job", "list", "--state", "cancelled"),
+            cluster.godwit("job", "list", "--state", "cancelled"),
             jobs: waiting,
             rounds: context.rounds
         )
         say("  \(waiting) have ended: list \(figure(ended.firstLine)) and \(figure(ended.whole)) ms\n")
-        await user.client.close()
-        processes.endAll()
+        try await cluster.stop()
 
-        let peer = try await slurm(context, processes)
+        let peer = try await slurm(context)
         func row(
             _ name: String,
             _ ours: Double,
@@ -141,7 +128,9 @@ struct QueueBenchmark: Benchmark {
         ]
     }
 
-    private func slurm(_ context: BenchmarkContext, _ processes: ProcessSet) async throws -> Figures {
+    private func slurm(_ context: BenchmarkContext) async throws -> Figures {
+        let processes = ProcessSet()
+        defer { processes.endAll() }
         let slurm = try await SlurmPeer(context, slotsOfNode: Self.slotsOfNode, processes)
         var peer = Figures()
         peer.array = try await perSecond("Slurm, an array", count: context.jobs.short) {
@@ -160,10 +149,14 @@ struct QueueBenchmark: Benchmark {
         return peer
     }
 
-    private func wait(for what: String, _ user: AgentConnection, until isDone: (WireStatusReply) -> Bool) async throws {
-        let limit = Duration.seconds(60 + user.context.jobs.short)
-        _ = try await user.context.eventually(what, within: limit, every: .milliseconds(250)) {
-            isDone(try await user.client.call(.status)) ? true : nil
+    private func wait(
+        for what: String,
+        _ cluster: BenchmarkCluster,
+        until isDone: (WireStatusReply) -> Bool
+    ) async throws {
+        let limit = Duration.seconds(60 + cluster.context.jobs.short)
+        _ = try await cluster.context.eventually(what, within: limit, every: .milliseconds(250)) {
+            isDone(try await cluster.client.call(.status)) ? true : nil
         }
     }
 

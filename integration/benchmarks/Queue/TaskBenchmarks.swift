@@ -12,15 +12,12 @@ struct TasksBenchmark: Benchmark {
     func run(_ context: BenchmarkContext) async throws -> [BenchmarkRow] {
         let python = try context.installedPeer("hyperqueue/bin/python")
         let (root, count) = (try await context.makeRoot(), context.taskCount)
-        let processes = ProcessSet()
-        defer { processes.endAll() }
-        let user = try await BenchmarkAgents(context, ports: freePorts(3)).startVoters(in: processes)
-        let reused = try await array("reused", "{indices: 1-\(count), reuse: true}", user, root: root)
+        let cluster = try await BenchmarkCluster.start(context, nodeCount: 3)
+        let reused = try await array("reused", "{indices: 1-\(count), reuse: true}", cluster)
         // Its rate does not depend on the count.
-        let runc = try await user.plainRate(root: root, lanes: 3 * Machine.processorCount, count: min(count, 1000))
-        let separate = try await array("separate", "\(count)", user, root: root)
-        await user.client.close()
-        processes.endAll()
+        let runc = try await cluster.plainRate(lanes: 3 * Machine.processorCount, count: min(count, 1000))
+        let separate = try await array("separate", "\(count)", cluster)
+        try await cluster.stop()
         let peer = try await context.figures(
             of: [
                 python, "-B", "integration/benchmarks/peers/hyperqueue_peer.py", context.peerFolder, root + "/bench",
@@ -44,17 +41,16 @@ struct TasksBenchmark: Benchmark {
     private func array(
         _ name: String,
         _ keys: String,
-        _ user: AgentConnection,
-        root: String
+        _ cluster: BenchmarkCluster
     ) async throws -> (rate: Double, entries: Double) {
-        let (context, before) = (user.context, try await user.client.call(.clusterVoters).commitIndex)
+        let (context, before) = (cluster.context, try await cluster.client.call(.clusterVoters).commitIndex)
         let rate = try await perSecond(name, count: context.taskCount) {
-            let id = try await user.submit(name, ["true"], root: root, more: "array: \(keys)")
-            try await user.waitForAllEnds()
-            let ended = try await user.summary(id)
+            let id = try await cluster.submit(name, ["true"], more: "array: \(keys)")
+            try await cluster.waitForAllEnds()
+            let ended = try await cluster.summary(id)
             guard ended.counts.done == context.taskCount else { throw BenchmarkFailure("\(name): \(ended.message)") }
         }
-        let entries = try await user.client.call(.clusterVoters).commitIndex - before
+        let entries = try await cluster.client.call(.clusterVoters).commitIndex - before
         return (rate, Double(entries) / Double(context.taskCount))
     }
 }
@@ -67,36 +63,32 @@ struct SingleJobsBenchmark: Benchmark {
     func run(_ context: BenchmarkContext) async throws -> [BenchmarkRow] {
         let nomad = try context.installedPeer("nomad/bin/nomad")
         let (root, starts, count) = (try await context.makeRoot(), context.rounds * 4, context.jobs.short)
-        let agent = try await BenchmarkAgent.start(context)
+        let cluster = try await BenchmarkCluster.start(context)
         func submission(_ name: String, _ argument: String) throws -> ProgramCommand {
             let file = "\(context.folder)/\(name).yaml"
-            try FileSystem.writeAtomically(
-                "name: \(name)\nimage: {rootfs: \(root)}\ncommand: [/bench, \"\(argument)\"]",
-                to: file
-            )
-            let options = ["--identity", agent.identityPath, "--agent", "127.0.0.1:\(agent.port)"]
-            return ProgramCommand(try context.program("godwit"), ["job", "submit", file] + options)
+            try FileSystem.writeAtomically(cluster.document(name, [argument]), to: file)
+            return try cluster.godwit("job", "submit", file)
         }
         var (shown, started) = ([Double](), [Double]())
         for name in (0..<starts).map({ "single-\($0)" }) {
             let (command, began) = (try submission(name, "wait"), WallClock.now().seconds)
             try await command.timed()
-            started.append(try await agent.waitForStart(of: name).startedUnixSeconds - began)
+            started.append(try await cluster.waitForStart(of: name).startedUnixSeconds - began)
             shown.append(WallClock.now().seconds - began)
-            try await agent.cancel(name)
+            try await cluster.cancel(name)
             // Its container is removed after its end.
             try await Task.sleep(for: .milliseconds(200))
         }
         let commands = try (0..<count).map { try submission("short-\($0)", "true") }
         let rate = try await perSecond("single jobs", count: count) {
             try await inLanes(4, count: count) { number, _ in try await commands[number].timed() }
-            try await agent.waitForAllEnds()
+            try await cluster.waitForAllEnds()
         }
         for number in 0..<count {
-            let job = try await agent.summary("short-\(number)")
+            let job = try await cluster.summary("short-\(number)")
             guard job.state == "completed" else { throw BenchmarkFailure("\(job.name): \(job.message)") }
         }
-        try await agent.stop()
+        try await cluster.stop()
         let peer = try await context.figures(
             of: [
                 "integration/harness/python/with-harness", "python3", "-B",

@@ -21,16 +21,10 @@ func perSecond(_ what: String, count: Int, _ body: () async throws -> Void) asyn
     return rate
 }
 
-extension AgentConnection {
-    /// Containers a second that runc runs from bundles like ours, which are made once.
-    func plainRate(root: String, lanes: Int, count: Int) async throws -> Double {
-        let model = try await submit("model", ["wait"], root: root, more: "constraints: {node: n1}")
-        _ = try await waitForStart(of: model)
-        let folder = BenchmarkAgents.folder(of: 0, context) + "/state/containers/\(model)-1"
-        let runs = try (0..<lanes).map {
-            try PlainContainer(copying: folder, of: context, image: root, id: "plain-\($0)").shortRun()
-        }
-        try await cancel(model)
+extension BenchmarkCluster {
+    /// Containers a second that runc runs from bundles that are made once.
+    func plainRate(lanes: Int, count: Int) async throws -> Double {
+        let runs = try await plainContainers(["true"], count: lanes).map(\.wholeRun)
         return try await perSecond("runc", count: count) {
             try await inLanes(lanes, count: count) { _, lane in try await runs[lane].timed() }
         }
