@@ -35,13 +35,15 @@ struct PageScaleBenchmark: BrowserScenario {
         // The checks then copy the state of that earlier run.
         guard environmentVariable("GODWIT_FILLED") == nil else { return }
         let (agent, folder) = (sites.cluster.agents[0], sites.run.folder)
+        // At the default rate, the submissions and cancellations would take 25 minutes.
+        try await sites.cluster.admin.done("access rate 100000", asking: agent)
         try await agent.ask { client in
             try await withThrowingDiscardingTaskGroup { lanes in
                 for lane in 0..<Self.laneCount {
                     lanes.addTask {
                         for number in stride(from: lane, to: Self.jobCount, by: Self.laneCount) {
                             let document = """
-                                {name: job-\(number), image: {rootfs: /srv/never}, command: [/bin/true],
+                                {name: job-\(number), image: "registry.invalid/never:1", command: [/bin/true],
                                  constraints: {labels: {rack: none}}}
                                 """
                             let id = try await client.submit(document, folder: folder, allowInfeasible: true)

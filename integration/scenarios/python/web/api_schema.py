@@ -7,7 +7,7 @@ import subprocess
 import sys
 from pathlib import Path
 
-from cluster import Cluster
+from cluster import ADMINISTRATOR, USER, Cluster
 from expectations import eventually, expect, note
 from web.api_use import await_state, job
 from web.server import create_token, shared_server
@@ -36,11 +36,10 @@ def schemathesis(cluster: Cluster, url: str, token: str, names: dict[str, object
 
 def document(cluster: Cluster) -> None:
     """Generated requests get only replies that the document describes: an administrator reads, and a user does all."""
-    cluster.godwit("access", "rate", 100000)
-    cluster.godwit("network", "enable")
+    cluster.admin("access", "rate", 100000)
     with shared_server(cluster) as stranger:
-        token = create_token(cluster, "administrator")["secret"]
-        api = stranger.with_token(token)
+        token = create_token(cluster, ADMINISTRATOR)["secret"]
+        api = stranger.with_token(create_token(cluster)["secret"])
         eventually("the token's arrival", lambda: api.ask("GET", "status"))
         cluster.jobs.append("long")
         api.ask("POST", "jobs", job(cluster, "long", env={"PAUSE": "1"}), status=201)
@@ -79,7 +78,7 @@ def slow_clients(cluster: Cluster) -> None:
 
 def greedy_clients(cluster: Cluster) -> None:
     """Neither an address nor a user that holds every connection keeps others out."""
-    tokens = [create_token(cluster, user)["secret"] for user in ("ada", "administrator")]
+    tokens = [create_token(cluster, user)["secret"] for user in ("ada", USER)]
     for credential in {}, {"Authorization": f"Bearer {tokens[0]}"}:
         with shared_server(cluster) as stranger, contextlib.ExitStack() as stack:
             # With a credential all share one address, as behind a proxy.

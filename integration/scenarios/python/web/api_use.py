@@ -11,9 +11,10 @@ import subprocess
 import sys
 import tarfile
 import zipfile
+from pathlib import Path
 from typing import Any
 
-from cluster import Cluster
+from cluster import ADMINISTRATOR, USER, Cluster
 from expectations import eventually, expect
 from paths import WORKLOADS
 from web.server import (
@@ -37,11 +38,10 @@ def job(cluster: Cluster, name: str, *files: str, **keys: Any) -> dict[str, Any]
     if not (cluster.root / "show").exists():
         source = WORKLOADS / "show.c"
         subprocess.run(["cc", "-static", "-o", cluster.root / "show", source], check=True)
-        # Only a folder that is allowed can be the image of a user's job.
-        cluster.godwit("access", "paths", "add", cluster.root)
-        cluster.godwit("access", "unix-users", "set", "ada", "0:0", "--allow-root")
+        # A request without attachments can only name an image that the nodes have.
+        cluster.allow_paths("ada")
     resources = {"cpus": 0.1, "memory": "64MiB"}
-    document = {"name": name, "image": {"rootfs": str(cluster.root)}, "command": ["/show", *files]}
+    document = {"name": name, "image": cluster.image(), "command": ["/show", *files]}
     return document | {"resources": resources} | keys
 
 
@@ -190,9 +190,10 @@ def bad_input(cluster: Cluster) -> None:
 
 
 def life_of_a_job(cluster: Cluster) -> None:
-    """A job gets an upload, a folder and a secret, and is followed, entered, checkpointed and cancelled."""
+    """A job gets its image, an upload, a folder and a secret, and is followed, entered, checkpointed and cancelled."""
     with shared_server(cluster) as stranger:
-        api = stranger.with_token(create_token(cluster, "administrator")["secret"])
+        administrator = stranger.with_token(create_token(cluster, ADMINISTRATOR)["secret"])
+        api = stranger.with_token(create_token(cluster)["secret"])
         eventually("the token's arrival", lambda: api.ask("GET", "status"))
         large = os.urandom(1 << 19).hex().encode()
         digest = hashlib.sha256(large).hexdigest()
@@ -201,8 +202,10 @@ def life_of_a_job(cluster: Cluster) -> None:
         api.ask("PUT", "secrets/word", b"a secret")
         files = [{"from": "./large", "sha256": digest, "to": "/large"}, {"from": "./folder", "to": "/folder"}]
         document = job(cluster, "long", "/folder/in/a", files=files, env={"PAUSE": "1"})
+        image = Path(document["image"]["rootfsArchive"]).read_bytes()
+        document["image"] = {"rootfsArchive": "./a.tar"}
         cluster.jobs.append("long")
-        api.ask("POST", "jobs", status=201, **form(document, {"folder/in/a": b"<b>inside\r\n--edg\n"}))
+        api.ask("POST", "jobs", status=201, **form(document, {"a.tar": image, "folder/in/a": b"<b>inside\r\n--edg\n"}))
         with api.open("GET", "events?logs=long") as response:
             name, data = next(event for event in events(response) if event[0] != "change")
         expect(name == "log", f"the stream brought {name}, not the log: {data}")
@@ -221,10 +224,12 @@ def life_of_a_job(cluster: Cluster) -> None:
         api.ask("POST", "jobs/long/cancel", status=422, Idempotency_Key="k")
         archive = api.request("GET", "jobs/long/checkpoints/0/archive")
         expect(archive.status == 200, f"the export failed: {archive.body[:300]!r}")
-        expect(api.ask("POST", "checkpoints?into=long", archive.body)["generation"] > 1, "nothing was imported")
+        api.ask("POST", "checkpoints?into=long", archive.body, status=403)
+        imported = administrator.ask("POST", "checkpoints?into=long", archive.body)
+        expect(imported["generation"] > 1, "nothing was imported")
         api.ask("POST", "jobs/long/cancel", {"graceSeconds": 0.01})
         await_state(api, "long", "cancelled")
-        expect(api.request("POST", "cluster/backup").body.startswith(b"godwit backup"), "that is no backup")
+        expect(administrator.request("POST", "cluster/backup").body.startswith(b"godwit backup"), "that is no backup")
 
         script = b"#!/show\n#SBATCH --constraint=ssd\n"
         refusal = api.ask("POST", f"plan?image={cluster.root}/", script, status=422)
@@ -233,9 +238,9 @@ def life_of_a_job(cluster: Cluster) -> None:
 
 def copies(cluster: Cluster) -> None:
     """A tar goes into a container, and comes out again."""
-    document = job(cluster, "copies", env={"PAUSE": "1"}, files=[{"folder": True, "to": "/work"}])
     libraries = re.findall(r"/\S+", subprocess.check_output(["ldd", "/usr/bin/tar"], text=True))
     subprocess.run(["cp", "--parents", "/usr/bin/tar", *libraries, cluster.root], check=True)
+    document = job(cluster, "copies", env={"PAUSE": "1"}, files=[{"folder": True, "to": "/work"}])
     sent = subprocess.check_output(["tar", "-c", "-C", cluster.root, "show"])
     with shared_server(cluster) as stranger:
         api = stranger.with_token(create_token(cluster)["secret"])
@@ -252,6 +257,7 @@ def copies(cluster: Cluster) -> None:
 
 def function_calls(cluster: Cluster) -> None:
     """A call returns its result, or an ID with which its results are fetched later."""
+    cluster.allow_paths("ada")
     root = cluster.folder / "shell"
     root.mkdir()
     for link in "bin", "lib", "lib64":
@@ -266,12 +272,12 @@ def function_calls(cluster: Cluster) -> None:
         "parameters": [{"name": "MORE", "type": "text", "default": "no"}],
     }
     with shared_server(cluster) as stranger:
-        api = stranger.with_token(create_token(cluster, "administrator")["secret"])
+        api = stranger.with_token(create_token(cluster)["secret"])
         eventually("the function", lambda: api.ask("POST", "functions", document))
         reply = api.request("POST", "functions/copy/calls?fileName=a%20b.txt&returnResult=true", b"<p>a")
         expect((reply.status, reply.body) == (200, b"<p>a"), f"the call gave {reply.status}: {reply.body!r}")
         expect(reply.headers["Content-Disposition"].startswith("attachment"), "a browser would show the result")
-        stranger.with_token(create_token(cluster)["secret"]).ask("POST", "functions/copy/calls", b"a", status=404)
+        stranger.with_token(create_token(cluster, USER)["secret"]).ask("POST", "functions/copy/calls", b"a", status=404)
 
         call = api.request("POST", "functions/copy/calls?parameter=MORE=yes", b"a").headers["Location"]
         eventually("the call's end", lambda: api.ask("GET", f"{call}?waitSeconds=5")["call"]["state"] == "completed")
@@ -284,7 +290,7 @@ def function_calls(cluster: Cluster) -> None:
 def administration(cluster: Cluster) -> None:
     """What an administrator creates through the API is listed, and is gone after its DELETE."""
     with shared_server(cluster) as stranger:
-        api = stranger.with_token(create_token(cluster, "administrator")["secret"])
+        api = stranger.with_token(create_token(cluster, ADMINISTRATOR)["secret"])
         eventually("the token's arrival", lambda: api.ask("GET", "status"))
         host = "made.example.org"
         for verb, path, body, query, listing in (

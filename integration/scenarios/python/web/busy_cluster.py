@@ -3,12 +3,12 @@
 import json
 from typing import Any
 
-from cluster import Cluster, Service
+from cluster import USER, Cluster, Service
 from expectations import eventually
 from services.autoscaling import MACHINE_SUBNET, route_to_machines
 from web.tabs import script
 
-USERS = ("ada", "administrator")
+USERS = (USER, "ada")
 TRAINING = """
 epoch=0
 while :; do
@@ -19,23 +19,20 @@ while :; do
 done"""
 
 
-def submit(cluster: Cluster, document: dict[str, Any], user: str = "ada") -> None:
+def submit(cluster: Cluster, document: dict[str, Any], user: str = USER) -> None:
     cluster.jobs.append(document.get("name") or document["workflow"])
     cluster.godwit("job", "submit", "-", text=json.dumps(document), user=user)
 
 
 def add_rules(cluster: Cluster) -> None:
     for line in (
-        "network enable",
-        f"access paths add {cluster.root}",
-        "access unix-users set ada 0:0 --allow-root",
-        "account set imaging --weight 3 --cpus 6 --add-member ada --add-member administrator",
-        "account set genomics --weight 2 --jobs 20 --add-member ada --add-member administrator",
+        f"account set imaging --weight 3 --cpus 6 --add-member ada --add-member {USER} --share-work",
+        f"account set genomics --weight 2 --jobs 20 --add-member ada --add-member {USER} --share-work",
         "queue set short --time-limit 1h --priority 10",
         "queue set long --time-limit 7d",
         "queue reserve maintenance --node south3 --from 72h --for 2h",
     ):
-        cluster.godwit(*line.split())
+        cluster.admin(*line.split())
 
 
 def add_jobs(cluster: Cluster) -> None:
@@ -53,7 +50,7 @@ def add_jobs(cluster: Cluster) -> None:
     submit(cluster, script(cluster, "echo 'cannot open cohort.csv' >&2; exit 2", name="export-cohort"))
     task = "[ $GODWIT_TASK_INDEX != 3 ] && /bin/sleep $((GODWIT_TASK_INDEX > 7 ? 600 : 0))"
     submit(cluster, script(cluster, task, name="thumbnails", array={"indices": "0-13", "atOnce": 2}, resources=small))
-    submit(cluster, script(cluster, "echo done", name="nightly-backup", schedule="0 3 * * *"), "administrator")
+    submit(cluster, script(cluster, "echo done", name="nightly-backup", schedule="0 3 * * *"))
     steps = [
         script(cluster, "true", name="fetch"),
         script(cluster, "true", name="anonymise", after=["fetch"]),
@@ -109,7 +106,7 @@ def add_machines(cluster: Cluster) -> None:
     cluster.ingress.start(f"machines.providers={providers}")
     words = "cloud --provider local --cpus 1 --memory 2GiB --maximum 8 --site north --boot 3s"
     price = "--price 0.68 --currency EUR --day-budget 40"
-    eventually("the provider", lambda: cluster.godwit("scale", "set", *words.split(), *price.split()))
+    eventually("the provider", lambda: cluster.admin("scale", "set", *words.split(), *price.split()))
 
 
 def fill(cluster: Cluster) -> Service:
@@ -123,7 +120,7 @@ def fill(cluster: Cluster) -> Service:
     job = eventually("the start of a job", lambda: cluster.ask("job", "show", "segment-mri")["job"].get("node"))
     cluster.godwit("job", "checkpoint", "segment-mri")
     cluster.godwit("job", "migrate", "segment-mri", "--to", "north2" if job != "north2" else "north3")
-    cluster.godwit("node", "cordon", "south1")
+    cluster.admin("node", "cordon", "south1")
     # Last, so that it gets none of the jobs above.
-    cluster.godwit("scale", "set", "cloud", "--minimum", 1)
+    cluster.admin("scale", "set", "cloud", "--minimum", 1)
     return service

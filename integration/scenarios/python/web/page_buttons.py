@@ -4,11 +4,11 @@ import json
 import tarfile
 from pathlib import Path
 
-from cluster import Cluster
+from cluster import ADMINISTRATOR, Cluster
 from expectations import eventually, expect
 from playwright.sync_api import Page
 from web import busy_cluster
-from web.tabs import confirm, expect_accessible, photograph, script, state_in_title, visit, web
+from web.tabs import attach_image, confirm, expect_accessible, photograph, script, state_in_title, visit, web
 
 
 def catalogue(cluster: Cluster) -> None:
@@ -55,7 +55,7 @@ def keyboard(cluster: Cluster) -> None:
             expect(False, f"the keyboard does not reach {name}")
 
         array = script(cluster, "/bin/sleep 600", name="keys", array=2)
-        busy_cluster.submit(cluster, array, "administrator")
+        busy_cluster.submit(cluster, array)
         reach("Jobs")
         page.keyboard.press("Enter")
         page.get_by_role("link", name="keys", exact=True).wait_for()
@@ -63,7 +63,7 @@ def keyboard(cluster: Cluster) -> None:
         page.keyboard.press("Space")
         page.get_by_role("link", name="keys[1]").wait_for()
         reach("keys")
-        busy_cluster.submit(cluster, script(cluster, "true", name="newer"), "administrator")
+        busy_cluster.submit(cluster, script(cluster, "true", name="newer"))
         page.get_by_role("link", name="newer").wait_for()
         page.keyboard.press("Enter")
         page.get_by_role("button", name="Cancel job").wait_for()
@@ -78,16 +78,16 @@ def job_buttons(cluster: Cluster) -> None:
     """Each button of a job has its effect, and a refusal stays in its dialog."""
     with web(cluster) as server:
         page = server.sign_in()
-        busy_cluster.submit(cluster, script(cluster, "/bin/sleep 600", name="buttons"), "administrator")
-        busy_cluster.submit(cluster, script(cluster, "true", name="next", after=["buttons"]), "administrator")
+        busy_cluster.submit(cluster, script(cluster, "/bin/sleep 600", name="buttons"))
+        busy_cluster.submit(cluster, script(cluster, "true", name="next", after=["buttons"]))
         visit(page, "jobs/next")
         for button, state in [("Hold", "Held"), ("Release", "Queued")]:
             page.get_by_role("button", name=button).click()
             state_in_title(page, state).wait_for()
         more(page)
-        confirm(page, "Change", "Save", priority="7", longestRunSeconds="1h 30m")
+        confirm(page, "Change", "Save", priority="-7", longestRunSeconds="1h 30m")
         job = cluster.ask("job", "show", "next")["job"]
-        expect((job["priority"], job["longestRunSeconds"]) == (7, 5400), str(job))
+        expect((job["priority"], job["longestRunSeconds"]) == (-7, 5400), str(job))
 
         visit(page, "jobs/buttons?tab=checkpoints")
         state_in_title(page, "Running").wait_for()
@@ -123,8 +123,11 @@ def job_buttons(cluster: Cluster) -> None:
         with page.expect_download() as started:
             page.get_by_role("link", name="Export").click()
         exported = Path(started.value.path())
-        more(page)
-        confirm(page, "Import a checkpoint", "Import", file=exported)
+        # Only administrators import checkpoints.
+        administrator = server.sign_in(ADMINISTRATOR)
+        visit(administrator, "jobs/buttons")
+        more(administrator)
+        confirm(administrator, "Import a checkpoint", "Import", file=exported)
         expect(any(one["generation"] > 1 for one in cluster.ask("job", "show", "buttons")["checkpoints"]), "nothing was imported")
         more(page)
         confirm(page, "Restore")
@@ -138,10 +141,11 @@ def job_buttons(cluster: Cluster) -> None:
         confirm(page, "Restart")
         state_in_title(page, "Running").wait_for()
 
-        visit(page, "jobs")
+        visit(administrator, "jobs")
         cluster.jobs.append("imported")
-        confirm(page, "Import a checkpoint", "Import", file=exported, name="imported")
-        state_in_title(page, "Suspended").wait_for()
+        confirm(administrator, "Import a checkpoint", "Import", file=exported, name="imported")
+        state_in_title(administrator, "Suspended").wait_for()
+        administrator.close()
 
         visit(page, "submit")
         page.get_by_label("Image, if the file names none").fill("debian:12-slim")
@@ -151,7 +155,7 @@ def job_buttons(cluster: Cluster) -> None:
         page.get_by_label("Job file").fill("")
 
         for name in ("many-1", "many-2"):
-            busy_cluster.submit(cluster, script(cluster, "/bin/sleep 600", name=name), "administrator")
+            busy_cluster.submit(cluster, script(cluster, "/bin/sleep 600", name=name))
         visit(page, "jobs?name=many&state=live")
         page.get_by_text("All listed").click()
         confirm(page, "Cancel 2 jobs")
@@ -159,15 +163,23 @@ def job_buttons(cluster: Cluster) -> None:
         expect(cluster.ask("job", "show", "buttons")["job"]["state"] == "running", "an unlisted job was cancelled")
 
 
+def create_and_remove(page: Page, view: str, button: str, verb: str, **fields: str) -> None:
+    visit(page, view)
+    confirm(page, button, verb, **fields)
+    row = page.get_by_role("row").filter(has_text=fields["name"])
+    row.get_by_role("button", name="Remove").click()
+    page.get_by_role("dialog").get_by_role("button", name="Remove").click()
+    row.wait_for(state="detached")
+
+
 def other_buttons(cluster: Cluster) -> None:
-    """Services, nodes, sites, accounts, queues, secrets and tokens are changed in the page."""
+    """A user changes services, secrets and tokens in the page; an administrator nodes, sites, accounts and queues."""
     busy_cluster.add_machines(cluster)
-    cluster.godwit("network", "enable")
     with web(cluster) as server:
         page = server.sign_in()
         service = cluster.service("shop")
         visit(page, "submit")
-        text = json.dumps(service.document).encode()
+        text = json.dumps(service.document | {"image": attach_image(cluster, page)}).encode()
         page.get_by_label("Open a file").set_input_files([{"name": "shop.json", "mimeType": "", "buffer": text}])
         page.get_by_text("Service shop would be created").wait_for()
         page.get_by_role("button", name="Apply service").click()
@@ -179,6 +191,16 @@ def other_buttons(cluster: Cluster) -> None:
         confirm(page, "Remove")
         page.get_by_text("No services").wait_for()
 
+        create_and_remove(page, "secrets", "New secret", "Save", name="password", value="größe")
+        visit(page, "tokens")
+        page.get_by_role("button", name="New token").click()
+        page.get_by_label("What is it for?").fill("pipeline")
+        page.keyboard.press("Enter")
+        expect(page.get_by_label("Token", exact=True).input_value().startswith("godwit_"), "no token is shown")
+        page.keyboard.press("Escape")
+        page.close()
+
+        page = server.sign_in(ADMINISTRATOR)
         visit(page, "nodes/south3")
         more(page)
         confirm(page, "Edit labels", "Save", text="disk=ssd")
@@ -200,25 +222,9 @@ def other_buttons(cluster: Cluster) -> None:
         page.get_by_text("500 Mbit/s").first.wait_for()
 
         period = {"start": "2099-01-01T08:00", "end": "2099-01-01T09:00"}
-        for view, button, verb, fields in [
-            ("accounts", "New account", "Save", {"name": "pathology", "memory": "4GiB"}),
-            ("queue", "New queue", "Save", {"name": "urgent", "time": "10m"}),
-            ("queue", "New reservation", "Reserve", {"name": "course", **period}),
-            ("secrets", "New secret", "Save", {"name": "password", "value": "größe"}),
-        ]:
-            visit(page, view)
-            confirm(page, button, verb, **fields)
-            row = page.get_by_role("row").filter(has_text=fields["name"])
-            row.get_by_role("button", name="Remove").click()
-            page.get_by_role("dialog").get_by_role("button", name="Remove").click()
-            row.wait_for(state="detached")
-
-        visit(page, "tokens")
-        page.get_by_role("button", name="New token").click()
-        page.get_by_label("What is it for?").fill("pipeline")
-        page.keyboard.press("Enter")
-        expect(page.get_by_label("Token", exact=True).input_value().startswith("godwit_"), "no token is shown")
-        page.keyboard.press("Escape")
+        create_and_remove(page, "accounts", "New account", "Save", name="pathology", memory="4GiB")
+        create_and_remove(page, "queue", "New queue", "Save", name="urgent", time="10m")
+        create_and_remove(page, "queue", "New reservation", "Reserve", name="course", **period)
         visit(page, "audit")
         page.get_by_label("Job, node or other words").fill("pathology")
         page.get_by_role("cell", name="pathology").first.wait_for()

@@ -7,7 +7,7 @@ import time
 from collections.abc import Iterator
 from pathlib import Path
 
-from cluster import Cluster, resident_megabytes
+from cluster import USER, Cluster, resident_megabytes
 from expectations import eventually, note
 from playwright.sync_api import BrowserContext
 from web.browser import chromium
@@ -22,7 +22,7 @@ SECONDS = 60
 @contextlib.contextmanager
 def signed_in(cluster: Cluster) -> Iterator[tuple[BrowserContext, str]]:
     """A browser with a session, and the page's address."""
-    with private_server(cluster, "administrator") as links, chromium() as browser:
+    with private_server(cluster, USER) as links, chromium() as browser:
         # Playwright evaluates its conditions from text.
         link, context = next(links), browser.new_context(bypass_csp=True)
         page = context.new_page()

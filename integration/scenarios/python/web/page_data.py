@@ -2,7 +2,7 @@
 
 import json
 
-from cluster import Cluster
+from cluster import ADMINISTRATOR, USER, Cluster
 from expectations import eventually, expect
 from web.page_views import LOOKS
 from web.tabs import Web, accessibility_faults, confirm, photograph, script, state_in_title, visit, web
@@ -87,16 +87,18 @@ def volumes(cluster: Cluster) -> None:
     """A volume is created, resized and removed from the page, which also shows one that is full."""
     with web(cluster) as server:
         (folder := cluster.folder / "storage").mkdir()
-        cluster.godwit("volume", "storage", "set", "shared", folder, "--site", "north", "--home", "1MiB")
-        page = server.sign_in()
-        visit(page, "volumes")
-        confirm(page, "New volume", "Create", name="results", quota="1GiB", user="ada")
-        confirm(page, "Resize", quota="2GiB")
-        page.get_by_text("0 B of 2 GiB").wait_for()
-        confirm(page, "Remove")
-        page.get_by_text("No volumes").wait_for()
-        page.close()
-        cluster.godwit("volume", "create", "models", "--quota", "50GiB", "--user", "ada")
+        limits = ("--home", "1MiB", "--user-limit", "100GiB")
+        cluster.admin("volume", "storage", "set", "shared", folder, "--site", "north", *limits)
+        for user, owner in (USER, {}), (ADMINISTRATOR, {"user": "ada"}):
+            page = server.sign_in(user)
+            visit(page, "volumes")
+            confirm(page, "New volume", "Create", name="results", quota="1GiB", **owner)
+            confirm(page, "Resize", quota="2GiB")
+            page.get_by_text("0 B of 2 GiB").wait_for()
+            confirm(page, "Remove")
+            page.get_by_text("No volumes").wait_for()
+            page.close()
+        cluster.godwit("volume", "create", "models", "--quota", "50GiB")
         filling = script(cluster, "printf %2000000s >/v/a", name="fill", volumes=[{"name": "home", "to": "/v"}])
         cluster.godwit("job", "submit", "-", text=json.dumps(filling))
         expect_views(server, {"volumes": "A volume is over its quota"})

@@ -8,7 +8,7 @@ import shutil
 import statistics
 from pathlib import Path
 
-from cluster import Cluster
+from cluster import ADMINISTRATOR, USER, Cluster
 from expectations import eventually, note
 from web.page_cost import signed_in
 
@@ -31,7 +31,7 @@ def reuse_filled(cluster: Cluster) -> None:
     for name in "ca", f"{node.name}/state":
         shutil.rmtree(cluster.folder / name)
         shutil.copytree(Path(earlier, name), cluster.folder / name)
-    for name in "administrator.pem", f"{node.name}/node.pem":
+    for name in f"{ADMINISTRATOR}.pem", f"{USER}.pem", f"{node.name}/node.pem":
         shutil.copy(Path(earlier, name), cluster.folder / name)
     node.start()
     eventually("the state", lambda: cluster.ask("status").get("jobsQueued") == 50_000, seconds=300)

@@ -4,11 +4,11 @@ import csv
 import json
 from pathlib import Path
 
-from cluster import Cluster
+from cluster import USER, Cluster
 from expectations import eventually, expect
 from playwright.sync_api import Page
 from web.server import PAGES, create_token, free_port, shared_server
-from web.tabs import Web, confirm, expect_accessible, script, state_in_title, visit, web
+from web.tabs import Web, attach_image, confirm, expect_accessible, script, state_in_title, visit, web
 
 TICKS = 'i=0; while :; do i=$((i + 1)); echo "tick $i"; /bin/sleep 0.5; done'
 MARKUP = "<img src=x id=planted><script>document.title='planted'</script><b id=\"planted\">&amp;"
@@ -31,7 +31,8 @@ def submit_watch_migrate_cancel(cluster: Cluster, page: Page) -> None:
     editor = page.get_by_label("Job file")
     editor.fill("name: ticks\nimage: ./tools\nresourses: {cpus: 1}\n")
     page.get_by_role("button", name="Line 3").wait_for()
-    job = script(cluster, TICKS, name="ticks", objective={"cpuTime": "12h", "deadline": "1m"})
+    image = attach_image(cluster, page)
+    job = script(cluster, TICKS, name="ticks", image=image, objective={"cpuTime": "12h", "deadline": "1m"})
     editor.fill(json.dumps(job | {"resources": {"cpus": 1000}}))
     page.get_by_text("The deadline cannot be met", exact=True).wait_for()
     editor.fill(json.dumps(job | {"objective": {"cpuTime": "30s", "deadline": "1h"}}))
@@ -111,7 +112,7 @@ def leader_is_killed(cluster: Cluster, page: Page) -> None:
 
 def token_is_revoked(cluster: Cluster, server: Web) -> None:
     """On a shared server, below a path, and with an address that somebody has shared."""
-    made, port = create_token(cluster, "administrator", "kiosk", "--role", "read"), free_port()
+    made, port = create_token(cluster, USER, "kiosk", "--role", "read"), free_port()
     with shared_server(cluster, port=port, url=f"http://127.0.0.1:{port}/godwit/") as shared:
         page = server.window(shared.url).open("jobs/shared")
         page.get_by_label("Link or token").fill(made["secret"])

@@ -3,11 +3,12 @@
 import itertools
 
 from client import Load
-from cluster import Cluster
+from cluster import ADMINISTRATOR, Cluster
 from expectations import expect
+from playwright.sync_api import Page
 from web import busy_cluster
 from web.server import shared_server
-from web.tabs import accessibility_faults, photograph, script, visit, web
+from web.tabs import Web, accessibility_faults, photograph, script, visit, web
 
 # Each view, with a text that it must show.
 VIEWS = {
@@ -34,22 +35,40 @@ VIEWS = {
     "nodes": "south3",
     "nodes/north3": "Kernel",
     "nodes/north3?tab=features": "criu",
-    "nodes/north3?tab=log": "Showing",
     "sites": "south",
     "sites/south": "Links to other sites",
     "machines": "cloud-1",
     "accounts": "genomics",
     "usage": "CPU hours per day",
-    "audit": "south1 takes no new jobs",
-    "users": "ada",
+    "audit": "segment-mri",
     "tokens": "pipeline",
     "secrets": "registry",
+}
+# These are only for administrators, or show them more.
+ADMINISTRATION = {
+    "nodes/north3?tab=log": "Showing",
+    "users": "ada",
+    "audit": "south1 takes no new jobs",
+    **{view: VIEWS[view] for view in ("queue", "machines", "accounts")},
 }
 LOOKS = {
     "light": {"color_scheme": "light"},
     "dark": {"color_scheme": "dark"},
     "phone": {"viewport": {"width": 390, "height": 844}, "has_touch": True},
 }
+
+
+def view_faults(server: Web, page: Page, look: str, views: dict[str, str]) -> list[str]:
+    """Visits the views, and closes the tab."""
+    faults = []
+    for view, text in views.items():
+        with server.step(f"{look} {view}"):
+            visit(page, view)
+            page.get_by_role("main").get_by_text(text).locator("visible=true").first.wait_for()
+        photograph(page, f"{look}-{view.replace('/', '-').replace('?tab=', '-').split('&')[0]}")
+        faults += [f"{look}: {fault}" for fault in accessibility_faults(page)]
+    page.close()
+    return faults
 
 
 def every_view(cluster: Cluster) -> None:
@@ -60,14 +79,8 @@ def every_view(cluster: Cluster) -> None:
         faults = []
         with Load(service.endpoint, "/slow/12", rate=5):
             for look, options in LOOKS.items():
-                page = server.sign_in(**options)
-                for view, text in VIEWS.items():
-                    with server.step(f"{look} {view}"):
-                        visit(page, view)
-                        page.get_by_role("main").get_by_text(text).locator("visible=true").first.wait_for()
-                    photograph(page, f"{look}-{view.replace('/', '-').replace('?tab=', '-').split('&')[0]}")
-                    faults += [f"{look}: {fault}" for fault in accessibility_faults(page)]
-                page.close()
+                faults += view_faults(server, server.sign_in(**options), look, VIEWS)
+                faults += view_faults(server, server.sign_in(ADMINISTRATOR, **options), f"{look}-admin", ADMINISTRATION)
                 page = server.window(server.windows[0].url, **options).open("overview")
                 photograph(page, f"{look}-sign-in")
                 faults += accessibility_faults(page)
@@ -83,10 +96,11 @@ def every_view(cluster: Cluster) -> None:
 def ordinary_user(cluster: Cluster) -> None:
     """With the role submit, no list fails to load, and none names the work of another user."""
     with web(cluster) as server, shared_server(cluster) as shared:
-        busy_cluster.submit(cluster, script(cluster, "/bin/sleep 600", name="confidential"), "administrator")
+        # Only the administrator shares no account with Ada.
+        busy_cluster.submit(cluster, script(cluster, "/bin/sleep 600", name="confidential"), ADMINISTRATOR)
         link = cluster.godwit("web", "--link", shared.url, user="ada").strip()
         page = server.window(shared.url).open(link)
-        for view in [view for view in VIEWS if "/" not in view and view != "users"] + ["nodes/north3", "sites/south"]:
+        for view in [view for view in VIEWS if "/" not in view] + ["nodes/north3", "sites/south"]:
             visit(page, view)
             text = page.get_by_role("main").inner_text()
             expect("confidential" not in text and not page.locator(".failure").count(), f"{view} shows {text!r}")

@@ -1,16 +1,18 @@
 """A godwit-web in front of a scenario's agents, and the browser's tabs that show its page."""
 
 import contextlib
+import functools
+import gzip
 import os
 import re
 import shutil
 import subprocess
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from pathlib import Path
 from typing import Any
 
 from axe_playwright_python.sync_playwright import Axe
-from cluster import Cluster
+from cluster import USER, Cluster
 from expectations import Failure, Late, expect, note
 from playwright.sync_api import Browser, ConsoleMessage, Locator, Page
 from playwright.sync_api import Error as BrowserError
@@ -32,8 +34,14 @@ def add_shell(cluster: Cluster) -> None:
 
 def script(cluster: Cluster, text: str, **keys: Any) -> dict[str, Any]:
     """A job that runs a shell script."""
-    image = {"rootfs": str(cluster.root)}
-    return {"image": image, "command": ["/bin/sh", "-c", text], "stop": {"grace": "1s"}} | keys
+    return {"image": cluster.image(), "command": ["/bin/sh", "-c", text], "stop": {"grace": "1s"}} | keys
+
+
+def attach_image(cluster: Cluster, page: Page) -> dict[str, str]:
+    """Attaches the image in the view Submit; compressed, it is small enough to be sent with every plan."""
+    content = gzip.compress(Path(cluster.image()["rootfsArchive"]).read_bytes(), 1)
+    page.get_by_label("Attach").set_input_files([{"name": "image.tar.gz", "mimeType": "", "buffer": content}])
+    return {"rootfsArchive": "./image.tar.gz"}
 
 
 class Window:
@@ -66,9 +74,9 @@ class Window:
 
 
 class Web:
-    """A browser, and the one-time links of the administrator's `godwit web`."""
+    """A browser, and the one-time links of each user's `godwit web`."""
 
-    def __init__(self, browser: Browser, links: Iterator[str]) -> None:
+    def __init__(self, browser: Browser, links: Callable[[str], Iterator[str]]) -> None:
         self.browser, self.links = browser, links
         self.windows: list[Window] = []
         self.failures: list[Failure] = []
@@ -88,8 +96,8 @@ class Web:
         self.windows.append(Window(self.browser, url, **options))
         return self.windows[-1]
 
-    def sign_in(self, **options: Any) -> Page:
-        link = next(self.links)
+    def sign_in(self, user: str = USER, **options: Any) -> Page:
+        link = next(self.links(user))
         page = self.window(link.partition("#")[0], **options).open(link)
         page.get_by_role("heading", name="Overview").wait_for()
         return page
@@ -99,8 +107,8 @@ class Web:
 def web(cluster: Cluster) -> Iterator[Web]:
     """Fails if a tab has had an error, also against its content security policy."""
     add_shell(cluster)
-    with private_server(cluster, "administrator") as links, chromium() as browser:
-        server = Web(browser, links)
+    with contextlib.ExitStack() as servers, chromium() as browser:
+        server = Web(browser, functools.cache(lambda user: servers.enter_context(private_server(cluster, user))))
         with server.step("the check"):
             yield server
         faults = [fault for window in server.windows for fault in window.faults]

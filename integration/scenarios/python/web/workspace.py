@@ -15,7 +15,7 @@ from collections.abc import Iterator
 from pathlib import Path
 from typing import Any
 
-from cluster import Cluster, python_root
+from cluster import ADMINISTRATOR, Cluster, python_root
 from expectations import eventually, expect
 from web.server import PAGES, Client, Reply
 
@@ -26,16 +26,16 @@ NAVIGATION = {"Sec-Fetch-Dest": "document", "Sec-Fetch-Mode": "navigate"}
 @functools.cache
 def prepare(cluster: Cluster) -> None:
     """Ada and Bo share an account and its work, and have homes that all nodes reach."""
-    cluster.godwit("network", "enable")
     identity = cluster.folder / "bo.pem"
-    cluster.godwit(
+    cluster.admin(
         "ca", "issue", "--folder", cluster.folder / "ca", "--user", "bo", "--role", "submit", "--out", identity
     )
-    cluster.godwit("account", "set", "lab", "--add-member", "ada", "--add-member", "bo", "--share-work")
+    cluster.admin("account", "set", "lab", "--add-member", "ada", "--add-member", "bo", "--share-work")
+    # Root, whose cache folder has JupyterLab, and whose processes CRIU restores without CAP_SYS_RESOURCE.
     for user in ("ada", "bo"):
-        cluster.godwit("access", "unix-users", "set", user, "0:0", "--allow-root")
+        cluster.admin("access", "unix-users", "set", user, "0:0", "--allow-root")
     (cluster.folder / "storage").mkdir()
-    cluster.godwit(
+    cluster.admin(
         "volume", "storage", "set", "shared", cluster.folder / "storage", "--site", "north", "--home", "1GiB"
     )
 
@@ -52,7 +52,7 @@ def own_programs(cluster: Cluster) -> dict[str, Any]:
     (root / "tmp").mkdir()
     (root / "tmp").chmod(0o1777)
     for path in (root, *folders):
-        cluster.godwit("access", "paths", "add", path)
+        cluster.admin("access", "paths", "add", path)
     return {
         "image": {"rootfs": str(root)},
         "mounts": [{"source": path, "target": path, "readOnly": True} for path in folders],
@@ -74,7 +74,7 @@ def jupyter_image(cluster: Cluster) -> dict[str, Any]:
     subprocess.run(["tar", "-chf", archive, "-C", "/", *paths], check=True)
     # Python finds its virtual environment by these links.
     subprocess.run(["tar", "-rf", archive, "-C", "/", f"{JUPYTER}/bin"[1:], f"{JUPYTER}/pyvenv.cfg"[1:]], check=True)
-    cluster.godwit("access", "paths", "add", archive)
+    cluster.admin("access", "paths", "add", archive)
     return {"image": {"rootfsArchive": str(archive)}, "mounts": []}
 
 
@@ -100,14 +100,14 @@ class Workspace:
         return json.loads(self.command("open", "--detach", "-o", "json", *words))
 
     def show(self) -> dict[str, Any]:
-        listed = self.cluster.ask("workspace", "list", "--all").get("workspaces", [])
+        listed = self.cluster.ask("workspace", "list", user="ada").get("workspaces", [])
         return next((one for one in listed if (one["user"], one["name"]) == ("ada", self.name)), {})
 
     def await_state(self, state: str) -> None:
         eventually(f"the state {state} of {self.name}", lambda: self.show()["state"] == state, seconds=120, pause=0.5)
 
     def history(self) -> str:
-        return self.cluster.godwit("job", "explain", self.show()["jobId"], "--all")
+        return self.cluster.godwit("job", "explain", self.show()["jobId"], "--all", user="ada")
 
     def link(self, api: Client) -> str:
         return api.ask("POST", f"workspaces/{self.name}/link")["url"]
@@ -117,7 +117,7 @@ class Workspace:
 def offered(cluster: Cluster, template: dict[str, Any]) -> Iterator[Workspace]:
     """Stores a template, and afterwards removes it with all work spaces."""
     prepare(cluster)
-    cluster.godwit("workspace", "template", "set", "-", text=json.dumps(template))
+    cluster.admin("workspace", "template", "set", "-", text=json.dumps(template))
     workspace = Workspace(cluster, template["workspace"])
     try:
         yield workspace
@@ -126,23 +126,24 @@ def offered(cluster: Cluster, template: dict[str, Any]) -> Iterator[Workspace]:
             print(workspace.history(), cluster.attempt("job", "logs", job, "--tail", 30, user="ada"), flush=True)
         raise
     finally:
-        for one in cluster.ask("workspace", "list", "--all").get("workspaces", []):
-            cluster.godwit("workspace", "remove", f"{one['user']}/{one['name']}")
-        cluster.godwit("workspace", "template", "remove", workspace.name)
+        for one in cluster.ask("workspace", "list", "--all", user=ADMINISTRATOR).get("workspaces", []):
+            cluster.admin("workspace", "remove", f"{one['user']}/{one['name']}")
+        cluster.admin("workspace", "template", "remove", workspace.name)
 
 
 @contextlib.contextmanager
 def drained(cluster: Cluster, node: str) -> Iterator[None]:
-    cluster.godwit("node", "drain", node)
+    cluster.admin("node", "drain", node)
     try:
         yield
     finally:
-        cluster.godwit("node", "undrain", node)
+        cluster.admin("node", "undrain", node)
 
 
 def await_copy(cluster: Cluster, job: str) -> None:
     def count_holders() -> int:
-        return len(cluster.ask("checkpoint", "list", job)["checkpoints"][-1]["checkpoint"].get("holders", []))
+        newest = cluster.ask("checkpoint", "list", job, user="ada")["checkpoints"][-1]
+        return len(newest["checkpoint"].get("holders", []))
 
     eventually("a copy of the newest checkpoint", lambda: count_holders() > 1, pause=0.5)
 

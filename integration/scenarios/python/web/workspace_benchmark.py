@@ -41,7 +41,7 @@ def waking(cluster: Cluster) -> None:
                     times.append(seconds_to_load(ada))
                 expect(ada.request(kernel).status == 200, "the kernel is gone")
             report(what, times)
-        note(cluster.godwit("checkpoint", "list", lab.show()["jobId"]))
+        note(cluster.godwit("checkpoint", "list", lab.show()["jobId"], user="ada"))
 
 
 CHECKS = [waking]

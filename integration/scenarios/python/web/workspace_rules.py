@@ -5,11 +5,10 @@ import functools
 import json
 import os
 import signal
-import subprocess
 from collections.abc import Iterator
 from typing import Any
 
-from cluster import Cluster, processes_of
+from cluster import ADMINISTRATOR, Cluster, processes_of
 from expectations import eventually, expect
 from web.server import Client, create_token, free_port, make_certificate, shared_server
 from web.tabs import add_shell
@@ -22,10 +21,8 @@ NOT_FOUND, FORBIDDEN = 3, 6
 def image(cluster: Cluster) -> dict[str, str]:
     """An archive, so that the containers get a user namespace."""
     add_shell(cluster)
-    archive = cluster.folder / "web.tar"
-    subprocess.run(["tar", "-cf", archive, "-C", cluster.root, "."], check=True)
-    cluster.godwit("access", "paths", "add", archive)
-    return {"rootfsArchive": str(archive)}
+    cluster.admin("access", "paths", "add", cluster.image()["rootfsArchive"])
+    return cluster.image()
 
 
 def template(cluster: Cluster, **keys: Any) -> dict[str, Any]:
@@ -57,7 +54,7 @@ def mistakes(cluster: Cluster) -> None:
     with offered(cluster, template(cluster, env={"MODE": "crash"})) as lab:
         store = functools.partial(cluster.godwit, "workspace", "template", "set", "-")
         store(text=json.dumps(template(cluster)), user="ada", status=FORBIDDEN)
-        said = store(text=json.dumps(template(cluster, route={"tcp": 9000})), status=1)
+        said = store(text=json.dumps(template(cluster, route={"tcp": 9000})), user=ADMINISTRATOR, status=1)
         expect("only its owner" in said, said)
         said = cluster.godwit("workspace", "open", "lap", user="ada", status=NOT_FOUND)
         expect("the templates are lab" in said, said)
@@ -84,8 +81,8 @@ def only_the_owner(cluster: Cluster) -> None:
         expect(ada.setting.startswith("__Host-") and "HttpOnly" in ada.setting, ada.setting)
         expect("3000000" in ada.request(body=bytes(3_000_000)).body.decode(), "an upload did not arrive")
 
-        others = {user: server.with_token(create_token(cluster, user)["secret"]) for user in ("bo", "administrator")}
-        for user, status in (("bo", 404), ("administrator", 403)):
+        others = {user: server.with_token(create_token(cluster, user)["secret"]) for user in ("bo", ADMINISTRATOR)}
+        for user, status in (("bo", 404), (ADMINISTRATOR, 403)):
             others[user].ask("POST", f"workspaces/{shown['id']}/link", status=status)
             cluster.godwit("forward", 0, f"{shown['jobId']}:8080", user=user, status=FORBIDDEN)
             cluster.godwit("job", "exec", shown["jobId"], "--", "/bin/sh", "-c", ":", user=user, status=FORBIDDEN)
@@ -119,12 +116,14 @@ def expect_closed_to_containers(lab: Workspace) -> None:
     peer = template(cluster, service="peer", constraints={"node": shown["node"]})
     del peer["workspace"], peer["home"]
     cluster.godwit("service", "apply", "-", "--wait", text=json.dumps(peer), user="bo")
-    own, other = (cluster.ask("service", "show", name)["service"]["instances"][0] for name in (shown["id"], "bo/peer"))
+    own, other = (
+        cluster.ask("service", "show", name, user="ada")["service"]["instances"][0] for name in (shown["id"], "bo/peer")
+    )
     expect("token" in shell(lab, f"/web get {other['address']} 8080"), "it does not reach its account's service")
     script = f"/web get {own['address']} 8080 & sleep 3; kill $! && echo blocked"
     said = cluster.godwit("job", "exec", other["id"], "--", "/bin/sh", "-c", script, user="bo")
     expect(said.strip() == "blocked", f"a container of the account got {said}")
-    cluster.godwit("service", "remove", "bo/peer")
+    cluster.godwit("service", "remove", "peer", user="bo")
 
 
 def idleness(cluster: Cluster) -> None:
@@ -237,7 +236,7 @@ def lost_node(cluster: Cluster) -> None:
 def shared_names(cluster: Cluster) -> None:
     """Without privacy, users share the names of jobs, and still each has a work space of the same name."""
     with offered(cluster, template(cluster)) as lab:
-        cluster.godwit("access", "relax", "privacy")
+        cluster.admin("access", "relax", "privacy")
         other = json.loads(cluster.godwit("workspace", "open", "lab", "--detach", "-o", "json", user="bo"))
         expect(lab.open()["id"] == lab.open()["id"] != other["id"], "the work spaces are mixed up")
 
