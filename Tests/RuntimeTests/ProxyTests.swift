@@ -13,6 +13,9 @@ import Testing
 /// HAProxy's configuration and statistics, and a real HAProxy, which needs root.
 @Suite(.timeLimit(.minutes(5)))
 struct ProxyTests {
+    /// An address of its own keeps the ports apart from those of other tests.
+    private let address = "127.83.\(getpid() / 250 % 250).\(getpid() % 250 + 1)"
+
     private func server(_ name: String, port: Int = 80, isEnabled: Bool = true) -> ProxyConfiguration.Server {
         .init(name: name, address: IPv4Address(rawValue: 0x7F00_0001), port: port, isEnabled: isEnabled)
     }
@@ -71,14 +74,31 @@ struct ProxyTests {
         #expect(ProxyLogLine("wait s-a") == .waiting && ProxyLogLine("Server s-a/x is UP") == nil)
     }
 
+    @Test func `A reload does not wait for a master that has died`() async throws {
+        let folder = "/tmp/godwit-reload-\(getpid())"
+        let proxy = ProxyProcess(ProxySettings(folder: folder, address: address, httpPort: 8781, httpsPort: 0)) { _ in }
+        do {
+            var configuration = ProxyConfiguration()
+            try #require(await proxy.apply(configuration) == .init())
+            let master = try FileSystem.readLine(folder + "/pid")
+            // The master runs this script when it reloads.
+            let kill = "os.execute('test $PPID = \(master) && kill -9 $PPID')\n"
+            try FileSystem.replace(folder + "/hold.lua", with: kill + ProxyConfiguration.holdScript)
+            configuration.pools = [.init(owner: "a", servers: [])]
+            let began = ContinuousClock.now
+            while await !proxy.apply(configuration).isSettled { try await Task.sleep(for: .milliseconds(50)) }
+            #expect(began.duration(to: .now) < .seconds(20))
+            #expect(try FileSystem.readLine(folder + "/pid") != master)
+        } catch { Issue.record(error) }
+        await proxy.stop()
+    }
+
     @Test func `A held request outlasts a reload by the next agent, and bad routes harm no other`() async throws {
         let backend = try await HTTPListener(host: "127.0.0.1", port: 0, group: MultiThreadedEventLoopGroup.singleton) {
             _ in
             .init(.ok, "hello")
         }.listen()
         let port = try #require(backend.localAddress?.port)
-        // An address of its own keeps the ports apart from those of other tests.
-        let address = "127.83.\(getpid() / 250 % 250).\(getpid() % 250 + 1)"
         let settings = ProxySettings(
             folder: "/tmp/godwit-proxy-\(getpid())",
             address: address,

@@ -211,6 +211,7 @@ package actor ProxyProcess {
     }
 
     private func startOrReload() async throws {
+        if let master, try await tryOnThread({ [sockets] in try sockets.reload(master) }) { return }
         let file = ["-f", folder + "/haproxy.cfg"]
         let result: ProgramResult
         if master == nil {
@@ -219,7 +220,6 @@ package actor ProxyProcess {
             result = try await run(["-W", "-D", "-S", folder + "/master,mode,600", "-p", folder + "/pid"] + file)
             if result.isSuccess { return }
         } else {
-            if try await tryOnThread({ [sockets] in try sockets.reload() }) { return }
             result = try await run(["-c"] + file)
         }
         let alerts = result.errorText.split(separator: "\n").filter { $0.hasPrefix("[ALERT]") }.prefix(2)

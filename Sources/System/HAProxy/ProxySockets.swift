@@ -63,12 +63,12 @@ struct ProxySockets: Sendable {
         }
     }
 
-    /// Has the master start a new worker from the files; false if it could not, and the old one goes on.
-    func reload() throws -> Bool {
+    /// Has the master start a new worker from the files; false if it keeps the old one, or has died.
+    func reload(_ master: ProcessIdentity) throws -> Bool {
         let before = try processes()
         _ = try? ask("reload", at: "master")
         let end = ContinuousClock.now + .seconds(20)
-        while .now < end {
+        while .now < end, master.isAlive {
             if let after = try? processes() {
                 if let worker = after.workers.first, !before.workers.contains(worker) { return true }
                 if after.failedReloads > before.failedReloads { return false }
