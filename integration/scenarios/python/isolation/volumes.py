@@ -34,6 +34,13 @@ def prepare(cluster: Cluster) -> None:
     enrol(cluster, "bo")
 
 
+def oci_image(cluster: Cluster) -> Path:
+    """The tenants' image in the form that `godwit run` uploads."""
+    script = 'umoci init --layout "$0"; umoci new --image "$0"; umoci raw add-layer --image "$0" "$1"'
+    subprocess.run(["sh", "-ec", script, cluster.folder / "tenant", image(cluster)], check=True)
+    return cluster.folder / "tenant"
+
+
 class Volume:
     """A new volume of ada's, which jobs see at /v."""
 
@@ -96,7 +103,7 @@ def owners(cluster: Cluster) -> None:
     expect(said.startswith("secret") and "Read-only" in said, said)
     mounting = ["run", "-v", "notes:/v", image(cluster), "/bin/sh"]
     expect_refused(cluster, "has no volume 'notes'", *mounting, user="bo")
-    running = ["run", "-v", "home:/v", "-u", "1000", image(cluster), "/tenant"]
+    running = ["run", "-v", "home:/v", "-u", "1000", oci_image(cluster), "/tenant"]
     cluster.godwit(*running, "write", "/v/a", "kept")
     expect(cluster.godwit(*running, "read", "/v/a").strip() == "kept", "`godwit run` has lost the file")
     for words in (["list", "--all"], ["show", "notes", "--user", "ada"], ["remove", "notes", "-y", "--user", "ada"]):
@@ -160,7 +167,7 @@ def migration(cluster: Cluster) -> None:
 
 
 def changed_files(cluster: Cluster) -> None:
-    """A job is restored although a file that it appends to has grown; after other changes the error names the file."""
+    """A job is restored although its file has grown; after other changes an error or a warning names the file."""
     for name, portable in {"grown": False, "grown-portable": True}.items():
         volume = Volume(cluster, name)
         job = volume.start(COUNT, checkpoint={"portable": portable})
@@ -180,7 +187,9 @@ def changed_files(cluster: Cluster) -> None:
     eventually("its file", (volume.folder / "database").exists)
     job.command("checkpoint", "--stop")
     (volume.folder / "database").write_text("new")
-    expect_refused(cluster, "/v/database, which the program had open, has 3 bytes", "job", "restore", job.id)
+    job.command("restore")
+    eventually("the warning", lambda: "/v/database" in str(job.summary().get("warnings")))
+    expect(volume.lines("database") == ["new"], "somebody else's change was undone")
     job.command("restore", "--from-beginning")
     job.await_state("running")
 
