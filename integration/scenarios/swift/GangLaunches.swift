@@ -34,6 +34,7 @@ struct GangExamples: GangScenario {
     static let promise = "the manual's examples work with Open MPI 4 and 5, MPICH, torchrun and Spark"
     static let module = "examples"
     static let layout = GangFeatures.layout
+    static let settings = GangFeatures.settings + ["limits.hostNetwork=true"]
     static let isLong = true
 }
 
@@ -43,6 +44,7 @@ struct GangLaunchBenchmark: GangScenario {
     static let promise = "none; it measures the start of eight members, and MPI against plain mpirun, when it is named"
     static let module = "launch_benchmark"
     static let layout = GangFeatures.layout
+    static let settings = GangExamples.settings
     static let needsWholeMachine = true
     static let isBenchmark = true
 }

@@ -2,7 +2,7 @@
 
 from cluster import Cluster
 from expectations import eventually, expect
-from gangs.gang import YIELDING, Gang, enable_network, mpi_program, shared
+from gangs.gang import YIELDING, Gang, allow_checkpoints, mpi_program, shared
 from gangs.one_job import COUNTING
 from gangs.reuse import expect_logs, run_array
 from gangs.scripts import expect_lines
@@ -30,6 +30,7 @@ def one_site(cluster: Cluster) -> None:
 
 def drained_site(cluster: Cluster) -> None:
     """When its site is drained, a gang that fits into the other resumes there, and one that does not keeps running."""
+    allow_checkpoints(cluster)
     large = Gang(cluster, "large", "sleep", 600, nodes=2, resources={"cpus": 3})
     large.await_state("running")
     small = Gang(cluster, "small", "sh", "-c", COUNTING.format("small"), nodes=2)
@@ -38,13 +39,13 @@ def drained_site(cluster: Cluster) -> None:
     try:
         for verb in ("cordon", "drain"):
             for node in NORTH:
-                cluster.godwit("node", verb, node)
+                cluster.admin("node", verb, node)
         eventually("the move", lambda: small.await_state("running")["memberNodes"] == ["south1"], 120, pause=1)
         summary = large.summary()
         expect(summary["state"] == "running" and summary["incarnation"] == 1, str(summary))
     finally:
         for node in NORTH:
-            cluster.godwit("node", "undrain", node)
+            cluster.admin("node", "undrain", node)
     (shared(cluster) / "small").touch()
     small.await_state("completed")
     for member in range(2):
@@ -59,4 +60,4 @@ def small_tasks(cluster: Cluster) -> None:
     run_array(cluster, "repeated", runs=2, schedule={"when": "R2//PT3S", "overlap": "wait"})
 
 
-CHECKS = (enable_network, several_sites, one_site, drained_site, small_tasks)
+CHECKS = (several_sites, one_site, drained_site, small_tasks)

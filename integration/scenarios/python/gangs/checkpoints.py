@@ -13,7 +13,7 @@ from pathlib import Path
 from cluster import Cluster, is_running
 from expectations import eventually, expect, expect_in_time, note
 from gangs.faults import await_health, drain, first_process, killed_member, node_of, restart
-from gangs.gang import Gang, enable_network, shared
+from gangs.gang import Gang, allow_checkpoints, shared
 from gangs.ring import MEMBERS, Ring, expect_undisturbed_results
 
 ON_REQUEST = {"interval": "6h"}
@@ -67,6 +67,7 @@ def in_array(cluster: Cluster) -> None:
         record() { echo $token >>/shared/token$GODWIT_TASK_INDEX$GODWIT_MEMBER; }
         record; until [ -e /shared/swept ]; do sleep 0.2; done; record
     """
+    allow_checkpoints(cluster)
     array = Gang(cluster, "sweep", "sh", "-c", script, nodes=2, array=2, checkpoint=ON_REQUEST)
 
     def tokens() -> list[list[str]]:
@@ -212,7 +213,6 @@ def standstill(cluster: Cluster) -> None:
 
 def isolated(cluster: Cluster) -> None:
     """Members in user namespaces keep their connections, also over the loopback, as mpirun has them to its ranks."""
-    cluster.godwit("access", "enforce", "privacy")
     with tarfile.open(archive := cluster.folder / "busybox.tar", "w") as packed:
         packed.add("/bin/busybox", "busybox")
     script = """
@@ -223,7 +223,7 @@ def isolated(cluster: Cluster) -> None:
         sleep 9999 | nc -l -p 9000 | nc 127.0.0.1 9001
     """
     keys = {"image": {"rootfsArchive": str(archive)}, "mounts": [], "nodes": 2, "checkpoint": ON_REQUEST}
-    gang = Gang(cluster, "private", "/busybox", "sh", "-c", script, owner="ada", **keys)
+    gang = Gang(cluster, "private", "/busybox", "sh", "-c", script, **keys)
     gang.await_state("running")
 
     def received() -> list[int]:
@@ -238,5 +238,5 @@ def isolated(cluster: Cluster) -> None:
     expect(numbers == list(range(1, len(numbers) + 1)), str(numbers))
 
 
-CHECKS = [enable_network, commands, in_array, killed_agents, shutdown, frozen_member]
+CHECKS = [commands, in_array, killed_agents, shutdown, frozen_member]
 CHECKS += [during_launch, standstill, isolated]

@@ -8,7 +8,7 @@ from pathlib import Path
 
 from cluster import Cluster
 from expectations import eventually, expect, note
-from gangs.gang import FINAL, YIELDING, enable_network, mpi_program, root, shared
+from gangs.gang import FINAL, YIELDING, mpi_program, root, shared
 from gangs.scripts import allow_scripts, expect_lines, run_script
 from paths import REPOSITORY, WORKLOADS
 
@@ -29,6 +29,7 @@ def is_installed(name: str) -> bool:
 
 def run_example(cluster: Cluster, name: str, *software: str, **more: object) -> str:
     folders = [str(SOFTWARE / package) for package in software] + ["/usr"]
+    cluster.admin("access", "paths", "add", SOFTWARE)
     keys = more | {
         "image": {"rootfs": str(root(cluster))},
         "mounts": [{"source": folder, "target": folder, "readOnly": True} for folder in folders],
@@ -107,4 +108,4 @@ def spark(cluster: Cluster) -> None:
         expect(len(parts) == 2 and sum(map(int, parts.values())) == 500500, said)
 
 
-CHECKS = [enable_network, allow_scripts, open_mpi_4, open_mpi_5, open_mpi_5_on_hosts, mpich, torchrun, spark]
+CHECKS = [allow_scripts, open_mpi_4, open_mpi_5, open_mpi_5_on_hosts, mpich, torchrun, spark]

@@ -15,7 +15,6 @@ from pathlib import Path
 
 from cluster import Cluster, Node
 from expectations import eventually, expect, note
-from gangs.gang import enable_network
 from gangs.ring import MEMBERS, Ring, Step, expect_undisturbed_results
 
 Fault = Callable[[Ring, int], None]
@@ -101,11 +100,11 @@ def drain(ring: Ring, member: int) -> None:
         return summary["node"] != node and "migration" not in summary
 
     try:
-        ring.cluster.godwit("node", "drain", node)
+        ring.cluster.admin("node", "drain", node)
         for number in (number for number, old in enumerate(before) if old["node"] == node):
             eventually(f"the migration of member {number}", lambda number=number: has_left(number), 90, pause=0.5)
     finally:
-        ring.cluster.godwit("node", "undrain", node)
+        ring.cluster.admin("node", "undrain", node)
     for number, old in enumerate(before):
         is_kept = old["node"] == node or ring.summary(number)["incarnation"] == old["incarnation"]
         expect(is_kept, f"member {number} was restarted")
@@ -173,4 +172,4 @@ def few_faults(cluster: Cluster) -> None:
     survive(cluster, (killed_member, failed_dump, drain, preemption), 4)
 
 
-CHECKS = (enable_network, few_faults)
+CHECKS = (few_faults,)

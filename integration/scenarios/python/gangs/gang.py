@@ -1,13 +1,14 @@
 """Jobs on several nodes, in an image that has this machine's shell, Python and Open MPI."""
 
 import contextlib
+import functools
 import json
 import shutil
 import subprocess
 from pathlib import Path
 from typing import Any
 
-from cluster import Cluster
+from cluster import USER, Cluster, restorable_unix_user
 from expectations import eventually, expect
 from paths import WORKLOADS
 
@@ -17,9 +18,10 @@ YIELDING = {"OMPI_MCA_mpi_yield_when_idle": "1"}
 
 
 def root(cluster: Cluster) -> Path:
-    """A root file system that needs /usr mounted in it."""
+    """A root file system that needs /usr mounted in it, which the first call allows."""
     folder = cluster.folder / "mpi"
     if not folder.exists():
+        cluster.allow_paths()
         for name in ("alternatives", "openmpi"):
             shutil.copytree(f"/etc/{name}", folder / "etc" / name, symlinks=True)
         (folder / "etc/passwd").write_text("root:x:0:0::/tmp:/bin/sh\n")
@@ -43,9 +45,16 @@ def mpi_program(cluster: Cluster, name: str) -> str:
     return f"/{name}"
 
 
+@functools.cache
+def allow_checkpoints(cluster: Cluster) -> None:
+    """Later jobs run as a Unix user that CRIU can restore on this machine."""
+    root(cluster)
+    cluster.allow_paths(unix_user=restorable_unix_user())
+
+
 def enable_network(cluster: Cluster) -> None:
     """The cluster network is switched on."""
-    cluster.godwit("network", "enable")
+    cluster.admin("network", "enable")
 
 
 def document(cluster: Cluster, name: str, *command: object, **keys: Any) -> dict[str, Any]:
@@ -60,7 +69,7 @@ def document(cluster: Cluster, name: str, *command: object, **keys: Any) -> dict
 class Gang:
     """A submitted job; by default three members that each run the command."""
 
-    def __init__(self, cluster: Cluster, name: str, *command: object, owner: str = "administrator", **keys: Any) -> None:
+    def __init__(self, cluster: Cluster, name: str, *command: object, owner: str = USER, **keys: Any) -> None:
         self.cluster, self.name, self.owner = cluster, name, owner
         text = json.dumps(document(cluster, name, *command, **keys))
         self.id = json.loads(cluster.godwit("job", "submit", "-", "--output", "json", text=text, user=owner))["id"]

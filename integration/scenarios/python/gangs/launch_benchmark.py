@@ -8,7 +8,7 @@ from statistics import median
 
 from cluster import Cluster
 from expectations import expect, expect_in_time, note
-from gangs.gang import Gang, enable_network, mpi_program, root, shared
+from gangs.gang import Gang, mpi_program, root, shared
 
 ROUNDS = int(os.environ.get("GODWIT_ROUNDS", "7"))
 # Exchanges of 256 KiB, and the steps of work before each.
@@ -73,4 +73,4 @@ def on_cluster_network(cluster: Cluster) -> None:
     compare(cluster, "routed")
 
 
-CHECKS = [on_host_network, enable_network, eight_members, on_cluster_network]
+CHECKS = [on_host_network, eight_members, on_cluster_network]

@@ -3,23 +3,24 @@
 import json
 import socket
 import subprocess
-import tarfile
 import threading
 import time
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from typing import Any
 
-from cluster import Cluster
+from cluster import ADMINISTRATOR, USER, Cluster
 from expectations import eventually, expect
-from gangs.gang import Gang, document, enable_network, mpi_program, root, shared
+from gangs.gang import Gang, allow_checkpoints, document, enable_network, mpi_program, shared
 from gangs.scripts import allow_scripts, expect_lines, run_script
 from paths import REPOSITORY
 
+# `host_network` runs both without and with it.
+NETWORK = False
 THREE_RANKS = "3 ranks on member-0 member-1 member-2"
 DEVICE = "example.com/fabric=first"
 
 
-def submission(cluster: Cluster, user: str = "administrator", **keys: Any) -> str:
+def submission(cluster: Cluster, user: str = USER, **keys: Any) -> str:
     """What `job submit` says, in one line."""
     done = cluster.attempt("job", "submit", "-", text=json.dumps(document(cluster, "tried", "true", **keys)), user=user)
     cluster.jobs.append("tried")
@@ -28,9 +29,7 @@ def submission(cluster: Cluster, user: str = "administrator", **keys: Any) -> st
 
 def own_image(cluster: Cluster) -> dict[str, Any]:
     """Keys for an uploaded image, whose user needs no Unix user and so gets a user namespace."""
-    with tarfile.open(archive := cluster.folder / "web.tar", "w") as packed:
-        packed.add(cluster.root / "web", "web")
-    return {"image": {"rootfsArchive": str(archive)}, "mounts": []}
+    return {"image": cluster.image(), "mounts": []}
 
 
 def proofs(cluster: Cluster) -> None:
@@ -48,14 +47,17 @@ def proofs(cluster: Cluster) -> None:
 def host_network(cluster: Cluster) -> None:
     """Two jobs at once use the nodes' own network, and are told that they cannot be checkpointed."""
     script = f"mpirun {mpi_program(cluster, 'ranks')} && cat /etc/hosts && sleep 600"
-    gangs = [Gang(cluster, name, "sh", "-c", script, launch="mpi", hostNetwork=True) for name in ("one", "two")]
+    # These nodes do not allow it for isolated jobs before `allowed_access`.
+    keys = {"owner": ADMINISTRATOR, "launch": "mpi", "hostNetwork": True}
+    gangs = [Gang(cluster, name, "sh", "-c", script, **keys) for name in ("one", "two")]
     for gang in gangs:
         eventually("the ranks", lambda gang=gang: expect("10.1.0.3\tmember-" in (said := gang.logs(0)), said) or True)
         expect_lines(gang.logs(0), THREE_RANKS)
-    for said in (cluster.attempt("job", "checkpoint", "one").stderr, submission(cluster, hostNetwork=True)):
+    refused = cluster.attempt("job", "checkpoint", "one", user=ADMINISTRATOR)
+    for said in (refused.stderr, submission(cluster, ADMINISTRATOR, hostNetwork=True)):
         expect("cannot be checkpointed" in " ".join(said.split()), said)
     for name in cluster.jobs:
-        cluster.attempt("job", "cancel", name, "--wait")
+        cluster.attempt("job", "cancel", name, "--wait", user=ADMINISTRATOR)
 
 
 def late_member(cluster: Cluster) -> None:
@@ -92,7 +94,7 @@ def array_output(cluster: Cluster) -> None:
     """Each member of each task stores its own output, also as a user whom the image does not know."""
     output = {"paths": ["/tmp/word"], "to": str(shared(cluster) / "results")}
     command = ["mpirun", "sh", "-c", "echo $WORD $GODWIT_TASK_INDEX $GODWIT_MEMBER >/tmp/word"]
-    keys = {"array": {"indices": "1-2"}, "output": output, "env": {"WORD": "w"}, "user": "1234:1234"}
+    keys = {"array": {"indices": "1-2"}, "output": output, "env": {"WORD": "w"}}
     Gang(cluster, "sweep", *command, nodes=2, launch="mpi", **keys).await_state("completed")
     found = {str(file.relative_to(output["to"])): file.read_text() for file in shared(cluster).glob("results/**/word")}
     expect(sorted(found.values()) == ["w 1 0\n", "w 1 1\n", "w 2 0\n", "w 2 1\n"], str(found))
@@ -162,6 +164,7 @@ def checkpointed_step(cluster: Cluster) -> None:
         until [ -e /shared/begun ]; do sleep 0.1; done
         /tmp/srun -l sh -c '[ -e /shared/go ] && getent hosts member-1 >/dev/null && echo second'; wait
     """
+    allow_checkpoints(cluster)
     gang = Gang(cluster, "kept", "sh", "-c", script, nodes=2, launch="mpi")
     eventually("the first step", (shared(cluster) / "begun").exists)
     gang.await_state("running")
@@ -176,26 +179,22 @@ def checkpointed_step(cluster: Cluster) -> None:
 
 def privacy(cluster: Cluster) -> None:
     """Isolated members reach each other, but get neither devices nor the nodes' network unless those allow it."""
-    cluster.godwit("access", "enforce", "privacy")
     for keys, setting in [({"hostNetwork": True}, "limits.hostNetwork"), ({"devices": [DEVICE]}, "limits.devices")]:
-        expect(setting in (said := submission(cluster, "ada", **keys, **own_image(cluster))), said)
+        expect(setting in (said := submission(cluster, **keys, **own_image(cluster))), said)
     serve_and_ask(cluster, "own")
-    cluster.godwit("access", "paths", "add", "/usr")
-    cluster.godwit("access", "paths", "add", root(cluster))
-    gang = Gang(cluster, "private", "mpirun", mpi_program(cluster, "ranks"), owner="ada", launch="mpi")
+    gang = Gang(cluster, "private", "mpirun", mpi_program(cluster, "ranks"), launch="mpi")
     expect_lines(gang.result(), THREE_RANKS)
 
 
 def serve_and_ask(cluster: Cluster, name: str, **keys: Any) -> None:
     """In user namespaces, member 0 reaches a server of member 1 by its name."""
-    gang = Gang(cluster, name, "/web", "serve", owner="ada", nodes=2, env={"PORT": "8080"}, **keys, **own_image(cluster))
+    gang = Gang(cluster, name, "/web", "serve", nodes=2, env={"PORT": "8080"}, **keys, **own_image(cluster))
     gang.await_state("running")
     eventually("an answer", lambda: gang.command("exec", "--", "/web", "get", "member-1", 8080, member=0))
 
 
 def allowed_access(cluster: Cluster) -> None:
     """Members go to the two nodes that allow a device and their network. /dev/zero stands in for the device."""
-    cluster.godwit("access", "enforce", "privacy")
     edits = {"deviceNodes": [{"path": "/dev/fabric0", "hostPath": "/dev/zero"}], "env": ["FABRIC=first"]}
     (folder := cluster.folder / "etc/cdi").mkdir(parents=True)
     kind, name = DEVICE.split("=")
@@ -216,4 +215,4 @@ def allowed_access(cluster: Cluster) -> None:
 
 
 CHECKS = [proofs, host_network, enable_network, allow_scripts, host_network, array_output, restart, graceful_stop, steps, other_scripts]
-CHECKS += [scheduled, checkpointed_step, late_member, privacy, allowed_access]
+CHECKS += [scheduled, late_member, privacy, checkpointed_step, allowed_access]

@@ -7,6 +7,9 @@ from expectations import expect
 from gangs.gang import Gang, document, enable_network, mpi_program, shared
 from gangs.scripts import allow_scripts, expect_lines, run_script
 
+# The first check is about a cluster without it.
+NETWORK = False
+
 
 def without_network(cluster: Cluster) -> None:
     """Without the cluster network, the refusal names both remedies."""
@@ -33,7 +36,7 @@ def earlier_attempt(cluster: Cluster) -> None:
     script = """
         [ -e /shared/members ] || { cp /.godwit/gang/members /etc/hosts /shared; exit 1; }
         cmp /etc/hosts /shared/hosts && ssh member-1 echo admitted
-        cp /shared/members /.godwit/gang/members
+        chmod u+w /.godwit/gang/members; cp /shared/members /.godwit/gang/members
         ! ssh member-1 touch /shared/intruded
     """
     said = Gang(cluster, "retried", "sh", "-c", script, nodes=2, launch="mpi", retries={"limit": 1}).result()

@@ -4,7 +4,6 @@ import os
 
 from cluster import Cluster
 from gangs.faults import ALL_FAULTS, await_health, survive
-from gangs.gang import enable_network
 
 
 def many_faults(cluster: Cluster) -> None:
@@ -13,4 +12,4 @@ def many_faults(cluster: Cluster) -> None:
     survive(cluster, ALL_FAULTS, int(os.environ.get("GODWIT_FAULTS", "100")))
 
 
-CHECKS = (enable_network, many_faults)
+CHECKS = (many_faults,)

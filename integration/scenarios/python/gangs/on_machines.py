@@ -4,7 +4,7 @@ from typing import Any
 
 from cluster import Cluster
 from expectations import eventually, expect
-from gangs.gang import YIELDING, Gang, enable_network, mpi_program
+from gangs.gang import YIELDING, Gang, mpi_program
 from gangs.reuse import expect_logs, run_array
 from gangs.scripts import expect_lines
 from services.autoscaling import add_machine_class
@@ -17,7 +17,7 @@ def machines(cluster: Cluster) -> list[dict[str, Any]]:
 def machine_class(cluster: Cluster) -> None:
     """A class of machines is defined."""
     add_machine_class(cluster, "--cpus", 1, "--boot", "3s", "--idle", "3s")
-    cluster.godwit("scale", "set", "extra", "--maximum", 3)
+    cluster.admin("scale", "set", "extra", "--maximum", 3)
 
 
 def waiting_gang(cluster: Cluster) -> None:
@@ -34,10 +34,10 @@ def waiting_gang(cluster: Cluster) -> None:
 
 def small_tasks(cluster: Cluster) -> None:
     """An array that reuses containers starts a machine, and the logs of its tasks outlast it."""
-    cluster.godwit("scale", "set", "extra", "--maximum", 1)
+    cluster.admin("scale", "set", "extra", "--maximum", 1)
     run_array(cluster, "remote", constraints={"labels": {"godwit-class": "extra"}})
     eventually("the end of the machine", lambda: not machines(cluster), 120, pause=1)
     expect_logs(cluster, "remote")
 
 
-CHECKS = (enable_network, machine_class, waiting_gang, small_tasks)
+CHECKS = (machine_class, waiting_gang, small_tasks)

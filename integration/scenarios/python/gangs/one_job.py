@@ -4,15 +4,15 @@ import json
 import subprocess
 import time
 
-from cluster import Cluster
+from cluster import USER, Cluster
 from expectations import Late, eventually, expect
-from gangs.gang import Gang, document, enable_network, shared
+from gangs.gang import Gang, document, shared
 
 COUNTING = "i=0; until [ -e /shared/{} ]; do i=$((i+1)); echo $GODWIT_MEMBER $i; sleep 0.2; done; echo end"
 
 
-def refusal(cluster: Cluster, *words: object, text: str = "") -> str:
-    done = cluster.attempt(*words, text=text)
+def refusal(cluster: Cluster, *words: object, text: str = "", user: str = USER) -> str:
+    done = cluster.attempt(*words, text=text, user=user)
     expect(done.returncode != 0, f"{words} was not refused: {done.stdout}")
     return " ".join((done.stdout + done.stderr).split())
 
@@ -91,4 +91,4 @@ def queue(cluster: Cluster) -> None:
     long.await_state("completed")
 
 
-CHECKS = [enable_network, commands, failure, queue]
+CHECKS = [commands, failure, queue]

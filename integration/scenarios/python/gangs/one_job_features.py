@@ -4,9 +4,9 @@ import json
 import subprocess
 from pathlib import Path
 
-from cluster import Cluster
+from cluster import ADMINISTRATOR, Cluster
 from expectations import eventually, expect
-from gangs.gang import Gang, document, enable_network, shared
+from gangs.gang import Gang, document, shared
 from gangs.one_job import COUNTING, follow, refusal
 
 
@@ -51,7 +51,7 @@ def guarded_deadline(cluster: Cluster) -> None:
     cluster.jobs.append("beside")
     eventually("the start", lambda: cluster.ask("job", "show", "beside")["job"]["state"] == "running")
     expect("held for others" in refusal(cluster, "job", "resize", "beside", "--cpus", 2), "no reason for the resize")
-    said = refusal(cluster, "queue", "reserve", "repair", "--node", "north2", "--for", "1h")
+    said = refusal(cluster, "queue", "reserve", "repair", "--node", "north2", "--for", "1h", user=ADMINISTRATOR)
     expect("'kept'" in said, said)
 
 
@@ -115,11 +115,10 @@ def lost_leader(cluster: Cluster) -> None:
 
 def privacy(cluster: Cluster) -> None:
     """Members are as private as their job."""
-    cluster.godwit("access", "enforce", "privacy")
     for name in ("lasts", "lasts[1]", "lasts[9]"):
         done = cluster.attempt("job", "logs", name, user="ada")
         expect("no job" in done.stderr and not done.stdout, f"{name}: {done.stderr}")
 
 
-CHECKS = [enable_network, array_and_schedule, workflow, deadline, guarded_deadline, page]
+CHECKS = [array_and_schedule, workflow, deadline, guarded_deadline, page]
 CHECKS += [much_output, too_large, lost_leader, privacy]

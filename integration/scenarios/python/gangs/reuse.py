@@ -1,9 +1,12 @@
-"""Arrays with `array.reuse`, for the scenarios that have several sites or machines."""
+"""Arrays with `array.reuse`, for the scenarios that have several sites or machines.
+
+The administrator submits them, because isolated tasks do not share containers while the cluster network is enabled.
+"""
 
 import json
 from typing import Any
 
-from cluster import Cluster
+from cluster import ADMINISTRATOR, Cluster
 from expectations import eventually, expect
 from gangs.gang import FINAL, document, shared
 
@@ -17,10 +20,14 @@ def run_array(cluster: Cluster, name: str, runs: int = 1, **keys: Any) -> None:
     job = document(cluster, name, "sh", "-c", script, array={"indices": f"0-{TASKS - 1}", "reuse": True}, **keys)
     del job["nodes"]
     job["resources"] = {"cpus": 1}
-    cluster.godwit("job", "submit", "-", text=json.dumps(job))
+    cluster.admin("job", "submit", "-", text=json.dumps(job))
     cluster.jobs.append(name)
-    eventually(f"the end of {name}", lambda: cluster.ask("job", "show", name)["job"]["state"] in FINAL, 150, pause=1)
-    summary = cluster.ask("job", "show", name)["job"]
+
+    def show() -> dict[str, Any]:
+        return cluster.ask("job", "show", name, user=ADMINISTRATOR)["job"]
+
+    eventually(f"the end of {name}", lambda: show()["state"] in FINAL, 150, pause=1)
+    summary = show()
     expect(summary["state"] == "completed", str(summary))
     indices = sorted(map(int, (shared(cluster) / name).read_text().split()))
     expect(indices == sorted(list(range(TASKS)) * runs), f"these tasks ran: {indices}")
@@ -29,5 +36,5 @@ def run_array(cluster: Cluster, name: str, runs: int = 1, **keys: Any) -> None:
 
 def expect_logs(cluster: Cluster, name: str) -> None:
     for index in (0, TASKS // 2, TASKS - 1):
-        log = cluster.godwit("job", "logs", f"{name}[{index}]")
+        log = cluster.admin("job", "logs", f"{name}[{index}]")
         expect(log == f"task {index}\n", f"task {index} has the log {log!r}")

@@ -9,7 +9,7 @@ from typing import Any, NamedTuple
 
 from cluster import Cluster
 from expectations import Failure, eventually, expect, note
-from gangs.gang import Gang, mpi_program, shared
+from gangs.gang import Gang, allow_checkpoints, mpi_program, shared
 
 MEMBERS = 3
 
@@ -25,6 +25,7 @@ class Step(NamedTuple):
 
 class Ring(Gang):
     def __init__(self, cluster: Cluster, name: str, steps: int = 10**9, pause: float = 0.05, **keys: Any) -> None:
+        allow_checkpoints(cluster)
         self.folder: Path = shared(cluster) / name
         self.faults: list[str] = []
         self.folder.mkdir()

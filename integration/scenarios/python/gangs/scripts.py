@@ -1,4 +1,4 @@
-"""Submits batch scripts as an ordinary user. They run with the node's own programs."""
+"""Submits batch scripts. They run with the node's own programs."""
 
 import json
 import shutil
@@ -10,11 +10,10 @@ from gangs.gang import YIELDING, mpi_program, root, shared
 
 
 def allow_scripts(cluster: Cluster) -> None:
-    """ada gets a Unix user, and a folder with the MPI program `ranks`."""
-    cluster.folder.chmod(0o711)
-    cluster.godwit("access", "unix-users", "set", "ada", "4321:4321")
-    cluster.godwit("access", "paths", "add", shared(cluster), "--writable")
-    cluster.godwit("access", "scripts", "--on-nodes")
+    """Scripts may run on the nodes, and get a folder with the MPI program `ranks`."""
+    # A script sees whole allowed folders, but not that of the scenario, which has the state of the agents.
+    cluster.admin("access", "paths", "add", shared(cluster), "--writable")
+    cluster.admin("access", "scripts", "--on-nodes")
     shutil.copy(f"{root(cluster)}{mpi_program(cluster, 'ranks')}", shared(cluster))
 
 
@@ -24,7 +23,7 @@ def run_script(cluster: Cluster, name: str, text: str) -> str:
     script.write_text(text)
     options = f"--qsub=-V -j oe -o {output}" if "#PBS" in text else f"--sbatch=-o {output}"
     command = [cluster.programs / "godwit", "job", "submit", script, options, "-o", "json"]
-    variables = {key: value for key, value in cluster.environment("ada").items() if key.startswith("GODWIT_")}
+    variables = {key: value for key, value in cluster.environment().items() if key.startswith("GODWIT_")}
     variables |= YIELDING | {"HOME": str(script.parent)}
     done = subprocess.run(command, cwd=script.parent, env=variables, capture_output=True, text=True, timeout=90, check=False)
     expect(done.returncode == 0, f"{name} was refused: {done.stdout}{done.stderr}")

@@ -5,8 +5,11 @@ import os
 from collections import Counter
 from typing import Any
 
-from cluster import Cluster
+from cluster import NOBODY, Cluster
 from expectations import Late, eventually, expect, note
+
+# With the cluster network, isolated tasks have neither blocks nor reused containers.
+NETWORK = False
 
 
 class Array:
@@ -17,11 +20,16 @@ class Array:
         self.shared, root = cluster.folder / name, cluster.folder / "shell"
         self.shared.mkdir()
         (self.shared / "runs").touch()
+        for path in (self.shared, self.shared / "runs"):
+            os.chown(path, NOBODY, NOBODY)
         if not root.exists():
-            root.mkdir()
+            cluster.allow_paths()
+            (root / "tmp").mkdir(parents=True)
+            (root / "tmp").chmod(0o1777)
             for link in ("bin", "lib", "lib64"):
                 (root / link).symlink_to(f"usr/{link}")
-        prologue = "i=$GODWIT_TASK_INDEX; test -e /mark || echo $i >/mark; read m </mark; echo $i $m >>/shared/runs\n"
+        prologue = "i=$GODWIT_TASK_INDEX; test -e /tmp/mark || echo $i >/tmp/mark; read m </tmp/mark; "
+        prologue += "echo $i $m >>/shared/runs\n"
         mounts = [
             {"source": "/usr", "target": "/usr", "readOnly": True},
             {"source": str(self.shared), "target": "/shared"},
@@ -77,7 +85,7 @@ case $i in
   50) test -e /shared/tried || { touch /shared/tried; exit 1; };;
   60) sleep 600;;
   70) kill -ABRT $$;;
-  80) cp /bin/sleep /leftover; /leftover 600 & sleep 0.1;;
+  80) cp /bin/sleep /tmp/leftover; /tmp/leftover 600 & sleep 0.1;;
   90) exec tail /dev/zero;;
   100) seq 20000;;
 esac

@@ -2,13 +2,15 @@
 
 import json
 import random
-import shutil
 import subprocess
 import time
 
 from cluster import Cluster
 from expectations import Late, eventually, expect, note
 from tasks.arrays import Array, await_no_containers
+
+# With the cluster network, isolated tasks have neither blocks nor reused containers.
+NETWORK = False
 
 
 def await_cluster(cluster: Cluster) -> None:
@@ -24,6 +26,7 @@ def arguments_and_output(cluster: Cluster) -> None:
     cluster.godwit("secret", "set", "word", text="hush")
     results = cluster.folder / "results"
     results.mkdir()
+    results.chmod(0o777)
     script = "read x; echo $1 $x $WORD; echo $1 0 >>/shared/runs"
     for name, keys in (("filled", {}), ("stored", {"output": {"to": str(results)}})):
         array = Array(
@@ -45,17 +48,16 @@ def arguments_and_output(cluster: Cluster) -> None:
 
 
 def isolated(cluster: Cluster) -> None:
-    """A user's isolated tasks share containers too."""
+    """Tasks in a user namespace share containers too."""
     source = '#include <unistd.h>\nint main(void) { return write(1, "x\\n", symlink("/", "/seen") ? 2 : 0) < 0; }'
     subprocess.run(["cc", "-static", "-xc", "-o", cluster.root / "mark", "-"], input=source, text=True, check=True)
-    image = shutil.make_archive(str(cluster.folder / "image"), "tar", cluster.root)
     array = {"indices": "1-60", "reuse": True, "atOnce": 1}
-    document = {"name": "hers", "image": {"rootfsArchive": image}, "command": ["/mark"], "array": array}
-    cluster.godwit("job", "submit", "-", text=json.dumps(document), user="ada")
-    cluster.godwit("job", "wait", "hers", user="ada")
-    logs = [cluster.godwit("job", "logs", f"hers[{index}]", user="ada") for index in (1, 30, 31, 32)]
+    document = {"name": "marks", "image": cluster.image(), "command": ["/mark"], "array": array}
+    cluster.godwit("job", "submit", "-", text=json.dumps(document))
+    cluster.godwit("job", "wait", "marks")
+    logs = [cluster.godwit("job", "logs", f"marks[{index}]") for index in (1, 30, 31, 32)]
     expect(logs[0] == "" and "x\n" in logs, f"no task found the file of an earlier one: {logs}")
-    expect(list(cluster.folder.glob("*/state/logs/*/owner")), "their logs do not count against her limit")
+    expect(list(cluster.folder.glob("*/state/logs/*/owner")), "their logs do not count against the user's limit")
 
 
 def long_task(cluster: Cluster) -> None:
@@ -68,7 +70,8 @@ def long_task(cluster: Cluster) -> None:
     node.kill()
     node.start()
     eventually("its log", lambda: array.log(100) == ["long"])
-    expect(cluster.godwit("job", "exec", "mixed[100]", "--", "/bin/cat", "/mark"), "exec is in another container")
+    mark = cluster.godwit("job", "exec", "mixed[100]", "--", "/bin/cat", "/tmp/mark")
+    expect(mark, "exec is in another container")
     for verb in ("checkpoint", "migrate"):
         refusal = cluster.attempt("job", verb, "mixed[100]").stderr
         expect("reuse" in refusal, refusal)
@@ -81,6 +84,7 @@ def long_task(cluster: Cluster) -> None:
 def steering(cluster: Cluster) -> None:
     """A hold, a drain, a job of higher priority and a cancellation all reach the blocks of a long array."""
     await_cluster(cluster)
+    cluster.admin("account", "set", "default", "--highest-priority", 10)
     array = Array(cluster, "steered", 100_000, "sleep 0.1")
 
     def is_still() -> bool:
@@ -95,9 +99,9 @@ def steering(cluster: Cluster) -> None:
     cluster.godwit("job", "release", "steered")
     array.await_runs(100)
     Array(cluster, "urgent", 2, priority=10).await_end()
-    cluster.godwit("node", "drain", "north2")
+    cluster.admin("node", "drain", "north2")
     eventually("an empty node", lambda: not list(cluster.nodes["north2"].folder.glob("state/containers/*")))
-    cluster.godwit("node", "undrain", "north2")
+    cluster.admin("node", "undrain", "north2")
     cluster.godwit("job", "cancel", "steered")
     await_no_containers(cluster)
     expect(len(set(array.runs())) == len(array.runs()), "tasks ran twice")
