@@ -1,7 +1,8 @@
 /// How the leader gives out GPUs.
 struct GPUSharing: GPUScenario {
     static let name = "GPUSharing"
-    static let promise = "shares are packed onto stand-in GPUs by memory, account and quota, and leave one that fails"
+    static let promise =
+        "shares are packed onto stand-in GPUs by memory, account and quota, are checkpointed, and leave one that fails"
     static let module = "sharing"
     static let nodes = ["north3"]
     static let gpus = ["north3": "80,40"]

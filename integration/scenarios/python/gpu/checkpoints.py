@@ -7,9 +7,9 @@ import subprocess
 from pathlib import Path
 from typing import Any
 
-from cluster import Cluster, is_running
+from cluster import ADMINISTRATOR, Cluster, is_running, restorable_unix_user
 from expectations import eventually, expect, note
-from gpu.cuda_job import NODES, CUDAJob, await_held, cuda_processes, fault, image, other, take_calls
+from gpu.cuda_job import NODES, CUDAJob, await_held, cuda_processes, fault, image, other, root, take_calls
 from gpu.gpu_job import GPUJob, share
 from gpu.stand_in import Driver
 
@@ -38,7 +38,8 @@ def opt_in(cluster: Cluster) -> None:
     expect_calls(job.driver(), [])
 
     options = ["--detach", "--name", "flagged", "--cpus", "0.2", "--gpu-memory", "1g", "--gpu-checkpoint"]
-    cluster.godwit("run", *options, cluster.root, "/cuda_job")
+    cluster.allow_paths(unix_user=restorable_unix_user())
+    cluster.godwit("run", *options, root(cluster), "/cuda_job")
     job.select("flagged")
     driver = job.driver()
     eventually("its first kernels", job.progress)
@@ -48,14 +49,9 @@ def opt_in(cluster: Cluster) -> None:
 
 
 def order(cluster: Cluster) -> None:
-    """All processes are locked before one is checkpointed, in a checkpoint, of a paused job, and in a migration."""
+    """In a migration, all processes are locked before one is checkpointed."""
     job = CUDAJob(cluster, "order", gpus=share(8) | {"checkpoint": True})
     source = job.driver()
-    for verbs in (["checkpoint"], ["pause", "checkpoint", "resume"]):
-        for verb in verbs:
-            job.command(verb)
-        job.await_work()
-        expect_calls(source, SUSPEND + RESUME)
     job.command("migrate", "--to", other(source).node)
     expect(job.await_work() in other(source).uuids, "it has not moved")
     expect_calls(source, SUSPEND)
@@ -66,7 +62,7 @@ def drained(cluster: Cluster) -> None:
     """A drain migrates a job with two GPUs, which can be suspended and restored on its new node."""
     job = CUDAJob(cluster, "pair", gpus={"count": 2, "checkpoint": True})
     source = job.driver()
-    cluster.godwit("node", "drain", source.node)
+    cluster.admin("node", "drain", source.node)
     try:
         job.await_state("running", 2)
         job.await_settled()
@@ -74,7 +70,7 @@ def drained(cluster: Cluster) -> None:
         job.command("restore")
         expect(job.await_work() in other(source).uuids and job.devices() == [0, 1], "it lacks a GPU of the new node")
     finally:
-        cluster.godwit("node", "undrain", source.node)
+        cluster.admin("node", "undrain", source.node)
 
 
 def array_task(cluster: Cluster) -> None:
@@ -142,13 +138,9 @@ def other_device(cluster: Cluster) -> None:
     change_devices(cluster, "moved")
 
 
-def isolated(cluster: Cluster) -> None:
-    """The same in a user namespace."""
-    cluster.godwit("access", "enforce", "privacy")
-    try:
-        change_devices(cluster, "isolated", user="ada")
-    finally:
-        cluster.godwit("access", "relax", "privacy")
+def not_isolated(cluster: Cluster) -> None:
+    """The same for an administrator's job, which has no user namespace."""
+    change_devices(cluster, "not-isolated", user=ADMINISTRATOR)
 
 
 def portable(cluster: Cluster) -> None:
@@ -276,7 +268,6 @@ def agent_stops(cluster: Cluster) -> None:
 
 def sleep(cluster: Cluster) -> None:
     """A sleeping model server holds no device, and a request wakes it with its GPU memory."""
-    cluster.godwit("network", "enable")
     resources = {"cpus": 0.2, "memory": "64MiB", "gpus": {"checkpoint": True}}
     keys = {"instances": {"min": 0, "max": 1}, "sleep": {"after": "3s"}, "resources": resources}
     model = cluster.service("model", image=image(cluster), command=["/cuda_job", "serve"], **keys).begin()
@@ -324,5 +315,5 @@ def doctor(cluster: Cluster) -> None:
     expect_report([], [])
 
 
-CHECKS = [opt_in, order, drained, array_task, other_device, isolated, portable, preempted]
+CHECKS = [opt_in, order, drained, array_task, other_device, not_isolated, portable, preempted]
 CHECKS += [failures, ruined, unrestorable, no_room, agent_stops, sleep, doctor, new_leader]

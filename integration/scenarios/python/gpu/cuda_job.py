@@ -1,9 +1,9 @@
 """Runs cuda_job.c as a job, and injects faults into the stand-in CUDA driver."""
 
 import contextlib
+import functools
 import json
 import shutil
-import tarfile
 from collections.abc import Iterator
 from pathlib import Path
 from typing import Any
@@ -19,13 +19,17 @@ MEBIBYTES = 24
 MEMORY_LIMIT = 64 << 20
 
 
+@functools.cache
+def root(cluster: Cluster) -> Path:
+    (folder := cluster.folder / "cuda").mkdir()
+    # The program writes its progress there, also as a Unix user.
+    folder.chmod(0o777)
+    shutil.copy(cluster.folder / "gpu-driver/cuda_job", folder)
+    return folder
+
+
 def image(cluster: Cluster) -> dict[str, str]:
-    archive, program = cluster.folder / "cuda_job.tar", cluster.root / "cuda_job"
-    if not archive.exists():
-        shutil.copy(cluster.folder / "gpu-driver/cuda_job", program)
-        with tarfile.open(archive, "w") as packed:
-            packed.add(program, "cuda_job")
-    return {"rootfsArchive": str(archive)}
+    return cluster.image(root(cluster))
 
 
 def cuda_processes(job: str) -> list[int]:

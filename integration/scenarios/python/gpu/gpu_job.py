@@ -4,7 +4,7 @@ import json
 from pathlib import Path
 from typing import Any
 
-from cluster import Cluster, processes_of, read_words
+from cluster import USER, Cluster, processes_of, read_words
 from expectations import eventually, expect
 from gpu.stand_in import Driver
 
@@ -14,9 +14,9 @@ def share(gibibytes: int) -> dict[str, Any]:
 
 
 class GPUJob:
-    def __init__(self, cluster: Cluster, name: str, gpus: object, user: str = "administrator", **keys: Any) -> None:
+    def __init__(self, cluster: Cluster, name: str, gpus: object, user: str = USER, **keys: Any) -> None:
         self.cluster, self.name, self.user = cluster, name, user
-        document = {"name": name, "image": {"rootfs": str(cluster.root)}, "command": ["/web", "serve"]}
+        document = {"name": name, "image": cluster.image(), "command": ["/web", "serve"]}
         document |= {"env": {"PORT": "0"}, "resources": {"cpus": 0.1, "gpus": gpus}} | keys
         reply = cluster.godwit("job", "submit", "-", "--output", "json", text=json.dumps(document), user=user)
         self.id = json.loads(reply)["id"]

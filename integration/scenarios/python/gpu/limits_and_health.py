@@ -7,7 +7,7 @@ import signal
 from pathlib import Path
 from typing import Any
 
-from cluster import Cluster, is_running
+from cluster import ADMINISTRATOR, USER, Cluster, is_running
 from expectations import eventually, expect
 from gpu.gpu_job import GPUJob, share
 from gpu.stand_in import Driver
@@ -37,9 +37,9 @@ def await_devices(cluster: Cluster, field: str, values: list[Any]) -> None:
     eventually(f"{field} {values}", matches)
 
 
-def await_text(cluster: Cluster, command: str, *pieces: str) -> None:
+def await_text(cluster: Cluster, command: str, *pieces: str, user: str = USER) -> None:
     def has_all() -> bool:
-        text = " ".join(cluster.attempt(*command.split()).stdout.split())
+        text = " ".join(cluster.attempt(*command.split(), user=user).stdout.split())
         expect(all(piece in text for piece in pieces), text)
         return True
 
@@ -76,7 +76,8 @@ def configured(cluster: Cluster) -> None:
     mail = ["notify.mailDomains=example.org", f"programs.sendmail={cluster.folder}/bin/mail"]
     restart(cluster, "north1", *mail)
     gpus = [f"gpus.mpsFolder={cluster.folder}/mps", "gpus.idleTime=4s", "gpus.recoveryTime=1h"]
-    restart(cluster, NODE, *mail, *gpus, "metrics.enabled=true", f"metrics.address={cluster.nodes[NODE].address}")
+    port = ["metrics.enabled=true", f"metrics.address={cluster.nodes[NODE].address}", "metrics.port=7421"]
+    restart(cluster, NODE, *mail, *gpus, *port)
 
 
 def slices(cluster: Cluster) -> None:
@@ -105,9 +106,9 @@ def watched(cluster: Cluster) -> None:
     await_text(cluster, "top", "30 % 48 GiB of 48 GiB", "60 % 1 GiB of 24 GiB")
     await_text(cluster, "job show greedy", "60 % utilization", "limit: watch")
     await_text(cluster, f"node show {NODE}", "49 GiB of 80 GiB 72 GiB watch")
-    series = 'godwit_job_gpu_utilization_ratio{job="greedy",user="administrator"} 0.6'
+    series = f'godwit_job_gpu_utilization_ratio{{job="greedy",user="{USER}"}} 0.6'
     expect(series not in metrics(cluster), "the open port shows a job under privacy")
-    cluster.godwit("access", "relax", "privacy")
+    cluster.admin("access", "relax", "privacy")
     eventually("the metric", lambda: series in metrics(cluster))
     restart(cluster, NODE)
     process = greedy.process()
@@ -119,7 +120,7 @@ def watched(cluster: Cluster) -> None:
     expect("used 25 GiB of GPU memory, more than its share of 24 GiB" in message, message)
     expect(modest.await_state("running")["incarnation"] == 1, "its neighbour was disturbed")
     eventually("the end of its metrics", lambda: 'job="greedy"' not in metrics(cluster))
-    cluster.godwit("access", "enforce", "privacy")
+    cluster.admin("access", "enforce", "privacy")
 
 
 def driver_limits(cluster: Cluster) -> None:
@@ -137,30 +138,27 @@ def driver_limits(cluster: Cluster) -> None:
 
 
 def mps(cluster: Cluster) -> None:
-    """A job becomes a client of a daemon that answers, and its GPU work is ended before it is killed."""
+    """An administrator's job becomes a client of a daemon that answers, and its GPU work ends before it is killed."""
     daemon = cluster.folder / "mps" / begin(cluster).uuids[0]
     for name in ("pipe/control", "shm/mark"):
         (daemon / name).parent.mkdir(parents=True)
         (daemon / name).touch()
     await_devices(cluster, "enforcement", ["mps", "watch", "hardware", "hardware"])
     for name in ("exceeding", "deaf"):
-        job = GPUJob(cluster, name, share(48), env={"PORT": "0", "MODE": "deaf"})
+        job = GPUJob(cluster, name, share(48), ADMINISTRATOR, env={"PORT": "0", "MODE": "deaf"})
         process, variables = job.process(), job.environment()
         expect(variables["CUDA_MPS_PINNED_DEVICE_MEM_LIMIT"] == "0=49152M", str(variables))
         for path in (variables["CUDA_MPS_PIPE_DIRECTORY"] + "/control", "/dev/shm/mark"):
             expect(Path(f"/proc/{process}/root{path}").exists(), f"the container lacks {path}")
         job.use(1024, 10, is_mps=True)
-        await_text(cluster, f"job show {name}", "limit: mps")
+        await_text(cluster, f"job show {name}", "limit: mps", user=ADMINISTRATOR)
         if name == "deaf":
             job.command("cancel", "--grace", "4s")
         else:
             job.use(49 << 10, is_mps=True)
         job.await_state("cancelled" if name == "deaf" else "failed")
         expect(f"terminate_client 77 {process}\n" in (daemon / "pipe/control").read_text(), f"{name} was only killed")
-    cluster.folder.chmod(0o711)
-    cluster.godwit("access", "unix-users", "set", "ada", "1234:1234")
-    cluster.godwit("access", "paths", "add", cluster.root, "--user", "ada")
-    isolated = GPUJob(cluster, "isolated", share(48), user="ada")
+    isolated = GPUJob(cluster, "isolated", share(48))
     expect("CUDA_MPS_PIPE_DIRECTORY" not in isolated.environment(), "an isolated job is a client")
     isolated.use(49 << 10)
     isolated.await_state("failed")
@@ -188,10 +186,11 @@ def idle(cluster: Cluster) -> None:
 def reused(cluster: Cluster) -> None:
     """A task that exceeds its share in a reused container fails alone."""
     stand_in = begin(cluster)
-    array = GPUJob(cluster, "tasks", share(48), array={"indices": "0-1", "reuse": True})
+    # With the cluster network, isolated tasks do not reuse containers.
+    array = GPUJob(cluster, "tasks", share(48), ADMINISTRATOR, array={"indices": "0-1", "reuse": True})
     for index in range(2):
-        await_text(cluster, f"job show tasks[{index}]", "limit: watch")
-        array.id = cluster.ask("job", "show", f"tasks[{index}]")["job"]["id"]
+        await_text(cluster, f"job show tasks[{index}]", "limit: watch", user=ADMINISTRATOR)
+        array.id = cluster.ask("job", "show", f"tasks[{index}]", user=ADMINISTRATOR)["job"]["id"]
         stand_in.use(0, array.process(), (49 + index) << 10)
         expect(f"used {49 + index} GiB" in array.await_state("failed")["message"], "it failed for another reason")
 
@@ -199,7 +198,6 @@ def reused(cluster: Cluster) -> None:
 def gang(cluster: Cluster) -> None:
     """A job on several nodes shows the devices of all its members."""
     begin(cluster)
-    cluster.godwit("network", "enable")
     GPUJob(cluster, "gang", 1, nodes=2)
     await_text(cluster, "top", "of 30 GiB")
     await_text(cluster, "job show gang", "GPU 300", "GPU 301")
@@ -262,7 +260,7 @@ def page(cluster: Cluster) -> None:
     begin(cluster).xid(3, 95)
     await_devices(cluster, "fault", [None, None, None, "XID 95, uncontained memory error"])
     GPUJob(cluster, "shown", share(48)).use(12 << 10, 35)
-    with tabs.private_server(cluster, "administrator") as links, tabs.chromium() as browser:
+    with tabs.private_server(cluster, USER) as links, tabs.chromium() as browser:
         link = next(links)
         window = tabs.Window(browser, link.split("#")[0])
         window.open(link)

@@ -1,7 +1,9 @@
 """Packing on one node, whose device 0 has 80 GiB and device 1 has 40 GiB."""
 
-from cluster import Cluster
+from cluster import USER, Cluster
 from expectations import eventually, expect
+from gpu.checkpoints import RESUME, SUSPEND, expect_calls
+from gpu.cuda_job import CUDAJob
 from gpu.gpu_job import GPUJob, share
 
 
@@ -28,14 +30,14 @@ def end(*jobs: GPUJob) -> None:
 
 def packing(cluster: Cluster) -> None:
     """Shares fill one device and leave the other whole; another account does not join them."""
-    cluster.godwit("account", "set", "guests", "--weight", "1")
+    cluster.admin("account", "set", "guests", "--add-member", "ada")
     first, second = GPUJob(cluster, "first", share(16)), GPUJob(cluster, "second", share(16))
     whole = GPUJob(cluster, "whole", 1)
     for job, device in ((first, 1), (second, 1), (whole, 0)):
         expect_on(job, device)
     third = GPUJob(cluster, "third", share(16))
     # Behind the third, or the queue would hold a device for it.
-    guest = GPUJob(cluster, "guest", share(4), account="guests", priority=-1)
+    guest = GPUJob(cluster, "guest", share(4), user="ada", account="guests", priority=-1)
     expect_waiting(third, "Waits for GPU memory")
     expect_waiting(guest, "other accounts")
     end(first)
@@ -45,9 +47,21 @@ def packing(cluster: Cluster) -> None:
     end(second, third, guest)
 
 
+def checkpoints(cluster: Cluster) -> None:
+    """A job keeps its GPU memory through a checkpoint, one while it is paused, and a restore."""
+    job = CUDAJob(cluster, "saved", gpus=share(8) | {"checkpoint": True})
+    driver = job.driver()
+    for commands in (["checkpoint"], ["pause", "checkpoint", "resume"], ["checkpoint --stop", "restore"]):
+        for command in commands:
+            job.command(*command.split())
+        job.await_work()
+        expect_calls(driver, SUSPEND + RESUME)
+    end(job)
+
+
 def quota_and_fault(cluster: Cluster) -> None:
     """A quota counts fractions, and a job leaves a failed device without using a retry."""
-    cluster.godwit("account", "set", "lab", "--gpus", "0.3")
+    cluster.admin("account", "set", "lab", "--gpus", "0.3", "--add-member", USER)
     job = GPUJob(cluster, "within", share(10), account="lab")
     expect_on(job, 1)
     expect("0.25 of 0.3" in (listed := cluster.godwit("account", "list")), listed)
@@ -61,4 +75,4 @@ def quota_and_fault(cluster: Cluster) -> None:
     expect("GPU 1 of node north3 has failed" in (history := job.command("explain")), history)
 
 
-CHECKS = (packing, quota_and_fault)
+CHECKS = (packing, checkpoints, quota_and_fault)

@@ -1,14 +1,17 @@
 """north2 has 24 GiB, which accounts may share. north3 has 80 GiB, and MIG slices of 10 and 20 GiB."""
 
+import functools
 import json
 
-from cluster import Cluster, python_root
+from cluster import USER, Cluster, python_root
 from expectations import eventually, expect
 from gpu.gpu_job import GPUJob, share
 from gpu.sharing import end, expect_on, expect_waiting
 from gpu.stand_in import Driver
 from services.autoscaling import add_machine_class, route_to_machines
 
+# It is enabled after `arrays`, whose isolated tasks would have neither blocks nor reused containers.
+NETWORK = False
 USR = [{"source": "/usr", "target": "/usr", "readOnly": True}]
 SHOW_DEVICES = ["/bin/sh", "-c", "echo /dev/nvidia[0-9]*"]
 SERVER = """
@@ -23,29 +26,30 @@ http.server.socketserver.TCPServer(("", 8080), Handler).serve_forever()
 """
 
 
+@functools.cache
 def shell_image(cluster: Cluster) -> dict[str, str]:
-    root = cluster.folder / "python"
-    return {"rootfs": str(root if root.exists() else python_root(cluster))}
+    cluster.allow_paths()
+    return {"rootfs": str(python_root(cluster))}
 
 
 def slices_and_accounts(cluster: Cluster) -> None:
     """A MIG slice is a device, and two accounts share one where the administrator allows it."""
-    cluster.godwit("account", "set", "guests", "--weight", "1")
+    cluster.admin("account", "set", "guests", "--add-member", "ada")
     # For `autoscaled`: the cluster network lets a node forward other packets only if it did so before.
     route_to_machines(cluster)
-    cluster.godwit("network", "enable")
+    cluster.admin("network", "enable")
     sliced = GPUJob(cluster, "sliced", {"memory": "15GiB"}, constraints={"node": "north3"})
     expect_on(sliced, 2)
     own = GPUJob(cluster, "own", share(8), constraints={"node": "north2"})
     own.await_state("running")
-    guest = GPUJob(cluster, "guest", share(8), account="guests")
+    guest = GPUJob(cluster, "guest", share(8), user="ada", account="guests")
     expect(guest.await_state("running")["node"] == "north2", "the second share took a device of its own")
     end(sliced, own, guest)
 
 
 def arrays(cluster: Cluster) -> None:
     """Each task of an array has the device, also in blocks and reused containers; usage counts the fraction."""
-    cluster.godwit("account", "set", "tasks", "--weight", "1")
+    cluster.admin("account", "set", "tasks", "--add-member", USER)
     keys = {"image": shell_image(cluster), "mounts": USR, "account": "tasks"}
     command = ["/bin/sh", "-c", 'test "$(echo /dev/nvidia[0-9]*)" = /dev/nvidia0']
     for name, reuses in (("fresh", False), ("reused", True)):
@@ -71,6 +75,7 @@ def kubernetes(cluster: Cluster) -> None:
     container["env"] = [{"name": "PORT", "value": "0"}]
     document = {"apiVersion": "batch/v1", "kind": "Job", "metadata": {"name": "pod"}}
     document["spec"] = {"template": {"spec": {"containers": [container]}}}
+    cluster.allow_paths()
     cluster.jobs.append("pod")
     cluster.godwit("job", "submit", "-", "--image", cluster.root, text=json.dumps(document))
     (use,) = eventually("its share", lambda: cluster.ask("job", "show", "pod")["job"].get("gpuUse"))
@@ -105,7 +110,7 @@ def deadlines(cluster: Cluster) -> None:
     """A deadline is admitted only if the device is free early enough for the run time."""
     holder = GPUJob(cluster, "holder", share(60), timeLimit="10m")
     holder.await_state("running")
-    early = {"name": "early", "image": {"rootfs": str(cluster.root)}, "command": ["/web", "serve"]}
+    early = {"name": "early", "image": cluster.image(), "command": ["/web", "serve"]}
     early |= {"resources": {"cpus": 0.1, "gpus": share(40)}, "objective": {"runTime": "5m", "deadline": "12m"}}
     refused = cluster.attempt("job", "submit", "-", text=json.dumps(early))
     expect(refused.returncode != 0 and "deadline of at least" in " ".join(refused.stderr.split()), refused.stderr)
@@ -177,20 +182,20 @@ def autoscaled(cluster: Cluster) -> None:
     route_to_machines(cluster)
     options = ["--cpus", 1, "--gpus", 1, "--gpu-memory", "200GiB", "--boot", "20s", "--idle", "3s"]
     add_machine_class(cluster, *options, program=str(program), settings=[f"gpus.cdiFolders={driver.folder}/cdi"])
-    cluster.godwit("scale", "set", "extra", "--maximum", 2)
+    cluster.admin("scale", "set", "extra", "--maximum", 2)
     jobs = [GPUJob(cluster, f"large-{number}", share(90)) for number in range(2)]
     try:
         for job in jobs:
             expect_on(job, 0)
-        expect("extra-2" not in (history := cluster.godwit("scale", "explain")) and "extra-1" in history, history)
+        expect("extra-2" not in (history := cluster.admin("scale", "explain")) and "extra-1" in history, history)
     finally:
         end(*jobs)
         eventually("the end of the machine", lambda: not cluster.ask("scale", "status").get("machines"), 120)
 
 
 CHECKS = (
-    slices_and_accounts,
     arrays,
+    slices_and_accounts,
     run_command,
     kubernetes,
     schedule,
