@@ -8,6 +8,8 @@ import Queueing
 /// A machine that is drained for being idle or too dear is shown to the fleet as on: each look decides anew that it
 /// goes, so its going ends the moment that a job wants it.
 struct MachineInventory {
+    private static let networkTimeout = Duration.seconds(30)
+
     @Boxed private(set) var state: ClusterState
     let now: Timestamp
     /// By the fleet's numbers of classes.
@@ -87,7 +89,16 @@ struct MachineInventory {
         guard let node = state.node(records[number].name), node.state != .left else { return true }
         // As it is stored: the node of a machine that has woken in this look is still drained.
         let isOn = state.machines[node.node]?.power == .on && node.machineRank != nil
-        return fleet.machines[number].power != .draining && !isOn
+        return fleet.machines[number].power != .draining && (!isOn || awaitsNetwork(node, since: records[number].since))
+    }
+
+    /// A node sets the cluster network up a moment after it has joined, and takes no job with an address until then.
+    private func awaitsNetwork(_ node: NodeRecord, since joined: Timestamp) -> Bool {
+        guard state.network.settings != nil, node.network == nil, node.state == .active, !node.isCordoned else {
+            return false
+        }
+        let problems = state.network.attachment(of: node.node)?.report.problems ?? []
+        return problems.isEmpty && now - joined < Self.networkTimeout
     }
 
     /// The state in which every machine that could come is there.
