@@ -1,6 +1,7 @@
 import ClusterModel
 import ControlAPI
 import LinuxSystem
+import Synchronization
 import TLS
 
 /// What a program said, and how it ended.
@@ -38,15 +39,25 @@ extension ScenarioRun {
     }
 }
 
-// What an administrator types.
+// What the user or the administrator types.
 extension AgentCluster {
-    /// Words that name an agent, and an identity file: an administrator's when none is given.
+    private static let issuing: Mutex<Void> = Mutex(())
+
+    /// Words that name an agent and an identity file.
     func words(asking agent: AgentProcess, identity: String? = nil) throws -> [String] {
-        let administrator = run.folder + "/administrator.pem"
-        if identity == nil, !FileSystem.exists(administrator) {
-            try agent.credentials().identity.trusting(agents.map(\.authority.certificate)).save(to: administrator)
+        ["--identity", try identity ?? identityFile(for: agent), "--agent", "\(agent.host):\(agent.port)"]
+    }
+
+    /// The certificate of whoever types, which lies with the first agent: a scenario can have several clusters.
+    private func identityFile(for agent: AgentProcess) throws -> String {
+        let user = isAdministrator ? ClusterSetup.administrator : ClusterSetup.user
+        let file = "\(agents[0].folder)/\(user).pem"
+        try Self.issuing.withLock { _ in
+            guard !FileSystem.exists(file) else { return }
+            let identity = try agent.credentials(user, isAdministrator ? .admin : nil).identity
+            try identity.trusting(agents.map(\.authority.certificate)).save(to: file)
         }
-        return ["--identity", identity ?? administrator, "--agent", "\(agent.host):\(agent.port)"]
+        return file
     }
 
     /// Asks an agent with `godwit`.

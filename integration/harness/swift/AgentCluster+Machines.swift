@@ -22,7 +22,7 @@ extension AgentCluster {
     /// Waits until the powers of a class's machines, in the order of their names, are these.
     func expectMachines(_ powers: [String], of name: String, asking agent: AgentProcess) async throws {
         try await run.eventually("\(powers) in class \(name)", within: .seconds(120), every: .milliseconds(200)) {
-            let reply = try await agent.ask { try await $0.call(.scaleShow, .with { $0.plan = true }) }
+            let reply = try await agent.administer { try await $0.call(.scaleShow, .with { $0.plan = true }) }
             let found = reply.machines.filter { $0.className == name }.map(\.power)
             guard found == powers else { throw NotYet("they are \(found); \(reply.plan + reply.problems)") }
         }

@@ -28,7 +28,7 @@ extension AgentCluster {
         try await withThrowingTaskGroup(of: (Int, View).self) { group in
             for (index, agent) in agents.enumerated() {
                 group.addTask {
-                    try await agent.ask { client in
+                    try await agent.administer { client in
                         let status = try await client.call(.status)
                         let members = try await client.call(.clusterMembers).members.map {
                             // The agent that answers need not have itself in its view of gossip.
@@ -99,9 +99,9 @@ extension AgentCluster {
         }
     }
 
-    /// What `godwit status` prints when it asks one agent, as one line.
+    /// What `godwit status` prints when the administrator asks one agent, as one line.
     func statusText(of agent: AgentProcess) async throws -> String {
-        try await godwit("status", asking: agent).text
+        try await admin.godwit("status", asking: agent).text
     }
 
     /// Asks all agents to stop, as a shutdown of everything would.

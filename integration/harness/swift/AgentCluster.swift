@@ -11,11 +11,19 @@ struct AgentCluster: Sendable {
     let agents: [AgentProcess]
     /// Between them; nil when all are on the loopback.
     let network: ScenarioNetwork?
+    private(set) var isAdministrator: Bool = false
+
+    /// The same cluster, with commands that the administrator types instead of the user.
+    var admin: AgentCluster {
+        var cluster = self
+        cluster.isAdministrator = true
+        return cluster
+    }
 
     /// A setting for agents of which several are to vote: else that takes a minute, in which nothing happens.
     static let votesSoon = "cluster.voterAfter=5s"
 
-    /// Makes certificates and configurations; starts nothing.
+    /// Starts nothing.
     ///
     /// `stateFolder` says where an agent keeps its state, when not in a folder of its own below the scenario's.
     init(
@@ -25,7 +33,9 @@ struct AgentCluster: Sendable {
         network: ScenarioNetwork? = nil,
         settings: [String] = [],
         stateFolder: (String) -> String? = { _ in nil }
-    ) throws {
+    ) async throws {
+        var network = network
+        if network == nil, count > 1, run.setup.enablesNetwork { network = try await .make(count: count) }
         (self.run, self.network) = (run, network)
         let authority = try CertificateAuthority.create(cluster: ClusterID(rawValue: "scenario"), now: WallClock.now())
         var agents: [AgentProcess] = []
@@ -33,6 +43,7 @@ struct AgentCluster: Sendable {
             var membership = AgentMembership(
                 authority: authority,
                 seed: agents.first.map { "\($0.host):\($0.port)" },
+                founder: agents.first,
                 partitionTimeout: partitionTimeout,
                 place: network?.place(number)
             )
@@ -100,18 +111,31 @@ struct AgentCluster: Sendable {
 }
 
 extension AgentProcess {
-    /// Asks this agent on a connection of its own.
+    /// For commands that need no other agent.
+    nonisolated var asCluster: AgentCluster { AgentCluster(run, agents: [self], network: nil) }
+
+    /// Asks this agent as the administrator.
+    nonisolated func administer<Value>(_ body: (ControlClient) async throws -> Value) async throws -> Value {
+        try await connect(ClusterSetup.administrator, .admin).closing(after: body)
+    }
+
+    /// Asks this agent as the user, on a connection of its own.
     nonisolated func ask<Value>(
         connectingWithin limit: Duration = .seconds(5),
         _ body: (ControlClient) async throws -> Value
     ) async throws -> Value {
-        let client = try await connect(within: limit)
+        try await connect(within: limit).closing(after: body)
+    }
+}
+
+extension ControlClient {
+    fileprivate func closing<Value>(after body: (ControlClient) async throws -> Value) async throws -> Value {
         do {
-            let value = try await body(client)
-            await client.close()
+            let value = try await body(self)
+            await close()
             return value
         } catch {
-            await client.close()
+            await close()
             throw error
         }
     }

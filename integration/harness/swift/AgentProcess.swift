@@ -8,27 +8,6 @@ import NIO
 import ResourceSamples
 import TLS
 
-/// What makes an agent one of several.
-struct AgentMembership: Sendable {
-    /// Issues the certificates of all of them.
-    var authority: CertificateAuthority
-    /// HOST:PORT of the agent through which it joins; nil founds a cluster.
-    var seed: String?
-    var partitionTimeout: Duration
-    /// Where it runs; nil for the loopback of this machine.
-    var place: AgentPlace?
-    var site = SiteID(rawValue: "here")
-    var role = NodeRole.worker
-    /// Of its certificate.
-    var lifetime = CertificateAuthority.defaultIssuedLifetime
-    /// The folder of an authority from which it renews the certificates of nodes.
-    var issuer: String?
-    /// Issues the users, and is trusted by the agent too, when that is not the agent's own authority.
-    var users: CertificateAuthority?
-    /// Words `section.key=value` that override the configuration.
-    var settings: [String] = []
-}
-
 /// An agent with folders, ports, certificates and a cgroup of its own: a private cluster of one unless it is told
 /// otherwise.
 actor AgentProcess {
@@ -50,8 +29,11 @@ actor AgentProcess {
     private var buildSettings: [String] = []
     private var environment: [String] = []
     private(set) var pid: Int32?
+    private let installer: NodeInstaller
+    /// What the administrator has yet to type, if this agent founds a cluster.
+    private var firstCommands: [String]
 
-    /// Makes certificates and configuration; starts nothing.
+    /// Starts nothing; the node is set up before its first start.
     init(
         _ run: ScenarioRun,
         name: String = "agent",
@@ -65,37 +47,30 @@ actor AgentProcess {
         // In a namespace of its own nothing else has ports.
         port = namespace == nil ? try Self.freePort() : 7420
         programs = run.programs
+        firstCommands = membership?.seed == nil ? run.setup.commands(allowing: run.folder) : []
         cgroupParent = "/godwit-scenario-\(getpid())-\(name)"
         try FileSystem.createFolder(folder, mode: 0o700)
-        if let membership {
-            authority = membership.authority
-        } else {
-            authority = try CertificateAuthority.create(cluster: ClusterID(rawValue: "scenario"), now: WallClock.now())
-            try authority.save(to: folder + "/ca")
-        }
+        let authority: CertificateAuthority =
+            try membership?.authority ?? .create(cluster: ClusterID(rawValue: "scenario"), now: WallClock.now())
+        self.authority = authority
         users = membership?.users ?? authority
-        try authority.issueNode(
-            NodeID(rawValue: membership == nil ? "n1" : name),
-            site: membership?.site ?? SiteID(rawValue: "here"),
-            role: membership?.role ?? .worker,
-            now: WallClock.now(),
-            lifetime: membership?.lifetime ?? CertificateAuthority.defaultIssuedLifetime
-        ).trusting([users.certificate]).save(to: folder + "/node.pem")
         self.stateFolder = stateFolder ?? folder + "/state"
-        try FileSystem.writeAtomically(
-            """
-            identity: {bundle: \(folder)/node.pem\(membership?.issuer.map { ", issuer: \($0)" } ?? "")}
-            listen: {address: \(host), port: \(port)}
-            folders: {state: \(self.stateFolder), runtime: \(folder)/run}
-            cgroup: {parent: \(cgroupParent)}
-            metrics: {enabled: false}
-            checkpoints: {tmpfs: /dev/shm/godwit-scenario-\(getpid())-\(name), minimumFree: 1MiB}
-            log: {level: debug}
-            \(membership.map { "cluster: {partitionTimeout: \($0.partitionTimeout.inSeconds)s}" } ?? "")
-
-            """,
-            to: folder + "/agent.yaml"
+        var settings = [
+            "identity.bundle=\(folder)/node.pem", "listen.address=\(host)", "listen.port=\(port)",
+            "folders.state=\(self.stateFolder)", "folders.runtime=\(folder)/run", "cgroup.parent=\(cgroupParent)",
+            "metrics.enabled=false", "checkpoints.tmpfs=/dev/shm\(cgroupParent)", "checkpoints.minimumFree=1MiB",
+            "log.level=debug",
+        ]
+        if let issuer = membership?.issuer { settings.append("identity.issuer=\(issuer)") }
+        if let lease = membership?.partitionTimeout { settings.append("cluster.partitionTimeout=\(lease.inSeconds)s") }
+        installer = NodeInstaller(
+            run: run,
+            node: membership == nil ? "n1" : name,
+            folder: folder,
+            membership: membership ?? AgentMembership(authority: authority),
+            settings: settings
         )
+
         arguments =
             ["run", "--config", folder + "/agent.yaml"] + (membership?.seed.map { ["--join", $0] } ?? [])
             + (membership?.settings ?? []).flatMap { ["--set", $0] }
@@ -124,7 +99,7 @@ actor AgentProcess {
 
     /// Starts the agent and returns when it answers.
     func start(within limit: Duration = .seconds(20)) async throws {
-        try launch()
+        try await launch()
         _ = try await run.eventually("an answer of the agent \(name)", within: limit) {
             try self.requireAlive()
             let client = try await self.connect()
@@ -132,13 +107,20 @@ actor AgentProcess {
             await client.close()
             return true
         }
+        while !firstCommands.isEmpty {
+            try await asCluster.admin.done(firstCommands.removeFirst(), of: programs, asking: self)
+        }
     }
 
     /// Starts the agent and waits for nothing.
-    func launch() throws {
+    func launch() async throws {
         let log = try OwnedDescriptor(opening: folder + "/agent.log", O_WRONLY | O_CREAT | O_APPEND)
         // nsenter(1) becomes the agent; ip-netns(8) would also make a mount namespace, which CRIU refuses.
         let enter = namespace.map { ["nsenter", "--net=/run/netns/\($0)"] } ?? []
+        let proxy = buildSettings.filter { $0.hasPrefix("cluster.proxy=") }
+        if !FileSystem.exists(folder + "/agent.yaml") {
+            try await installer.install(with: enter + [programs + "/godwitd"], adding: proxy)
+        }
         let variables = environment.isEmpty ? [] : ["env"] + environment
         let words = enter + variables + [programs + "/godwitd"] + arguments + buildSettings.flatMap { ["--set", $0] }
         let started = try ProcessRunner.spawn(
@@ -207,25 +189,26 @@ actor AgentProcess {
         self.pid = nil
     }
 
-    /// Credentials of a new user.
+    /// Credentials of a new user, by default with the scenario's role.
     nonisolated func credentials(
-        _ user: String = "tester",
-        _ right: UserRight = .admin,
+        _ user: String = ClusterSetup.user,
+        _ right: UserRight? = nil,
         of authority: CertificateAuthority? = nil
     ) throws -> Credentials {
         let issuer = authority ?? users
         return Credentials(
-            identity: try issuer.issueUser(UserID(rawValue: user), right: right, now: WallClock.now()).trusting([
-                self.authority.certificate
-            ]),
+            identity: try issuer.issueUser(UserID(rawValue: user), right: right ?? run.setup.role, now: WallClock.now())
+                .trusting([
+                    self.authority.certificate
+                ]),
             agents: [AgentAddress(host: host, port: port)]
         )
     }
 
     /// A connection; close it.
     nonisolated func connect(
-        _ user: String = "tester",
-        _ right: UserRight = .admin,
+        _ user: String = ClusterSetup.user,
+        _ right: UserRight? = nil,
         within limit: Duration = .seconds(5)
     ) async throws -> ControlClient {
         try await ControlClient.connect(

@@ -20,7 +20,7 @@ struct CommandTour {
 
     /// Takes a new job through its life, which begins on one node and goes on on another.
     func make(_ job: String, from home: AgentProcess, to away: AgentProcess) async throws {
-        try await administer(job, busy: home)
+        try await changeTrust(job, busy: home)
         try await start(job, on: home)
         try await done("job resize \(job) --memory 96MiB")
         try await checkpoint(job)
@@ -29,16 +29,21 @@ struct CommandTour {
         await work.mayExist(twin)
         for line in [
             "status", "top", "job list", "job show \(job)", "job explain \(job)", "job logs \(job)", "node list",
-            "node show \(home.name)", "cluster members", "cluster voters", "cluster events", "cluster keyring list",
-            "ca revoke user/\(job)", "ca revocations", "ca trust list", "checkpoint list", "checkpoint show \(job)",
-            "checkpoint verify \(job)", "checkpoint export \(job) --file \(tar)",
-            "checkpoint import \(tar) --name \(twin)", "checkpoint rm \(twin) 1 --force", "job cancel \(twin)",
-            "node drain \(away.name)",
+            "node show \(home.name)", "cluster members", "cluster voters", "cluster events",
+            "checkpoint list", "checkpoint show \(job)", "checkpoint verify \(job)",
+            "checkpoint export \(job) --file \(tar)",
         ] {
             try await done(line)
         }
+        for line in [
+            "cluster keyring list", "ca revoke user/\(job)", "ca revocations", "ca trust list",
+            "checkpoint import \(tar) --name \(twin)", "checkpoint rm \(twin) 1 --force", "job cancel \(twin)",
+            "node drain \(away.name)",
+        ] {
+            try await administer(line)
+        }
         try await expectAtRest(job) { $0 != away.name }
-        try await done("node undrain \(away.name)")
+        try await administer("node undrain \(away.name)")
         try await done("job restore \(job)")
         let story = try await agent.ask { try await $0.decisions(job) }
         try expect(!story.contains { $0.sentence.contains("from the beginning") }, "\(job): \(story.map(\.sentence))")
@@ -48,20 +53,26 @@ struct CommandTour {
     }
 
     /// Changes trust and keys; a node that is at work must not be taken out.
-    private func administer(_ name: String, busy node: AgentProcess) async throws {
+    private func changeTrust(_ name: String, busy node: AgentProcess) async throws {
         let authority = try CertificateAuthority.create(cluster: ClusterID(rawValue: "scenario"), now: WallClock.now())
         try authority.save(to: "\(run.folder)/ca-\(name)")
-        try await done("ca trust add \(run.folder)/ca-\(name)/ca.crt --site \(name)")
-        try await done("ca trust remove \(authority.certificate.fingerprintDigits)")
-        let rotation = try await cluster.godwitInTime("cluster keyring rotate", of: programs, asking: agent)
-        try expect(rotation.status == 0 || rotation.text.contains("is under way"), "no new key: \(rotation.text)")
+        try await administer("ca trust add \(run.folder)/ca-\(name)/ca.crt --site \(name)")
+        try await administer("ca trust remove \(authority.certificate.fingerprintDigits)")
+        let rotation = try await cluster.admin.godwitInTime("cluster keyring rotate", of: programs, asking: agent)
+        // The previous rotation may take its last step at this very moment.
+        let isBusy = ["is under way", "somebody else changed it"].contains(where: rotation.text.contains)
+        try expect(rotation.status == 0 || isBusy, "no new key: \(rotation.text)")
         for (line, words) in [("node leave \(node.name)", "still has"), ("node remove nobody", "no node")] {
-            let answer = try await cluster.godwitInTime(line, of: programs, asking: agent)
+            let answer = try await cluster.admin.godwitInTime(line, of: programs, asking: agent)
             try expect(answer.status != 0 && answer.text.contains(words), "`godwit \(line)` says: \(answer.text)")
         }
     }
 
     func done(_ line: String) async throws { try await cluster.done(line, of: programs, asking: agent) }
+
+    private func administer(_ line: String) async throws {
+        try await cluster.admin.done(line, of: programs, asking: agent)
+    }
 
     /// Submits a job that counts; it begins on a node and is not bound to it.
     func start(_ job: String, on home: AgentProcess) async throws {
@@ -69,7 +80,7 @@ struct CommandTour {
         try FileSystem.writeAtomically(
             """
             name: \(job)
-            image: {rootfs: \(try await run.makeRoot())}
+            image: {rootfsArchive: \(try await run.makeRoot())}
             command: [/counter, "100000", "0", "1"]
             resources: {cpus: 0.2, memory: 64MiB}
             checkpoint: {replicas: 2}
@@ -78,10 +89,10 @@ struct CommandTour {
         )
         await work.mayExist(job)
         try await done("job plan \(file)")
-        for other in cluster.others(than: home) { try await done("node cordon \(other.name)") }
+        for other in cluster.others(than: home) { try await administer("node cordon \(other.name)") }
         try await done("job submit \(file)")
         try await expectAtRest(job) { $0 == home.name }
-        for other in cluster.others(than: home) { try await done("node undrain \(other.name)") }
+        for other in cluster.others(than: home) { try await administer("node undrain \(other.name)") }
         _ = try await counted(by: job, beyond: 0)
     }
 

@@ -121,7 +121,7 @@ enum Integration {
         do { try ScenarioRun.markAtWork() } catch { fail("\(error)") }
         if let parent { SideBySide.endWith(parent: parent) }
         let selected = scenarios.filter { wantsAll && !$0.isBenchmark || chosen.contains($0.name) }
-        if selected.count == 1, selected[0] is any SitesScenario.Type { ThreeSites.leaveNetworkOfMachine() }
+        if selected.count == 1 { leaveNetworkOfMachine() }
         await ScenarioRun.removeLeftovers()
         if parent == nil { say("seed \(options.seed)\n") }
         if selected.count == 1 { exit(await run(selected[0], options).rawValue) }
@@ -129,6 +129,13 @@ enum Integration {
         let tally = await runner.run(selected)
         say(tally.summary)
         exit(tally.failures == 0 ? 0 : 1)
+    }
+
+    /// Begins this program anew in an empty network namespace, unless it has done so.
+    private static func leaveNetworkOfMachine() {
+        guard ProcessRunner.environmentVariable("GODWIT_OWN_NETWORK") == nil else { return }
+        let words = ["env", "GODWIT_OWN_NETWORK=1", "unshare", "--net", ownProgram] + CommandLine.arguments.dropFirst()
+        unsafe execvp("env", words.map { unsafe strdup($0) } + [nil])
     }
 
     private static func list(_ names: [String]) async throws {
@@ -159,7 +166,12 @@ enum Integration {
     private static func run(_ scenario: any Scenario.Type, _ options: ScenarioOptions) async -> Verdict {
         let began = ContinuousClock.now
         say("--- \(scenario.name): \(scenario.promise)\n")
-        let run = ScenarioRun(options: options, name: scenario.name)
+        var run = ScenarioRun(options: options, name: scenario.name, setup: scenario.setup)
+        if run.setup.isUpgrade, let release = try? await run.godwit("--version", of: options.programsBefore).text,
+            ["0.1.0", "0.4.0"].contains(release)
+        {
+            run = ScenarioRun(options: options, name: scenario.name, setup: .oldest)
+        }
         let outcome = await run.run(scenario.init())
         let took = began.duration(to: .now).text
         let end =

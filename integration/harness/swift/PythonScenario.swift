@@ -22,6 +22,8 @@ protocol PythonScenario: SitesScenario {
 
 extension PythonScenario {
     static var layout: [String] { ["north:public", "south:nat"] }
+    /// The Python harness enables the network, and allows paths where a check asks for that.
+    static var setup: ClusterSetup { ClusterSetup(unixUser: nil, enablesNetwork: false) }
     static var folder: String { "services" }
     static var python: [String] { ["python3"] }
     static var ownSettings: [String: [String]] { [:] }
@@ -39,8 +41,10 @@ extension PythonScenario {
     func tell(_ sites: ThreeSites) async throws {
         let (run, first) = (sites.run, sites.cluster.agents[0])
         try first.authority.save(to: run.folder + "/ca")
-        try first.credentials("administrator").identity.save(to: run.folder + "/administrator.pem")
-        try first.credentials("ada", .submit).identity.save(to: run.folder + "/ada.pem")
+        try first.credentials(ClusterSetup.administrator, .admin).identity.save(to: run.folder + "/administrator.pem")
+        for user in [ClusterSetup.user, "ada"] {
+            try first.credentials(user, .submit).identity.save(to: "\(run.folder)/\(user).pem")
+        }
         let ingress = ["ingress.http=80", "ingress.https=443", "identity.issuer=\(run.folder)/ca"]
         for agent in sites.cluster.agents {
             let settings = Self.ownSettings[agent.name, default: []] + (agent === first ? ingress : [])
@@ -54,8 +58,15 @@ extension PythonScenario {
         var words = ["GODWIT_SITES=\(ThreeSites.label)", "GODWIT_SEED=\(seed)"] + Self.command
         words += [run.programs, run.folder]
         for agent in sites.cluster.agents { words.append("\(agent.name)=\(agent.host)=\(await agent.pid ?? 0)") }
-        let result = try await ProcessRunner.run(ProgramCommand("env", words), timeout: Self.timeLimit)
-        for line in result.outputText.split(separator: "\n") { run.note(String(line)) }
+        try await run.runChecks(ProgramCommand("env", words), within: Self.timeLimit)
+    }
+}
+
+extension ScenarioRun {
+    /// Runs a program of the Python harness, and takes its exit status as the verdict.
+    func runChecks(_ command: ProgramCommand, within limit: Duration) async throws {
+        let result = try await ProcessRunner.run(command, timeout: limit)
+        for line in result.outputText.split(separator: "\n") { note(String(line)) }
         try expectInTime(!result.hasTimedOut, "the checks did not end")
         try expectInTime(result.exit != .exited(code: Verdict.late.rawValue), result.errorText)
         try expect(result.isSuccess, result.errorText)

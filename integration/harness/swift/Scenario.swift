@@ -18,6 +18,7 @@ protocol Scenario: Sendable {
     static var isLong: Bool { get }
     /// Whether it only measures, and runs only when it is named.
     static var isBenchmark: Bool { get }
+    static var setup: ClusterSetup { get }
     func run(_ run: ScenarioRun) async throws
 }
 
@@ -26,6 +27,7 @@ extension Scenario {
     static var isUrgent: Bool { false }
     static var isLong: Bool { false }
     static var isBenchmark: Bool { false }
+    static var setup: ClusterSetup { ClusterSetup() }
 }
 
 /// What a run of scenarios is told.
@@ -66,12 +68,16 @@ final class ScenarioRun: Sendable {
 
     /// The folder of a provider `local`, within the scenario's.
     static let machines = "/machines"
+    /// Marks a folder that may have processes. The clean-up of any other would kill whoever reads its logs.
+    private static let running: String = "/.running"
 
     let options: ScenarioOptions
     let folder: String
     let name: String
+    let setup: ClusterSetup
 
-    init(options: ScenarioOptions, name: String, maker: Int32 = getpid()) {
+    init(options: ScenarioOptions, name: String, setup: ClusterSetup = ClusterSetup(), maker: Int32 = getpid()) {
+        self.setup = setup
         self.options = options
         self.name = name
         folder = "/tmp/godwit-scenario-\(maker)-\(name)"
@@ -88,7 +94,9 @@ final class ScenarioRun: Sendable {
 
     func run(_ scenario: any Scenario) async -> Outcome {
         do {
-            try FileSystem.createFolder(folder, mode: 0o700)
+            try FileSystem.createFolder(folder, mode: 0o711)
+            try FileSystem.replace(folder + Self.running, with: "")
+            try await ScenarioNetwork.ip("link set lo up")
             // Jobs leave traces in mounts, which must show the work that a restore repeats.
             if !(scenario is any ProgramScenario) { try FileSystem.replace(folder + "/.godwit-no-rollback", with: "") }
             try await scenario.run(self)
@@ -128,6 +136,7 @@ final class ScenarioRun: Sendable {
         await AgentProcess.endAll(below: folder)
         try? await LocalProvider(folder: folder + Self.machines).destroyAll()
         await ScenarioNetwork.removeAll(of: getpid())
+        try? FileSystem.removeAll(folder + Self.running)
     }
 
     /// Ends and removes what runs left that were killed; their folders with the logs stay.
@@ -135,9 +144,12 @@ final class ScenarioRun: Sendable {
         var makers = ScenarioNetwork.deadMakers()
         for name in (try? FileSystem.list("/tmp")) ?? [] where name.hasPrefix("godwit-scenario-") {
             let digits = name.dropFirst("godwit-scenario-".count).prefix { $0.isNumber }
-            guard let maker = Int32(digits), !isAtWork(maker) else { continue }
+            guard let maker = Int32(digits), !isAtWork(maker), FileSystem.exists("/tmp/" + name + running) else {
+                continue
+            }
             await AgentProcess.endAll(below: "/tmp/" + name, of: maker)
             try? await LocalProvider(folder: "/tmp/" + name + machines).destroyAll()
+            try? FileSystem.removeAll("/tmp/" + name + running)
             makers.insert(maker)
         }
         for maker in makers { await ScenarioNetwork.removeAll(of: maker) }
@@ -158,8 +170,25 @@ final class ScenarioRun: Sendable {
         options.programsFolder ?? FileSystem.parent(of: ownProgram)
     }
 
+    /// Makes a folder that the user's jobs can write when they mount it.
+    func makeUserFolder(_ path: String) throws {
+        try FileSystem.createFolder(path)
+        let user = setup.unixUser ?? 0
+        try expect(unsafe chown(path, user, user) == 0, "\(path) cannot be given to the Unix user \(user)")
+    }
+
+    /// An archive of ``makeRootFolder()``; a user's job gets a user namespace with it, which it does not with a folder.
+    func makeRoot() async throws -> String { try await pack(makeRootFolder()) }
+
+    /// The archive of a folder; made once.
+    func pack(_ root: String) async throws -> String {
+        let archive = root + ".tar"
+        if !FileSystem.exists(archive) { try await ScenarioNetwork.mustRun("tar", ["-cf", archive, "-C", root, "."]) }
+        return archive
+    }
+
     /// A root file system with the workloads, compiled for this machine; made once.
-    func makeRoot() async throws -> String {
+    func makeRootFolder() async throws -> String {
         let root = folder + "/root"
         guard !FileSystem.exists(root) else { return root }
         if let shared = options.sharedRoot, FileSystem.exists(shared) {

@@ -23,7 +23,7 @@ struct SideBySide {
         var tally = Tally()
         // Compiled once for all. Where that fails, each scenario tries for itself and says why.
         let common = Self.commonRun(of: getpid())
-        if (try? await common.makeRoot()) == nil { try? FileSystem.removeAll(common.folder) }
+        if (try? await common.makeRootFolder()) == nil { try? FileSystem.removeAll(common.folder) }
         defer { try? FileSystem.removeAll(common.folder) }
         func note(_ run: Finished) {
             tally.add(run.name, run.verdict, output: run.output)

@@ -26,7 +26,7 @@ extension ThreeSites {
     ) async throws -> Host {
         let document = """
             name: \(name)
-            image: {rootfs: \(FileSystem.parent(of: try await Host.talk(run)))}
+            image: {rootfsArchive: \(try await run.pack(FileSystem.parent(of: Host.talk(run))))}
             command: [/talk, serve]
             resources: {cpus: 0.2, memory: 64MiB}
             \(lines)

@@ -6,7 +6,7 @@ import LinuxSystem
 import Methods
 import TLS
 
-/// A scenario in ``ThreeSites``; its process has a network of its own.
+/// A scenario in ``ThreeSites``.
 protocol SitesScenario: Scenario {
     /// The machines that have agents, the founder first.
     static var nodes: [String] { get }
@@ -39,17 +39,17 @@ struct ThreeSites: Sendable {
     static let label = "godwit-scenario-\(getpid())"
 
     let run: ScenarioRun
-    let cluster: AgentCluster
+    private(set) var cluster: AgentCluster
     private let began = ContinuousClock.now
 
-    /// Begins this program anew in an empty network namespace, unless it has done so.
-    static func leaveNetworkOfMachine() {
-        guard ProcessRunner.environmentVariable("GODWIT_OWN_NETWORK") == nil else { return }
-        let words = ["env", "GODWIT_OWN_NETWORK=1", "unshare", "--net", ownProgram] + CommandLine.arguments.dropFirst()
-        unsafe execvp("env", words.map { unsafe strdup($0) } + [nil])
+    /// The same sites, with commands that the administrator types instead of the user.
+    var admin: ThreeSites {
+        var sites = self
+        sites.cluster = cluster.admin
+        return sites
     }
 
-    /// Makes the network, certificates and configurations; starts no agent.
+    /// Makes the network; starts no agent.
     init(_ run: ScenarioRun, nodes: [String], settings: [String], layout: [String]) async throws {
         try await ScenarioNetwork.mustRun("integration/harness/sites", ["up", Self.label] + layout)
         let authority = try CertificateAuthority.create(cluster: ClusterID(rawValue: "scenario"), now: WallClock.now())
@@ -61,6 +61,7 @@ struct ThreeSites: Sendable {
             var membership = AgentMembership(authority: authority, partitionTimeout: .seconds(15), place: place)
             (membership.site, membership.role) = (SiteID(rawValue: site), node.last == "3" ? .worker : .gateway)
             membership.settings = settings
+            membership.founder = agents.first
             var newSettings: [String] = []
             if layout.contains("\(site):public"), membership.role == .gateway {
                 membership.settings += ["listen.address=0.0.0.0", "cluster.advertise=\(place.address)"]
@@ -91,12 +92,15 @@ struct ThreeSites: Sendable {
 
     func chapter(_ text: String) { run.note("[\(began.duration(to: .now).text)] \(text)") }
 
-    /// Starts all agents at once, and waits until they are one cluster.
+    /// Starts the gateways and then the workers, which join through them, and waits until they are one cluster.
     func start() async throws {
         try await cluster.agents[0].start(within: .seconds(60))
-        try await withThrowingTaskGroup(of: Void.self) { group in
-            for agent in cluster.agents.dropFirst() { group.addTask { try await agent.start(within: .seconds(60)) } }
-            try await group.waitForAll()
+        for isWorker in [false, true] {
+            try await withThrowingDiscardingTaskGroup { group in
+                for agent in cluster.agents.dropFirst() where agent.name.hasSuffix("3") == isWorker {
+                    group.addTask { try await agent.start(within: .seconds(60)) }
+                }
+            }
         }
         try await expectWhole()
         chapter("\(cluster.agents.count) agents are one cluster")
@@ -154,10 +158,10 @@ struct ThreeSites: Sendable {
     @discardableResult
     func place(on node: String, _ submit: () async throws -> [String]) async throws -> [String] {
         let others = cluster.agents.map(\.name).filter { $0.last == "3" && $0 != node }
-        for other in others { try await cluster.done("node cordon \(other)", asking: self[node]) }
+        for other in others { try await cluster.admin.done("node cordon \(other)", asking: self[node]) }
         let jobs = try await submit()
         for job in jobs { try await expectRunning(job, on: node) }
-        for other in others { try await cluster.done("node undrain \(other)", asking: self[node]) }
+        for other in others { try await cluster.admin.done("node undrain \(other)", asking: self[node]) }
         return jobs
     }
 }

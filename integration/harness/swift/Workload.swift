@@ -136,11 +136,11 @@ actor Workload {
     /// What is submitted under a name; also makes the folder that its witness writes to.
     nonisolated func document(_ name: String, seconds: Double, continues: Bool = false) throws -> String {
         let folder = run.folder + "/jobs/" + name
-        try FileSystem.createFolder(folder)
+        try run.makeUserFolder(folder)
         if continues { try FileSystem.writeAtomically("", to: "\(folder)/\(WitnessRecord.mayRunTwice)") }
         return """
             name: \(name)
-            image: {rootfs: \(root)}
+            image: {rootfsArchive: \(root)}
             command: [/witness, /given/lives, "\(seconds)"]
             mounts: [{source: \(folder), target: /given}]
             resources: {cpus: 0.2, memory: 32MiB}

@@ -20,7 +20,7 @@ struct SubmitIsNotRoot: Scenario {
         let reader = try endpoint.job("reader", "/ends, open, /given/closed", mounting: data)
         try await endpoint.refuse("job plan \(reader)", saying: "godwit access unix-users set bob")
         try await endpoint.refuse("access unix-users set bob 1000:1000", saying: "admin")
-        try await endpoint.cluster.refused(
+        try await endpoint.cluster.admin.refused(
             "access unix-users set bob 0:0",
             asking: endpoint.agent,
             because: "--allow-root"
@@ -61,10 +61,14 @@ struct SubmitIsNotRoot: Scenario {
         try await endpoint.administer("job migrate mover")
         try await endpoint.administer("job checkpoint mover --stop")
         try await endpoint.administer("access paths remove \(data) --user bob")
-        try await endpoint.cluster.refused("job restore mover", asking: endpoint.agent, because: "may not use \(data)")
+        try await endpoint.cluster.admin.refused(
+            "job restore mover",
+            asking: endpoint.agent,
+            because: "may not use \(data)"
+        )
         try await endpoint.administer("access paths add \(data) --writable")
         _ = try await endpoint.cluster.run.eventually("the restore") {
-            try await endpoint.agent.ask { try await $0.job("mover").job.runs() } ? true : nil
+            try await endpoint.agent.administer { try await $0.job("mover").job.runs() } ? true : nil
         }
     }
 }
@@ -78,8 +82,13 @@ private struct Endpoint {
     var agent: AgentProcess { cluster.agents[1] }
 
     init(_ run: ScenarioRun) async throws {
-        (root, identity) = (try await run.makeRoot(), run.folder + "/bob.pem")
-        cluster = try AgentCluster(run, count: 2, partitionTimeout: .seconds(30), settings: [AgentCluster.votesSoon])
+        (root, identity) = (try await run.makeRootFolder(), run.folder + "/bob.pem")
+        cluster = try await AgentCluster(
+            run,
+            count: 2,
+            partitionTimeout: .seconds(30),
+            settings: [AgentCluster.votesSoon]
+        )
         try agent.users.issueUser(UserID(rawValue: "bob"), right: .submit, now: WallClock.now()).save(to: identity)
         try await cluster.start()
         try await wait(for: "status", saying: "2 alive")
@@ -100,7 +109,7 @@ private struct Endpoint {
         return file
     }
 
-    func administer(_ line: String) async throws { try await cluster.done(line, asking: agent) }
+    func administer(_ line: String) async throws { try await cluster.admin.done(line, asking: agent) }
 
     func submit(_ file: String) async throws {
         let answer = try await ask("job submit \(file)")
@@ -115,7 +124,7 @@ private struct Endpoint {
 
     func wait(for line: String, saying words: String) async throws {
         try await cluster.run.eventually("'\(words)' from `godwit \(line)`", every: .milliseconds(200)) {
-            let text = try await cluster.godwit(line, asking: agent).text
+            let text = try await cluster.admin.godwit(line, asking: agent).text
             if !text.contains(words) { throw NotYet(text) }
         }
     }

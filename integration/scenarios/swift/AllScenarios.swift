@@ -11,10 +11,10 @@ let scenarios: [any Scenario.Type] = [
     NetworkOfASite.self, AddressMoves.self,
     CheckpointOutlivesNode.self, Migration.self, NetworkedContainers.self, DeadlinesAreSaved.self,
     MigrationUnderFaults.self, KillNine.self, LeaderCutOff.self, Partitions.self,
-    QueueOrder.self, QueueTraces.self, MachinesComeAndGo.self, ProvidersFail.self, RollingUpgrade.self,
+    QueueOrder.self, QueueTraces.self, ProvidersFail.self,
     EverythingAtOnce.self, LeastRights.self, Scrape.self, RulesNamesGuests.self, OtherSystemsFiles.self,
     DayCommands.self, Permissions.self, AllPermissions.self,
-    FilesInAndOut.self, RegistryRequests.self, TrustedImages.self, PrivateWork.self, MachineShutdown.self,
+    RegistryRequests.self, TrustedImages.self, PrivateWork.self, MachineShutdown.self,
     LeaseLoss.self,
     AuditAndUsage.self, RecordBenchmark.self, TriggerFolders.self, TriggerServers.self,
     BackupAndRestore.self, LogsAcrossRestart.self, GatewayInterfaces.self,
@@ -36,4 +36,5 @@ let scenarios: [any Scenario.Type] = [
     SingleSignOn.self, SingleSignOnPage.self, LoginBenchmark.self,
     WebPage.self, WebTabs.self, WebViews.self, WebButtons.self, WebRequests.self, WebSchema.self,
     TESRequests.self, TESEngines.self, SlurmEngines.self, SlurmCommands.self, SlurmCommandFaults.self,
+    WithoutRoot.self, FilesInAndOut.self, MachinesComeAndGo.self, RollingUpgrade.self,
 ]

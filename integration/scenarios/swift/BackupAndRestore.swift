@@ -15,7 +15,12 @@ struct BackupAndRestore: Scenario {
     private static let value = "hunter2-of-the-coast"
 
     func run(_ run: ScenarioRun) async throws {
-        let cluster = try AgentCluster(run, count: 2, partitionTimeout: .seconds(8), settings: ["cluster.voter=never"])
+        let cluster = try await AgentCluster(
+            run,
+            count: 2,
+            partitionTimeout: .seconds(8),
+            settings: ["cluster.voter=never"]
+        )
         do {
             try await cluster.start()
             let runner = try await fill(cluster)
@@ -35,10 +40,10 @@ struct BackupAndRestore: Scenario {
             try FileSystem.writeAtomically(Self.value, to: "\(run.folder)/\(name)", mode: 0o600)
         }
         try await cluster.done("secret set db --file \(run.folder)/secret", asking: n1)
-        try await cluster.done("account set lab --add-member ada", asking: n1)
-        try await cluster.done("node cordon n1", asking: n1)
+        try await cluster.admin.done("account set lab --add-member ada", asking: n1)
+        try await cluster.admin.done("node cordon n1", asking: n1)
         let common = """
-            image: {rootfs: \(try await run.makeRoot())}, command: [/counter, "100000", "0", "1"],
+            image: {rootfsArchive: \(try await run.makeRoot())}, command: [/counter, "100000", "0", "1"],
              resources: {cpus: 0.2, memory: 64MiB}, secrets: [{name: db, env: TOKEN}]
             """
         var jobs: [String] = []
@@ -49,7 +54,7 @@ struct BackupAndRestore: Scenario {
         }
         for job in jobs.prefix(2) { try await expectSecret(in: job, on: n2) }
         try await cluster.done("job checkpoint keeper --stop", asking: n1)
-        try await cluster.done("node undrain n1", asking: n1)
+        try await cluster.admin.done("node undrain n1", asking: n1)
         return jobs[1]
     }
 
@@ -59,9 +64,9 @@ struct BackupAndRestore: Scenario {
         try n2.credentials("sam", .submit).identity.save(to: folder + "/sam.pem")
         let refusal = try await cluster.godwitInTime(line, asking: n2, identity: folder + "/sam.pem")
         try expect(refusal.status == 6 && !FileSystem.exists(folder + "/backup"), "a submitter gets: \(refusal.text)")
-        try await cluster.done(line, asking: n2)
+        try await cluster.admin.done(line, asking: n2)
         try expect(FileSystem.status(folder + "/backup")?.mode == 0o600, "others can read the backup")
-        try await cluster.refused(line, asking: n2, because: "--force")
+        try await cluster.admin.refused(line, asking: n2, because: "--force")
     }
 
     private func loseAndRestore(_ cluster: AgentCluster) async throws {
@@ -97,7 +102,7 @@ struct BackupAndRestore: Scenario {
             ("account list", "lab"), ("job list", "later"), ("cluster events", "Asked for a backup"),
             ("cluster events", "restored the backup"),
         ] {
-            let text = try await cluster.done(line, asking: n1)
+            let text = try await cluster.admin.done(line, asking: n1)
             try expect(text.contains(words), "`godwit \(line)` lacks '\(words)': \(text)")
         }
         try await expectSecret(in: runner, on: n1)

@@ -17,7 +17,7 @@ struct CheckpointKillRestore: Scenario {
         let job = try await client.submit(
             """
             name: counting
-            image: {rootfs: \(root)}
+            image: {rootfsArchive: \(root)}
             command: [/counter, "100000", "0", "32"]
             resources: {cpus: 1, cpuLimit: 0.5}
             """,
@@ -43,7 +43,8 @@ struct CheckpointKillRestore: Scenario {
         try expect(try await client.job(job).job.state == "suspended", "it is not suspended")
         _ = try await run.eventually("the end of the container") { try agent.containerNames().isEmpty ? true : nil }
         let stopped = counts(try await client.output(job)).last ?? 0
-        try await Self.expectGoingOn(run, client, fromTarOf: job, at: stopped)
+        // Only administrators import checkpoints.
+        try await agent.administer { try await Self.expectGoingOn(run, $0, fromTarOf: job, at: stopped) }
         try await client.restore(job)
         _ = try await run.eventually("counting after the restore") {
             (counts(try await client.output(job)).last ?? 0) > stopped + 5 ? true : nil
@@ -112,7 +113,7 @@ struct DamagedCheckpoint: Scenario {
         let job = try await client.submit(
             """
             name: counting
-            image: {rootfs: \(root)}
+            image: {rootfsArchive: \(root)}
             command: [/counter, "100000", "0", "8"]
             checkpoint: {generations: 3}
             """,

@@ -9,6 +9,8 @@ import TLS
 /// What administrators do with a cluster over its life, all of it on one day and while everybody works.
 struct ClusterLife: Scenario {
     static let name = "ClusterLife"
+    /// Its certificates are short-lived and of two CAs, and it drains a node of jobs that have mounts.
+    static let setup = ClusterSetup(unixUser: 0, usesInvitations: false)
     static let isLong = true
     static let promise =
         "certificates renew themselves, gossip's key changes, a site brings its own authority, nodes are lost, leave, are removed and come back, "
@@ -83,13 +85,13 @@ private struct Administration {
     func tell() async throws {
         try await cluster.start(first: 5)
         // Who votes is said, here and later: votes that are given by the clock would change under the chapters.
-        try await cluster.done("access voters n1", asking: n(1))
+        try await cluster.admin.done("access voters n1", asking: n(1))
         chapter("two sites of a gateway each, with one and two workers, are members")
         try await work.submitLasting(9) { $0.isSuperset(of: ["n3", "n4", "n5"]) }
         await work.begin(jobsPerSecond: 1.5)
         let lost = try await kill(n(5))
         // It is not known to be lost yet.
-        let early = try await cluster.godwitInTime("node remove n5", asking: n(3))
+        let early = try await cluster.admin.godwitInTime("node remove n5", asking: n(3))
         try expectInTime(early.status != 0 || lost.time.duration(to: .now) < .seconds(6), "n5 was lost already")
         try expect(early.status != 0 && early.text.contains("n5"), "`godwit node remove n5`: \(early.text)")
         async let keys: Void = changeKey()
@@ -113,9 +115,9 @@ private struct Administration {
 
     /// An agent's log is read through another one, by administrators only.
     private func readLog(refusedTo viewer: String) async throws {
-        let log = try await cluster.done("node logs n4", asking: n(3))
+        let log = try await cluster.admin.done("node logs n4", asking: n(3))
         try expect(log.contains("cluster=scenario node=n4 version="), "this is not the log of n4: \(log)")
-        let answer = try await cluster.godwit("node logs n4", asking: n(3), identity: viewer)
+        let answer = try await cluster.admin.godwit("node logs n4", asking: n(3), identity: viewer)
         try expect(answer.status != 0, "a viewer has read an agent's log")
         try expectInTime(answer.text.contains("it requires the role admin"), "a viewer is told: \(answer.text)")
     }
@@ -125,11 +127,11 @@ private struct Administration {
     /// A new key for gossip; meanwhile nobody is taken for dead because of it.
     private func changeKey() async throws {
         let start = ContinuousClock.now
-        try await cluster.done("cluster keyring rotate", asking: n(3))
-        let made = try await n(1).ask { try await $0.call(.keyringList) }.keys.map(\.id).max() ?? 0
-        try await cluster.refused("cluster keyring rotate", asking: n(4), because: "a rotation is under way")
+        try await cluster.admin.done("cluster keyring rotate", asking: n(3))
+        let made = try await n(1).administer { try await $0.call(.keyringList) }.keys.map(\.id).max() ?? 0
+        try await cluster.admin.refused("cluster keyring rotate", asking: n(4), because: "a rotation is under way")
         _ = try await run.eventually("the end of the older key", within: .seconds(60), every: pause) {
-            let keys = try await n(3).ask { try await $0.call(.keyringList) }.keys
+            let keys = try await n(3).administer { try await $0.call(.keyringList) }.keys
             return keys.count == 1 && keys[0].id == made && keys[0].isPrimary ? true : nil
         }
         chapter("gossip's key is changed, \(start.duration(to: .now).text) after it was asked for")
@@ -147,7 +149,7 @@ private struct Administration {
             .trusting([central.certificate])
         try expect(await !isLetIn(western, by: n(2)), "a node of an authority that nobody trusts was let in")
         let start = ContinuousClock.now
-        try await cluster.done("ca trust add \(run.folder)/ca-west/ca.crt --site west", asking: n(2))
+        try await cluster.admin.done("ca trust add \(run.folder)/ca-west/ca.crt --site west", asking: n(2))
         for agent in cluster.agents.prefix(4) {
             _ = try await run.eventually("trust of \(agent.name) in the west's authority", every: pause) {
                 await isLetIn(western, by: agent) ? true : nil
@@ -164,10 +166,10 @@ private struct Administration {
         let digits = self.western.certificate.fingerprintDigits.prefix(16)
         // The agent that leads looks at who is connected to it.
         _ = try await run.eventually("sight of n6 among those of the west's authority", every: pause) {
-            let authorities = try await n(1).ask { try await $0.call(.authorityList) }.authorities
+            let authorities = try await n(1).administer { try await $0.call(.authorityList) }.authorities
             return authorities.contains { $0.site == "west" && $0.nodes.contains("n6") } ? true : nil
         }
-        try await cluster.refused("ca trust remove \(digits)", asking: n(2), because: "n6", "shut out", "--force")
+        try await cluster.admin.refused("ca trust remove \(digits)", asking: n(2), because: "n6", "shut out", "--force")
         chapter("an authority of the west is trusted everywhere \(trusted.text) after it was added; n6 joined with it")
     }
 
@@ -195,7 +197,7 @@ private struct Administration {
         }
         try await readLog(refusedTo: old)
         let start = ContinuousClock.now
-        try await cluster.done("ca revoke user/viewer", asking: n(3))
+        try await cluster.admin.done("ca revoke user/viewer", asking: n(3))
         let status: Int32 = try await run.eventually("the end of what the viewer watched") {
             var status: Int32 = 0
             return unsafe waitpid(watching, &status, WNOHANG) == watching ? status : nil
@@ -314,7 +316,7 @@ private struct Administration {
         let moved = try await expectMoved(loss, from: agent)
         chapter("\(agent.name)'s lasting jobs run elsewhere after \(moved.text)")
         try await cluster.expectStatus("\(agent.name) is lost", "Start the agent again", asking: n(3))
-        try await cluster.done("node remove \(agent.name)", asking: n(3))
+        try await cluster.admin.done("node remove \(agent.name)", asking: n(3))
         // It has been away for a good part of its certificate's life.
         let renewed = try await run.godwit("ca renew \(agent.folder)/node.pem --folder \(run.folder)/ca")
         try expect(renewed.status == 0, "\(agent.name)'s certificate was not renewed: \(renewed.text)")
@@ -346,13 +348,13 @@ private struct Administration {
     /// A node is emptied and goes for good.
     private func leave(_ agent: AgentProcess) async throws {
         let jobs = try await lasting(on: agent)
-        try await cluster.refused("node leave \(agent.name)", asking: n(1), because: "still has", "node drain")
+        try await cluster.admin.refused("node leave \(agent.name)", asking: n(1), because: "still has", "node drain")
         let start = ContinuousClock.now
-        try await cluster.done("node drain \(agent.name) --now", asking: n(3))
+        try await cluster.admin.done("node drain \(agent.name) --now", asking: n(3))
         try await cluster.expectStatus("1 draining", asking: n(1))
         let moved = try await expectMoved(Loss(jobs: jobs, time: start), from: agent)
         _ = try await run.eventually("the leaving of \(agent.name)", every: pause) {
-            let answer = try await cluster.godwit("node leave \(agent.name)", asking: n(2))
+            let answer = try await cluster.admin.godwit("node leave \(agent.name)", asking: n(2))
             try expect(!answer.text.contains("carried out before"), "a request was sent twice: \(answer.text)")
             // Connections end with their certificates of a minute, so the answer can be lost.
             if try answer.status == 0 || agent.logLines().contains(where: { $0.contains(" node.leaving ") }) {
@@ -380,11 +382,16 @@ private struct Administration {
         let (needed, dead) = (n(3), n(2))
         try await dead.end(SIGKILL)
         _ = try await run.eventually("a need of every vote that is left", every: pause) {
-            let health = try await leader.ask { try await $0.call(.status) }.health
+            let health = try await leader.administer { try await $0.call(.status) }.health
             return health.votersAnswering == health.voterCount / 2 + 1 ? true : nil
         }
         do {
-            try await cluster.refused("ca revoke node/\(needed.name)", asking: leader, because: "votes", "--force")
+            try await cluster.admin.refused(
+                "ca revoke node/\(needed.name)",
+                asking: leader,
+                because: "votes",
+                "--force"
+            )
         } catch let broken as Broken {
             // A leader may revoke itself.
             try expectInTime(try cluster.leader() === leader, "n1 was held up, and \(needed.name) leads")
@@ -393,7 +400,7 @@ private struct Administration {
         try await cluster.expectStatus("Voter", "not answer", "the cluster loses its quorum", asking: leader)
         try await dead.start()
         _ = try await run.eventually("answers of all voters", every: pause) {
-            try await leader.ask { try await $0.call(.status) }.health.silentVoters.isEmpty ? true : nil
+            try await leader.administer { try await $0.call(.status) }.health.silentVoters.isEmpty ? true : nil
         }
         chapter("\(needed.name) was not shut out while \(dead.name) did not answer")
         return needed
@@ -403,10 +410,10 @@ private struct Administration {
     private func giveVotes(ledBy leader: AgentProcess) async throws {
         let all = [n(1), n(2), n(3), n(5), n(6)]
         for _ in 0..<4 {
-            try await cluster.done("access voters n1 n2 n3", asking: leader)
+            try await cluster.admin.done("access voters n1 n2 n3", asking: leader)
             try await cluster.expectVoters(3, within: .seconds(120))
             if try await cluster.agreedLeader(of: all).agent === leader { return }
-            try await cluster.done("access voters \(leader.name)", asking: leader)
+            try await cluster.admin.done("access voters \(leader.name)", asking: leader)
             _ = try await run.eventually("the lead of \(leader.name)", every: pause) {
                 try await cluster.agreedLeader(of: all).agent === leader ? true : nil
             }
@@ -427,14 +434,14 @@ private struct Administration {
             return identity.certificate.notAfter - WallClock.now() > .seconds(50) ? identity : nil
         }
         // Refused while the other voters are not heard.
-        try await cluster.expectWords(
+        try await cluster.admin.expectWords(
             " revoked",
             from: "ca revoke node/\(agent.name) --reason stolen",
             asking: n(2)
         )
         let loss = Loss(jobs: jobs, time: .now)
         _ = try await run.eventually("the loneliness of \(agent.name)", every: pause) {
-            let view = try await agent.ask { try await $0.call(.status) }
+            let view = try await agent.administer { try await $0.call(.status) }
             return view.leader.isEmpty ? true : nil
         }
         let alone = loss.time.duration(to: .now)
@@ -448,9 +455,9 @@ private struct Administration {
         let moved = try await expectMoved(loss, from: agent)
         try await cluster.expectStatus("\(agent.name) is excluded", "revoked", "node remove", asking: n(2))
         try expectInTime(WallClock.now() + .seconds(3) < identity.certificate.notAfter, "the certificate has run out")
-        try await cluster.refused("status", asking: agent, because: "was revoked", "ca issue")
+        try await cluster.admin.refused("status", asking: agent, because: "was revoked", "ca issue")
         _ = try await run.eventually("word of \(agent.name) on why it is alone", every: pause) {
-            let problems = try await agent.ask { try await $0.call(.status) }.problems
+            let problems = try await agent.administer { try await $0.call(.status) }.problems
             return problems.contains { $0.contains("it was revoked") } ? true : nil
         }
         chapter(

@@ -1,10 +1,13 @@
 import ClusterModel
 import Glibc
 import LinuxSystem
+import TLS
 
 /// The cluster's network from one machine to a site with two gateways, and back to nothing.
 struct NetworkOfASite: NetworkScenario {
     static let name = "NetworkOfASite"
+    /// It enables the network itself, and reaches containers that are not isolated from outside the cluster.
+    static let setup = ClusterSetup(role: .admin, enablesNetwork: false)
     static let isLong = true
     static let promise =
         "a plain host reaches a container through one address, whichever gateway is drained, silent or killed; what is "
@@ -32,21 +35,21 @@ struct NetworkOfASite: NetworkScenario {
 
         for name in Self.nodes.dropFirst() { try await sites[name].start() }
         try await sites.expectWhole()
-        try await cluster.done(
+        try await cluster.admin.done(
             "network set north --lan 10.1.0.0/24 --lan fd01::/64 --gateway-address 10.1.0.9 --gateway-address fd01::9",
             asking: worker
         )
-        try await cluster.done("site firewall add --from site:north --to containers", asking: worker)
+        try await cluster.admin.done("site firewall add --from site:north --to containers", asking: worker)
         try await endpoint.run("ip route add 10.208.0.0/12 via 10.1.0.9; ip route add fd67::/16 via fd01::9")
         for address in [server.address, server.address6] {
             try await sites.expectWay(from: endpoint, to: address, bytes: 9000)
         }
 
         let drained = try await handOver("drain", to: server, sites) {
-            try await cluster.done("node drain \($0)", asking: worker)
+            try await cluster.admin.done("node drain \($0)", asking: worker)
         }
         try expectInTime(drained.lost == 0, "a drain lost \(drained.lost) packets")
-        try await cluster.done("node undrain \(drained.node)", asking: worker)
+        try await cluster.admin.done("node undrain \(drained.node)", asking: worker)
         try await sites.plug(handOver("silent death", to: server, sites) { try await sites.unplug($0) }.node)
         let stopped = try await handOver("stop", to: server, sites) { try await sites[$0].end(SIGTERM) }
         try expectInTime(stopped.lost == 0, "a stop lost \(stopped.lost) packets")
@@ -55,9 +58,9 @@ struct NetworkOfASite: NetworkScenario {
 
         // One gateway leaves while the network is on, and the other is down when it is switched off.
         let leaver = sites[killed == "north1" ? "north2" : "north1"]
-        try await cluster.done("node leave \(leaver.name)", asking: leaver)
+        try await cluster.admin.done("node leave \(leaver.name)", asking: leaver)
         _ = try await leaver.ending(within: .seconds(30))
-        try await cluster.refused("network disable", asking: worker, because: "godwit job cancel server")
+        try await cluster.admin.refused("network disable", asking: worker, because: "godwit job cancel server")
         try await cluster.done("job cancel server", asking: worker)
         try await sites.expectAnswer("network disable", at: "north3", has: "the network is off")
         try await sites[killed].start()
@@ -73,7 +76,7 @@ struct NetworkOfASite: NetworkScenario {
         let (cluster, worker, machine) = (sites.cluster, sites["north3"], sites.machine("north3"))
         try await worker.start()
         try await machine.run("ip link add godwit0 type bridge")
-        try await cluster.done("network enable", asking: worker)
+        try await cluster.admin.done("network enable", asking: worker)
         try await cluster.expectStatus("godwit0", "rename or remove it", "godwit forward", asking: worker)
         try await sites.machine("north4").serve()
         let words = try ["forward", "7700", "10.1.0.4:7000", "--node", "north3"] + cluster.words(asking: worker)
@@ -140,9 +143,8 @@ struct AddressMoves: NetworkScenario {
     func tell(_ sites: ThreeSites) async throws {
         let (cluster, agent) = (sites.cluster, sites["north1"])
         try await sites.start()
-        try await cluster.done("network enable", asking: agent)
-        try await cluster.done("network set south --subnet 172.30.0.0/24", asking: agent)
-        try await cluster.refused(
+        try await cluster.admin.done("network set south --subnet 172.30.0.0/24", asking: agent)
+        try await cluster.admin.refused(
             "network set north --lan 172.30.0.0/16",
             asking: agent,
             because: "site north",

@@ -15,7 +15,7 @@ struct ClusterRests: Scenario {
 
     func run(_ run: ScenarioRun) async throws {
         let settings = [AgentCluster.votesSoon]
-        let cluster = try AgentCluster(run, count: 4, partitionTimeout: .seconds(30), settings: settings)
+        let cluster = try await AgentCluster(run, count: 4, partitionTimeout: .seconds(30), settings: settings)
         do { try await tell(cluster, run) } catch {
             cluster.showLogs()
             throw error
@@ -72,7 +72,7 @@ struct ClusterRests: Scenario {
         _ run: ScenarioRun
     ) async throws {
         let began = ContinuousClock.now
-        let place = "image: {rootfs: \(root)}, constraints: {node: \(asked.name)}"
+        let place = "image: {rootfsArchive: \(root)}, constraints: {node: \(asked.name)}"
         let document = "{name: \(name), command: [/ends, open], \(place)}"
         let job = try await run.eventually("a submission without \(gone.name)", within: .seconds(10)) {
             try await asked.ask { try await $0.submit(document, folder: "/", key: name) }

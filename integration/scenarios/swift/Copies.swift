@@ -18,7 +18,7 @@ struct CheckpointOutlivesNode: Scenario {
 
     func run(_ run: ScenarioRun) async throws {
         let network = try await ScenarioNetwork.make(count: 3)
-        let cluster = try AgentCluster(run, count: 3, partitionTimeout: .seconds(15), network: network)
+        let cluster = try await AgentCluster(run, count: 3, partitionTimeout: .seconds(15), network: network)
         do {
             try await CopyStory(run: run, cluster: cluster, root: try await run.makeRoot()).tell()
         } catch {
@@ -44,7 +44,7 @@ private struct CopyStory {
             try await client.submit(
                 """
                 name: counting
-                image: {rootfs: \(root)}
+                image: {rootfsArchive: \(root)}
                 command: [/counter, "100000", "0", "32"]
                 resources: {cpus: 1}
                 checkpoint: {replicas: 2, generations: 1}
@@ -177,24 +177,24 @@ private struct CopyStory {
     private func exportAndImport(_ job: String, from: AgentProcess, to: AgentProcess) async throws {
         let tar = try await from.ask { try await $0.exportCheckpoint(job) }
         try expect(tar.contains(Self.plainWord), "the word that sealed data must lack is not in the tar either")
-        let refused = try await to.ask { client in
+        let refused = try await to.administer { client in
             do {
                 _ = try await client.importCheckpoint(Array(tar.dropLast(tar.count / 3)), name: "counting-too")
                 return ""
             } catch let failure as RPCFailure where Verdict(of: failure) == .broken { return failure.message }
         }
         try expect(refused.contains("cut off"), "a tar that was cut off was not refused: '\(refused)'")
-        let made = try await to.ask { try await $0.importCheckpoint(tar, name: "counting-too") }
-        let before = try await to.ask { counts(try await $0.output(job)).last ?? 0 }
-        try await to.ask { _ = try await $0.restore(made) }
+        let made = try await to.administer { try await $0.importCheckpoint(tar, name: "counting-too") }
+        let before = try await to.administer { counts(try await $0.output(job)).last ?? 0 }
+        try await to.administer { _ = try await $0.restore(made) }
         let first = try await run.eventually("the imported job's counting") {
-            try await to.ask { counts(try await $0.output(made)).first }
+            try await to.administer { counts(try await $0.output(made)).first }
         }
         try expect(
             first > 0 && first <= before + 1,
             "the imported job counts from \(first), the other one was at \(before)"
         )
-        try await to.ask { try await $0.cancel(made) }
+        try await to.administer { try await $0.cancel(made) }
         chapter(
             "a tar of \(ByteCount(rawValue: Int64(tar.count))) became a job of its own, which counted on from \(first)"
         )
@@ -227,7 +227,7 @@ private struct CopyStory {
     private func drain(_ node: AgentProcess, of job: String) async throws {
         let cut = ContinuousClock.now
         let count = try await node.ask { counts(try await $0.output(job)).last ?? 0 }
-        try await node.ask { client in
+        try await node.administer { client in
             var request = WireNodeDrainRequest()
             request.node = node.name
             _ = try await client.call(.nodeDrain, request)

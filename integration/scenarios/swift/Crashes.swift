@@ -15,11 +15,11 @@ struct RestartOfTheAgent: Scenario {
         try await agent.start()
         var client = try await agent.connect()
         let long = try await client.submit(
-            "{name: long, image: {rootfs: \(root)}, command: [/counter, '100000', '0']}",
+            "{name: long, image: {rootfsArchive: \(root)}, command: [/counter, '100000', '0']}",
             folder: "/"
         )
         let short = try await client.submit(
-            "{name: short, image: {rootfs: \(root)}, command: [/counter, '1', '1']}",
+            "{name: short, image: {rootfsArchive: \(root)}, command: [/counter, '1', '1']}",
             folder: "/"
         )
         for job in [long, short] {
@@ -73,7 +73,7 @@ struct CrashOfTheMachine: Scenario {
             try await client.submit(
                 """
                 name: \(recovery)
-                image: {rootfs: \(root)}
+                image: {rootfsArchive: \(root)}
                 command: [/counter, "100000", "0", "4"]
                 checkpoint: {recovery: \(recovery)}
                 """,
@@ -159,7 +159,7 @@ struct KillNine: Scenario {
             let job = try await client.submit(
                 """
                 name: steady-\(number)
-                image: {rootfs: \(root)}
+                image: {rootfsArchive: \(root)}
                 command: [/counter, "100000", "0", "2"]
                 checkpoint: {generations: 2\(number == 1 ? ", interval: 1s" : "")}
                 """,
@@ -277,7 +277,7 @@ struct KillNine: Scenario {
         do {
             for number in 0..<100 {
                 let id = try await client.submit(
-                    "{name: brief-\(kill)-\(number), image: {rootfs: \(root)}, command: [/ends, 'code:0']}",
+                    "{name: brief-\(kill)-\(number), image: {rootfsArchive: \(root)}, command: [/ends, 'code:0']}",
                     folder: "/"
                 )
                 done.submitted.append(id)

@@ -19,13 +19,14 @@ struct DayCommands: Scenario {
             echo "godwit $*: status $status, not $wanted with '$words': $(cat said)" >&2
             exit 1
         }
-        job() { echo "{name: $1, image: {rootfs: $PWD/root}, resources: {cpus: 0.1}, labels: {set: $2}, command: [sh, -c, '$3']}"; }
+        job() { echo "{name: $1, image: {rootfsArchive: $PWD/root.tar}, resources: {cpus: 0.1}, labels: {set: $2}, command: [sh, -c, '$3']}"; }
         hooks=$(cat url)
         mkdir -p root/bin jobs
         for name in sh sleep tar; do
             cp /bin/$name root/bin/
             cp --parents $(ldd /bin/$name | grep -o '/[^ ]*') root/
         done
+        tar -cf root.tar -C root .
 
         ends 3 "hello /in/jobs" run --rm -e A=hello -v .:/in:ro -w /in/jobs -m 64m ./root sh -c 'echo $A $PWD; exit 3'
         ends 2 "name" run --name Wrong ./root sh
@@ -82,7 +83,7 @@ struct DayCommands: Scenario {
 
     func run(_ run: ScenarioRun) async throws {
         let folder = run.folder + "/work"
-        try FileSystem.createFolder(folder, mode: 0o777)
+        try run.makeUserFolder(folder)
         try FileSystem.writeAtomically("#!/bin/sh\ncat >>\(folder)/mails\n", to: folder + "/sendmail", mode: 0o755)
         let server = try ProcessRunner.spawn(
             ProgramCommand("python3", ["integration/fixtures/workloads/hooks.py", folder])
@@ -92,7 +93,7 @@ struct DayCommands: Scenario {
         let settings = [
             "notify.urls=\(hooks)", "notify.mailDomains=example.org", "programs.sendmail=\(folder)/sendmail",
         ]
-        let cluster = try AgentCluster(run, count: 1, partitionTimeout: .seconds(120), settings: settings)
+        let cluster = try await AgentCluster(run, count: 1, partitionTimeout: .seconds(120), settings: settings)
         do { try await tell(cluster, in: folder) } catch {
             cluster.showLogs()
             throw error

@@ -20,7 +20,7 @@ struct DeadlineBesideNeighbours: Scenario {
             try await client.submit(
                 """
                 name: greedy-\(number)
-                image: {rootfs: \(root)}
+                image: {rootfsArchive: \(root)}
                 command: [/counter, "100000", "2"]
                 resources: {cpus: 2}
                 """,
@@ -34,7 +34,7 @@ struct DeadlineBesideNeighbours: Scenario {
         let job = try await client.submit(
             """
             name: solver
-            image: {rootfs: \(root)}
+            image: {rootfsArchive: \(root)}
             command: [/counter, "\(amount)", "\(Int(processors))"]
             resources: {cpus: \(processors)}
             objective: {cpuTime: \(amount)s, frame: 20s}
@@ -85,7 +85,7 @@ struct ResizeWithoutRestart: Scenario {
         let job = try await client.submit(
             """
             name: resized
-            image: {rootfs: \(root)}
+            image: {rootfsArchive: \(root)}
             command: [/counter, "100000", "1"]
             resources: {cpus: 1, memory: 64MiB}
             """,

@@ -18,7 +18,7 @@ struct EverythingAtOnce: Scenario {
 
     func run(_ run: ScenarioRun) async throws {
         let network = try await ScenarioNetwork.make(count: 5)
-        let cluster = try AgentCluster(
+        let cluster = try await AgentCluster(
             run,
             count: 5,
             partitionTimeout: .seconds(6),
@@ -161,7 +161,7 @@ private struct WorstDay {
     }
 
     private func diskProblems(_ agent: AgentProcess) async throws -> [String] {
-        try await agent.ask { try await $0.call(.status) }.problems.filter {
+        try await agent.administer { try await $0.call(.status) }.problems.filter {
             $0.contains(" is full ") || $0.contains("cannot be written")
         }
     }

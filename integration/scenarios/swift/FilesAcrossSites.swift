@@ -11,6 +11,8 @@ import Transport
 /// A file and an image go from behind NAT to behind a proxy, over a third site.
 struct FilesAcrossSites: SitesScenario {
     static let name = "FilesAcrossSites"
+    /// The cluster network needs UDP, which west lacks.
+    static let setup = ClusterSetup(enablesNetwork: false)
     static let isLong = true
     static let promise =
         "an upload goes on after its client was gone and the leader was killed; it and an image that one worker has "
@@ -53,21 +55,22 @@ struct FilesAcrossSites: SitesScenario {
         try expect(kept == Self.half, "the leader has kept \(kept) bytes of \(Self.half)")
         sites.chapter("the leader has kept half of an upload that broke off")
 
-        func submit(_ name: String, _ keys: String) async throws -> String {
+        func submit(_ name: String, _ keys: String, in cluster: AgentCluster) async throws -> String {
             let text = "name: \(name)\nconstraints: {node: west3}\n\(keys)\n"
             try FileSystem.replace("\(folder)/\(name).yaml", with: text)
             try await cluster.done("job submit \(folder)/\(name).yaml --wait", asking: south)
             return try await cluster.done("job logs \(name)", asking: south)
         }
         let file = "image: {rootfs: root}\nfiles: {from: big, to: /big}\ncommand: [/bin/sha256sum, /big]"
-        let found = try await submit("file", file)
+        let found = try await submit("file", file, in: cluster)
         try expect(found.contains(digest), "the job has found \(found), not \(digest)")
 
-        // A path that only that agent has.
+        // A path that only that agent has, and only an administrator may use.
         let path = "/proc/self/task/\(await south.pid ?? 0)/root\(folder)/root.tar"
-        let said = try await submit("image", "image: {rootfsArchive: \(path)}\ncommand: [/bin/sha256sum, --version]")
+        let image = "image: {rootfsArchive: \(path)}\ncommand: [/bin/sha256sum, --version]"
+        let said = try await submit("image", image, in: cluster.admin)
         try expect(said.contains("sha256sum"), "the program of the image has said: \(said)")
-        try await sites.expectAnswer("job explain --all image", at: "west3", has: "image from node south3")
+        try await sites.admin.expectAnswer("job explain --all image", at: "west3", has: "image from node south3")
         sites.chapter("the file and south's image have come to the west")
     }
 

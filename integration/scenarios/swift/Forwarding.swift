@@ -12,6 +12,8 @@ import Transport
 /// `godwit forward` and `job exec`, by a user in west to jobs in south.
 struct Forwarding: SitesScenario {
     static let name = "Forwarding"
+    /// The user ada works beside an administrator, on the node's network and on its bridge.
+    static let setup = ClusterSetup(role: .admin, enablesNetwork: false)
     static let promise =
         "a user reaches the ports of her own jobs and programs in them in any site, also after a move, and addresses that were opened; "
         + "nothing else, and no request opens two connections"
@@ -21,7 +23,7 @@ struct Forwarding: SitesScenario {
     func tell(_ sites: ThreeSites) async throws {
         // Connections are reset here while they are written to.
         signal(SIGPIPE, SIG_IGN)
-        let (run, root) = (sites.run, try await sites.run.makeRoot())
+        let (run, root) = (sites.run, try await sites.run.makeRootFolder())
         for line in ["link add br0 up type bridge", "address add 10.42.0.1/24 dev br0"] {
             try await ScenarioNetwork.ip("-n godwit-scenario-\(getpid())-south3 \(line)")
         }

@@ -15,7 +15,9 @@ struct LeaseLoss: Scenario {
     private let lease = Duration.seconds(6)
 
     func run(_ run: ScenarioRun) async throws {
-        let cluster = try AgentCluster(run, count: 2, partitionTimeout: lease) { "\(run.folder)/disk-\($0)/state" }
+        let cluster = try await AgentCluster(run, count: 2, partitionTimeout: lease) {
+            "\(run.folder)/disk-\($0)/state"
+        }
         for agent in cluster.agents {
             let disk = FileSystem.parent(of: agent.stateFolder)
             try FileSystem.createFolder(disk)
@@ -47,7 +49,7 @@ struct LeaseLoss: Scenario {
             try await cluster.run.eventually("a failed write of \(agent.name)", within: .seconds(90), every: .zero) {
                 let padding = String(repeating: "x", count: 400_000)
                 let document =
-                    "{name: big, image: {rootfs: /}, command: [x], env: {A: \(padding)}, constraints: {node: n9}}"
+                    "{name: big, image: {rootfs: \(cluster.run.folder)/root}, command: [x], env: {A: \(padding)}, constraints: {node: n9}}"
                 _ = try? await cluster.agents[0].ask {
                     let name = "big-\(UInt32.random(in: 0 ... .max))"
                     await work.mayExist(name)

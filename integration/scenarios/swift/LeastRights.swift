@@ -16,7 +16,7 @@ struct LeastRights: Scenario {
         + "their origin"
 
     func run(_ run: ScenarioRun) async throws {
-        let cluster = try AgentCluster(
+        let cluster = try await AgentCluster(
             run,
             count: 2,
             partitionTimeout: .seconds(120),
@@ -38,7 +38,7 @@ struct LeastRights: Scenario {
         await asWorker.close()
 
         let document =
-            "{name: theirs, image: {rootfs: \(try await run.makeRoot())}, command: [/counter, '0'], constraints: {node: n1}}"
+            "{name: theirs, image: {rootfsArchive: \(try await run.makeRoot())}, command: [/counter, '0'], constraints: {node: n1}}"
         _ = try await worker.ask { try await $0.submit(document, folder: "/") }
         for line in ["node cordon n1", "ca revoke user/tester", "job cancel theirs", "job logs theirs"] {
             let answer = try await cluster.godwitInTime(line, asking: worker, identity: key)
@@ -57,15 +57,16 @@ struct LeastRights: Scenario {
         let (authority, ada) = (run.folder + "/ca", run.folder + "/ada.pem")
         try leader.authority.save(to: authority)
         _ = try await run.godwit("ca issue --role admin --user ada --folder \(authority) --out \(ada)")
-        let cordon = try await cluster.godwitInTime("node cordon n1", asking: worker, identity: ada)
+        let cordon = try await cluster.admin.godwitInTime("node cordon n1", asking: worker, identity: ada)
         try expect(cordon.status == 0, "ada cannot cordon: \(cordon.text)")
-        try await cluster.done("node leave n2", asking: worker)
+        try await cluster.admin.done("node leave n2", asking: worker)
+        let origin = "\(cluster.network?.subnet ?? "").254"
         for (filter, words) in [
-            ("--user ada --since 1h", "Node n1 takes no new jobs. (ada at 127.0.0.1, through n2)"),
-            ("--job theirs", "Submitted job 'theirs'. (tester at 127.0.0.1, through n2)"),
-            ("--node n2 --user tester", "Asked to take out node n2. (tester at 127.0.0.1, through n2)"),
+            ("--user ada --since 1h", "Node n1 takes no new jobs. (ada at \(origin), through n2)"),
+            ("--job theirs", "Submitted job 'theirs'. (tester at \(origin), through n2)"),
+            ("--node n2 --user administrator", "Asked to take out node n2. (administrator at \(origin), through n2)"),
         ] {
-            let told = try await cluster.done("cluster events \(filter)", asking: leader)
+            let told = try await cluster.admin.done("cluster events \(filter)", asking: leader)
             try expect(
                 told.hasSuffix(words) && told.ranges(of: " audit ").count == 1,
                 "the events of \(filter) are: \(told)"

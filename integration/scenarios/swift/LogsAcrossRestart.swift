@@ -12,7 +12,7 @@ struct LogsAcrossRestart: Scenario {
         + "agent that is starting"
 
     func run(_ run: ScenarioRun) async throws {
-        let cluster = try AgentCluster(
+        let cluster = try await AgentCluster(
             run,
             count: 3,
             partitionTimeout: .seconds(120),
@@ -34,7 +34,7 @@ struct LogsAcrossRestart: Scenario {
         try await cluster.start(first: 2)
         try await cluster.expectStatus("this agent is starting", asking: starting)
         let document = """
-            {name: talker, image: {rootfs: \(try await run.makeRoot())}, command: [/counter, "100000", "0", "1"],
+            {name: talker, image: {rootfsArchive: \(try await run.makeRoot())}, command: [/counter, "100000", "0", "1"],
              resources: {cpus: 0.2, memory: 64MiB}, constraints: {node: n2}}
             """
         let job = try await n1.ask { try await $0.submit(document, folder: "/") }

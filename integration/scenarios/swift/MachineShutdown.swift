@@ -13,18 +13,18 @@ struct MachineShutdown: Scenario {
 
     func run(_ run: ScenarioRun) async throws {
         let root = try await run.makeRoot()
-        let counter = "{name: count, image: {rootfs: \(root)}, command: [/counter, '100000', '0', '1']}"
+        let counter = "{name: count, image: {rootfsArchive: \(root)}, command: [/counter, '100000', '0', '1']}"
         try await rebootAlone(run, counter, root: root)
 
-        let cluster = try AgentCluster(run, count: 2, partitionTimeout: .seconds(30))
+        let cluster = try await AgentCluster(run, count: 2, partitionTimeout: .seconds(30))
         let (n1, n2) = (cluster.agents[0], cluster.agents[1])
         try await cluster.start()
         try await cluster.expectEqualViews(within: .seconds(30))
-        try await cluster.done("node cordon n1", asking: n1)
+        try await cluster.admin.done("node cordon n1", asking: n1)
         let job = try await n1.ask { try await $0.submit(counter, folder: "/") }
         _ = try await count(of: n2, beyond: 5)
-        try await cluster.done("node undrain n1", asking: n1)
-        try await cluster.done("node cordon n2", asking: n1)
+        try await cluster.admin.done("node undrain n1", asking: n1)
+        try await cluster.admin.done("node cordon n2", asking: n1)
         try await shutDown(n2)
         _ = try await n1.counting(job)
         try await expectHistory(of: "count", at: n1, has: "its node shut down. It resumes from checkpoint 1")
@@ -37,7 +37,7 @@ struct MachineShutdown: Scenario {
         try await agent.start()
         // It answers SIGTERM with exit code 0.
         let polite =
-            "{name: polite, image: {rootfs: \(root)}, command: [/witness, /lives, '100000'], checkpoint: {recovery: restart}}"
+            "{name: polite, image: {rootfsArchive: \(root)}, command: [/witness, /lives, '100000'], checkpoint: {recovery: restart}}"
         let (saved, unsaved) = try await agent.ask {
             (try await $0.submit(counter, folder: "/"), try await $0.submit(polite, folder: "/"))
         }

@@ -10,6 +10,8 @@ import TLS
 /// Three voters that run no jobs, and in the site of the machines n4, which alone has the provider and the issuer.
 struct MachinesComeAndGo: Scenario {
     static let name = "MachinesComeAndGo"
+    /// The first node must have no issuer.
+    static let setup = ClusterSetup(usesInvitations: false)
     static let promise =
         "machines come for a burst and for a deadline, although the leader and a booting agent are killed; jobs leave "
         + "them by moving, output outlasts them, and none is left; "
@@ -45,7 +47,7 @@ struct MachinesComeAndGo: Scenario {
         do {
             try await Story(run: run, cluster: cluster, root: run.makeRoot()).tell(noticesAt: network.subnet + ".254")
         } catch {
-            run.note((try? await cluster.godwit("scale explain", asking: agents[3]).text) ?? "")
+            run.note((try? await cluster.admin.godwit("scale explain", asking: agents[3]).text) ?? "")
             cluster.showLogs()
             throw error
         }
@@ -62,7 +64,7 @@ private struct Story {
     private var machines: String { run.folder + ScenarioRun.machines }
 
     func tell(noticesAt address: String) async throws {
-        try FileSystem.createFolder(work, mode: 0o777)
+        try run.makeUserFolder(work)
         try FileSystem.replace(work + "/reclaimed", with: "")
         _ = try ProcessRunner.spawn(
             ProgramCommand(
@@ -75,13 +77,13 @@ private struct Story {
         )
         try await cluster.start()
         try await cluster.expectVoters(3, within: .seconds(60))
-        try await cluster.refused(
+        try await cluster.admin.refused(
             "scale set burst --provider cloud",
             asking: endpoint,
             because: "No agent has provider cloud"
         )
-        try await cluster.refused("scale set burst --provider local", asking: endpoint, because: "--cpus")
-        try await done(
+        try await cluster.admin.refused("scale set burst --provider local", asking: endpoint, because: "--cpus")
+        try await administer(
             "scale set burst --provider local --option bootDelay=2s --cpus 1 --memory 1GiB --maximum 3 --boot 3s "
                 + "--site cloud --idle 1h --pause 1s --price 3.6 --currency EUR"
         )
@@ -90,14 +92,14 @@ private struct Story {
         try await leaveByMoving()
         try await renewWhileSuspended()
 
-        try await done("scale set burst --maximum 0")
+        try await administer("scale set burst --maximum 0")
         try await cluster.expectMachines([], of: "burst", asking: endpoint)
-        try await done("scale remove burst")
+        try await administer("scale remove burst")
         let left = try FileSystem.list(machines).filter { !$0.hasPrefix(".") }
         try expect(left.isEmpty, "machines are left: \(left)")
         try await cluster.expectWords("task 4", from: "job logs burst[4]", asking: endpoint)
         try await run.eventually("a status without the machines that went") {
-            let status = try await endpoint.ask { try await $0.call(.status) }
+            let status = try await endpoint.administer { try await $0.call(.status) }
             let lines = status.problems + status.health.lostNodes + status.health.suspectNodes
             guard lines.isEmpty else { throw NotYet("\(lines)") }
         }
@@ -106,10 +108,15 @@ private struct Story {
     @discardableResult
     private func done(_ line: String) async throws -> String { try await cluster.done(line, asking: endpoint) }
 
+    @discardableResult
+    private func administer(_ line: String) async throws -> String {
+        try await cluster.admin.done(line, asking: endpoint)
+    }
+
     /// Returns what the user is told.
     @discardableResult
     private func submit(_ keys: String) async throws -> String {
-        try FileSystem.replace(work + "/job.yaml", with: "{image: {rootfs: \(root)}, \(keys)}")
+        try FileSystem.replace(work + "/job.yaml", with: "{image: {rootfsArchive: \(root)}, \(keys)}")
         return try await done("job submit \(work)/job.yaml")
     }
 
@@ -131,7 +138,7 @@ private struct Story {
         run.note("the leader \(first.name) and the agent of burst-2 are killed while three machines boot")
         try await cluster.expectMachines(["on", "on", "on"], of: "burst", asking: endpoint)
         try await first.start()
-        let story = try await done("scale explain")
+        let story = try await administer("scale explain")
         try expect(story.contains("Machine burst-2 has failed"), "nothing is said of burst-2: \(story)")
         try expect(story.contains("(3.6 EUR an hour): job burst["), "no reason or price is given: \(story)")
         try expectInTime(story.ranges(of: "Start burst-").count == 4, "machines were started again: \(story)")
@@ -141,10 +148,10 @@ private struct Story {
         try identity.save(to: work + "/burst-3.pem")
         for index in 0..<6 { try FileSystem.removeAll("\(work)/hold-\(index)") }
         try await cluster.expectWords("6 done", from: "job show burst", asking: endpoint)
-        try await cluster.expectWords("Machine burst-1 may be stopped in", from: "scale plan", asking: endpoint)
+        try await cluster.admin.expectWords("Machine burst-1 may be stopped in", from: "scale plan", asking: endpoint)
         // A job that comes first calls the going off.
         try FileSystem.replace(work + "/hold-", with: "")
-        try FileSystem.createFolder(work + "/results")
+        try run.makeUserFolder(work + "/results")
         try await submit(
             "name: late, command: [/ends, task, /work], mounts: [{source: \(work), target: /work}], "
                 + "output: \(work)/results/late"
@@ -152,11 +159,11 @@ private struct Story {
         try await node(of: "late")
         // Its output cannot be stored, and must neither hold the machine nor go with it.
         try FileSystem.removeAll(work + "/results")
-        try await done("scale set burst --idle 1s")
+        try await administer("scale set burst --idle 1s")
         try await cluster.expectMachines(["on"], of: "burst", asking: endpoint)
         try FileSystem.removeAll(work + "/hold-")
         try await cluster.expectMachines([], of: "burst", asking: endpoint)
-        try FileSystem.createFolder(work + "/results")
+        try run.makeUserFolder(work + "/results")
         try await done("output retry late")
         let printed = try FileSystem.readText(work + "/results/late/stdout")
         try expect(printed.contains("task"), "the kept output is '\(printed)'")
@@ -200,11 +207,11 @@ private struct Story {
 
     /// A job leaves a machine that is stopped by hand, and then one that its provider takes back.
     private func leaveByMoving() async throws {
-        try await done("scale start burst --count 2")
+        try await administer("scale start burst --count 2")
         try await cluster.expectMachines(["on", "on"], of: "burst", asking: endpoint)
         try await submit("name: stay, command: [/counter, '1', '0'], checkpoint: {recovery: restore}")
         let first = try await node(of: "stay")
-        try await done("scale stop \(first)")
+        try await administer("scale stop \(first)")
         let second = try await node(of: "stay", after: first)
         try await cluster.expectMachines(
             first == "burst-1" ? ["off", "on"] : ["on", "off"],
@@ -212,22 +219,26 @@ private struct Story {
             asking: endpoint
         )
 
-        try await done("scale start \(first)")
+        try await administer("scale start \(first)")
         try await cluster.expectMachines(["on", "on"], of: "burst", asking: endpoint)
-        try await done("scale resume \(second)")
+        try await administer("scale resume \(second)")
         let settings = try FileSystem.readText("\(machines)/\(second)/agent.yaml")
         let address = settings.firstMatch(of: /198\.\d+\.\d+\.1\d\d/).map { String($0.0) } ?? ""
         try FileSystem.replace(work + "/reclaimed", with: address)
         try await node(of: "stay", after: second)
         try await cluster.expectMachines(["on"], of: "burst", asking: endpoint)
         try FileSystem.replace(work + "/reclaimed", with: "")
-        try await cluster.expectWords("its provider reclaims it", from: "scale explain \(second)", asking: endpoint)
+        try await cluster.admin.expectWords(
+            "its provider reclaims it",
+            from: "scale explain \(second)",
+            asking: endpoint
+        )
         let seen = try await run.eventually("all output of the job") {
             counts(try await endpoint.ask { try await $0.output("stay") })
         }
         try expectInTime(!seen.isEmpty && seen == Array(0..<seen.count), "the job did not count on: \(seen)")
         try await done("job cancel --grace 1ms stay")
-        try await done("scale resume burst")
+        try await administer("scale resume burst")
         run.note("a job moved off two machines that went, and counted to \(seen.count) without a gap")
     }
 
@@ -242,15 +253,15 @@ private struct Story {
     }
 
     private func renewWhileSuspended() async throws {
-        try await done(
+        try await administer(
             "scale set nap --provider local --site cloud --cpus 1 --memory 1GiB --maximum 1 --suspend --idle 1s "
                 + "--certificate-life 40s"
         )
-        try await done("scale start nap")
+        try await administer("scale start nap")
         try await cluster.expectMachines(["on"], of: "nap", asking: endpoint)
         let first = try IdentityBundle.load(machines + "/nap-1/node.pem").certificate.notAfter
-        try await done("scale resume nap")
-        try await cluster.expectWords(
+        try await administer("scale resume nap")
+        try await cluster.admin.expectWords(
             "Wake nap-1: its certificate is to be renewed",
             from: "scale explain nap",
             asking: endpoint
@@ -259,7 +270,7 @@ private struct Story {
             try IdentityBundle.load(machines + "/nap-1/node.pem").certificate.notAfter > first ? true : nil
         }
         try await cluster.expectMachines(["suspended"], of: "nap", asking: endpoint)
-        try await done("scale set nap --maximum 0")
+        try await administer("scale set nap --maximum 0")
         try await cluster.expectMachines([], of: "nap", asking: endpoint)
         run.note("a suspended machine was woken, renewed its certificate and was suspended again")
     }

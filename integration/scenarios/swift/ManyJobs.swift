@@ -15,7 +15,7 @@ struct ManyJobs: Scenario {
     private static let count = 600
 
     func run(_ run: ScenarioRun) async throws {
-        let cluster = try AgentCluster(
+        let cluster = try await AgentCluster(
             run,
             count: 2,
             partitionTimeout: .seconds(120),
@@ -30,7 +30,7 @@ struct ManyJobs: Scenario {
     private func tell(_ cluster: AgentCluster, _ run: ScenarioRun) async throws {
         let (n1, n2, root) = (cluster.agents[0], cluster.agents[1], try await run.makeRoot())
         @Sendable func document(_ name: String, on node: String) -> String {
-            "{name: \(name), image: {rootfs: \(root)}, command: [/ends, open], constraints: {node: \(node)}}"
+            "{name: \(name), image: {rootfsArchive: \(root)}, command: [/ends, open], constraints: {node: \(node)}}"
         }
         try await cluster.start()
         let first = try await n1.ask { try await $0.submit(document("first", on: "n2"), folder: "/", key: "once") }

@@ -15,7 +15,7 @@ struct ManyNodes: Scenario {
         + "nothing acknowledged is lost and no job runs twice"
 
     func run(_ run: ScenarioRun) async throws {
-        let cluster = try AgentCluster(
+        let cluster = try await AgentCluster(
             run,
             count: 5,
             partitionTimeout: .seconds(6),
@@ -95,10 +95,10 @@ private struct ClusterStory {
 
     private func document(_ name: String, seconds: Double) throws -> String {
         let folder = run.folder + "/jobs/" + name
-        try FileSystem.createFolder(folder)
+        try run.makeUserFolder(folder)
         return """
             name: \(name)
-            image: {rootfs: \(root)}
+            image: {rootfsArchive: \(root)}
             command: [/witness, /given/lives, "\(seconds)"]
             mounts: [{source: \(folder), target: /given}]
             resources: {cpus: 0.2, memory: 32MiB}
@@ -191,7 +191,7 @@ private struct ClusterStory {
         let began = ContinuousClock.now
         chapter("\(dead.name) is killed and \(silent.name) is stopped, with \(moving.count) jobs")
         _ = try await run.eventually("a status that both do not answer", within: .seconds(5), every: pause) {
-            let silent = try await observer.ask { try await $0.call(.status) }.health.suspectNodes
+            let silent = try await observer.administer { try await $0.call(.status) }.health.suspectNodes
             if gone.allSatisfy(silent.contains) { return true }
             throw NotYet("only \(silent) are said not to")
         }

@@ -8,6 +8,8 @@ import Methods
 /// Moves go wrong in every way that others can make them: nothing is lost, and nothing runs twice.
 struct MigrationUnderFaults: Scenario {
     static let name = "MigrationUnderFaults"
+    /// It restores jobs that have mounts.
+    static let setup = ClusterSetup(unixUser: 0)
     static let isLong = true
     static let promise =
         "moves over a slow line, to a full disk, ten at once, and with agents killed at any moment leave each job running once, with all that it had"
@@ -17,7 +19,7 @@ struct MigrationUnderFaults: Scenario {
         let disk = run.folder + "/small-disk"
         try FileSystem.createFolder(disk, mode: 0o700)
         try Mounts.tmpfs(on: disk, size: .mebibytes(64))
-        let cluster = try AgentCluster(
+        let cluster = try await AgentCluster(
             run,
             count: 4,
             partitionTimeout: .seconds(20),
@@ -53,10 +55,10 @@ private struct FaultyMoves {
         chapter("four agents are members, one of them with a disk of 64 MiB")
         // The one with the small disk gets nothing by itself.
         let small = cluster.agents[3].name
-        try await cluster.done("node cordon \(small)", asking: large[1])
+        try await cluster.admin.done("node cordon \(small)", asking: large[1])
         let job = try await submit("alone", mebibytes: 32)
         _ = try await home(of: job)
-        try await cluster.done("node undrain \(small)", asking: large[1])
+        try await cluster.admin.done("node undrain \(small)", asking: large[1])
         try await fillTheDisk(job)
         try await slowLine(job)
         try await tenAtOnce()
@@ -109,13 +111,15 @@ private struct FaultyMoves {
     private func tenAtOnce() async throws {
         let names = (1...10).map { "many-\($0)" }
         let (full, asked) = (large[0], large[1])
-        for other in cluster.others(than: full) { try await cluster.done("node cordon \(other.name)", asking: asked) }
+        for other in cluster.others(than: full) {
+            try await cluster.admin.done("node cordon \(other.name)", asking: asked)
+        }
         var jobs: [String] = []
         for name in names { jobs.append(try await submit(name, mebibytes: 4)) }
         for job in jobs { _ = try await home(of: job) }
-        for other in large.dropFirst() { try await cluster.done("node undrain \(other.name)", asking: asked) }
+        for other in large.dropFirst() { try await cluster.admin.done("node undrain \(other.name)", asking: asked) }
         let started = ContinuousClock.now
-        try await cluster.done("node drain \(full.name)", asking: asked)
+        try await cluster.admin.done("node drain \(full.name)", asking: asked)
         var stood: [Double] = []
         for (name, job) in zip(names, jobs) {
             _ = try await run.eventually("\(name) on another node", within: .seconds(90), every: .milliseconds(100)) {
@@ -132,7 +136,9 @@ private struct FaultyMoves {
         try expect(stood.count == jobs.count, "\(jobs.count - stood.count) of ten did not move as they ran")
         chapter("ten jobs left \(full.name) in \(took.text); the longest stood still for \(worst)")
         for job in jobs { try await asked.ask { try await $0.cancel(job) } }
-        for node in [full, cluster.agents[3]] { try await cluster.done("node undrain \(node.name)", asking: asked) }
+        for node in [full, cluster.agents[3]] {
+            try await cluster.admin.done("node undrain \(node.name)", asking: asked)
+        }
     }
 
     /// Kills agents at drawn moments of moves between drawn nodes, two at a time now and then, while several vote.
@@ -233,10 +239,10 @@ private struct FaultyMoves {
     // MARK: Helpers
 
     private func submit(_ name: String, mebibytes: Int) async throws -> String {
-        try FileSystem.createFolder(run.folder + "/given")
+        try run.makeUserFolder(run.folder + "/given")
         let document = """
             name: \(name)
-            image: {rootfs: \(root)}
+            image: {rootfsArchive: \(root)}
             command: [/traveller, /given/\(name), "\(mebibytes)"]
             mounts: [{source: \(run.folder)/given, target: /given}]
             resources: {cpus: 0.1, memory: \(mebibytes + 64)MiB}

@@ -9,6 +9,8 @@ import Methods
 /// it is lost.
 struct Migration: Scenario {
     static let name = "Migration"
+    /// It restores jobs that have mounts.
+    static let setup = ClusterSetup(unixUser: 0)
     /// Beside others, copying its memory takes five times as long and delays their writes to disk.
     static let needsWholeMachine = true
     static let promise =
@@ -17,7 +19,7 @@ struct Migration: Scenario {
 
     func run(_ run: ScenarioRun) async throws {
         let network = try await ScenarioNetwork.make(count: 3)
-        let cluster = try AgentCluster(run, count: 3, partitionTimeout: .seconds(20), network: network)
+        let cluster = try await AgentCluster(run, count: 3, partitionTimeout: .seconds(20), network: network)
         do {
             try await MigrationStory(run: run, cluster: cluster, root: try await run.makeRoot()).tell()
         } catch {
@@ -70,11 +72,11 @@ private struct MigrationStory {
     // MARK: Chapters
 
     private func submit(_ name: String, recovery: String, command: String? = nil) async throws -> String {
-        try FileSystem.createFolder(run.folder + "/given")
+        try run.makeUserFolder(run.folder + "/given")
         let travel = "/traveller, /given/\(name == "travelling" ? "counts" : name), \"64\""
         let document = """
             name: \(name)
-            image: {rootfs: \(root)}
+            image: {rootfsArchive: \(root)}
             command: [\(command ?? travel)]
             mounts: [{source: \(run.folder)/given, target: /given}]
             resources: {cpus: 0.5, memory: 256MiB}
@@ -120,9 +122,9 @@ private struct MigrationStory {
         )
         try await cluster.refused("job migrate travelling --to n8", asking: asked, because: "no node and no site 'n8'")
         let other = cluster.others(than: home)[0]
-        try await cluster.done("node cordon \(other.name)", asking: asked)
+        try await cluster.admin.done("node cordon \(other.name)", asking: asked)
         try await cluster.refused("job migrate travelling --to \(other.name)", asking: asked, because: "it is cordoned")
-        try await cluster.done("node undrain \(other.name)", asking: asked)
+        try await cluster.admin.done("node undrain \(other.name)", asking: asked)
         let stubborn = try await submit("stubborn", recovery: "fail")
         try await cluster.refused("job migrate stubborn", asking: asked, because: "checkpoint.recovery: fail")
         try await asked.ask { try await $0.cancel(stubborn) }
@@ -301,7 +303,7 @@ private struct MigrationStory {
     private func drain(_ job: String) async throws {
         let from = try await home(of: job)
         let asked = cluster.others(than: from)[0]
-        let text = try await cluster.done("node drain \(from.name)", asking: asked)
+        let text = try await cluster.admin.done("node drain \(from.name)", asking: asked)
         try expect(text.contains("travelling"), "`node drain` does not say what becomes of the job: \(text)")
         _ = try await run.eventually("the job on another node", every: .milliseconds(100)) {
             let shown = try await asked.ask { try await $0.job(job) }
@@ -313,7 +315,7 @@ private struct MigrationStory {
             let shown = try await cluster.done("node show \(from.name)", asking: asked)
             guard shown.contains("no job is left") else { throw NotYet(shown) }
         }
-        try await cluster.done("node undrain \(from.name)", asking: asked)
+        try await cluster.admin.done("node undrain \(from.name)", asking: asked)
         chapter("\(from.name) was drained; the job moved by itself and lost nothing")
     }
 

@@ -4,10 +4,13 @@ import ControlMessages
 import Glibc
 import LinuxSystem
 import Methods
+import TLS
 
 /// A connection to a container outlives everything that is done to the container.
 struct NetworkedContainers: Scenario {
     static let name = "NetworkedContainers"
+    /// Only an administrator's containers get an address on a node's bridge.
+    static let setup = ClusterSetup(role: .admin, enablesNetwork: false)
     static let isLong = true
     /// It tells by 50 ms whether a peer had to send again.
     static let needsWholeMachine = true
@@ -19,7 +22,7 @@ struct NetworkedContainers: Scenario {
         let network = try await ScenarioNetwork.make(count: 2)
         try await network.makeBridges()
         let subnet = network.subnet
-        let cluster = try AgentCluster(
+        let cluster = try await AgentCluster(
             run,
             count: 2,
             partitionTimeout: .seconds(20),
@@ -51,7 +54,7 @@ private struct NetworkStory {
     private func document(_ name: String, _ address: String, mebibytes: Int = 1) -> String {
         """
         name: \(name)
-        image: {rootfs: \(root)}
+        image: {rootfsArchive: \(root)}
         command: [/echo, "7000", "\(mebibytes)"]
         resources: {cpus: 0.2}
         network: {address: \(address)}

@@ -61,7 +61,7 @@ struct OtherSystemsFiles: Scenario {
         """
 
     func run(_ run: ScenarioRun) async throws {
-        let cluster = try AgentCluster(run, count: 1, partitionTimeout: .seconds(120))
+        let cluster = try await AgentCluster(run, count: 1, partitionTimeout: .seconds(120))
         do { try await tell(cluster, in: run.folder + "/work") } catch {
             cluster.showLogs()
             throw error
@@ -70,7 +70,7 @@ struct OtherSystemsFiles: Scenario {
 
     private func tell(_ cluster: AgentCluster, in folder: String) async throws {
         let (run, agent) = (cluster.run, cluster.agents[0])
-        try FileSystem.createFolder(folder, mode: 0o777)
+        try run.makeUserFolder(folder)
         try FileSystem.replace(folder + "/train.sbatch", with: Self.script)
         try FileSystem.replace(folder + "/sum.yaml", with: Self.manifest)
         @discardableResult
@@ -112,7 +112,7 @@ struct OtherSystemsFiles: Scenario {
         }
         try FileSystem.replace(folder + "/go", with: "")
         try FileSystem.replace(folder + "/limited.pbs", with: Self.limited)
-        try await shell("mkdir ../scratch; ln -s ../scratch results")
+        try await shell("mkdir -m 777 ../scratch; ln -s ../scratch results")
         let submit = "\"\(program)/godwit\" job submit limited.pbs \(image) \"$@\""
         let large = try await shell("! \(submit) --qsub '-l ncpus=4000' 2>&1", words)
         try expect(large.contains("4000") && large.contains("can never run"), "too many CPUs gave: \(large)")

@@ -49,7 +49,7 @@ private struct PartitionStory {
         // Much longer than lines flap, and short enough that a scenario can wait for its end.
         let lease = Duration.seconds(8)
         let network = try await ScenarioNetwork.make(count: agents)
-        let cluster = try AgentCluster(
+        let cluster = try await AgentCluster(
             run,
             count: agents,
             partitionTimeout: lease,

@@ -21,7 +21,6 @@ struct PathsBetweenSites: NetworkScenario {
     func tell(_ sites: ThreeSites) async throws {
         await sites["west1"].use(programs: sites.run.programs, settings: ["cluster.tunnelKeyPeriod=5s"])
         try await sites.start()
-        try await sites.cluster.done("network enable", asking: sites["north1"])
         let (near, far) = try await (sites.container("near", on: "south3"), sites.container("far", on: "west3"))
         for address in [far.address, far.address6] { try await sites.expectWay(from: near, to: address) }
         let story = Story(sites: sites, near: near, far: far, stream: try await near.stream(to: far.address))
@@ -91,7 +90,7 @@ private struct Story {
         let (old, used) = try await (interfaces(of: "west1"), path { $0.count == 3 })
         try await during("drains and a new key", losesNone: true) {
             for node in used.dropFirst() {
-                try await sites.cluster.done("node drain \(node)", asking: sites["west3"])
+                try await sites.cluster.admin.done("node drain \(node)", asking: sites["west3"])
                 try await path { !$0.contains(node) }
             }
             try await sites.run.eventually("the end of the old key", every: .milliseconds(250)) {
@@ -100,7 +99,9 @@ private struct Story {
         }
         try await during("a drained gateway is switched off", losesNone: true) { try await sites.unplug(used[2]) }
         try await sites.plug(used[2])
-        for node in used.dropFirst() { try await sites.cluster.done("node undrain \(node)", asking: sites["west3"]) }
+        for node in used.dropFirst() {
+            try await sites.cluster.admin.done("node undrain \(node)", asking: sites["west3"])
+        }
         try await expectTunnels(of: used[2])
     }
 
@@ -161,7 +162,7 @@ private struct Story {
             return own
         }
         try await during("\(node) is revoked") {
-            try await sites.cluster.done("ca revoke node/\(node) --reason stolen", asking: sites["west3"])
+            try await sites.cluster.admin.done("ca revoke node/\(node) --reason stolen", asking: sites["west3"])
             let start = ContinuousClock.now
             try await sites.run.eventually("the end of its key", within: .seconds(8), every: .milliseconds(100)) {
                 for other in ["north1", "west1"] where try await sites.machine(other).run(question).contains(key) {

@@ -41,11 +41,11 @@ struct ProvidersFail: Scenario {
             let file = run.folder + "/providers/cloud.yaml"
             try FileSystem.move(file, to: file + ".off")
             try await cluster.start()
-            try await cluster.refused("scale set a --provider cloud", asking: agent, because: "restart its agent")
+            try await cluster.admin.refused("scale set a --provider cloud", asking: agent, because: "restart its agent")
             try FileSystem.move(file + ".off", to: file)
             try await agent.end(SIGTERM)
             try await agent.start()
-            try await cluster.expectWords("--cpus", from: "scale set a --provider cloud", asking: agent)
+            try await cluster.admin.expectWords("--cpus", from: "scale set a --provider cloud", asking: agent)
             let story = Story(run: run, cluster: cluster, agent: agent, folder: folder)
             try await story.refuse()
             try await story.answerBadly()
@@ -67,12 +67,12 @@ private struct Story {
 
     private func set(_ name: String, _ more: String) async throws {
         let line = "scale set \(name) --provider cloud --option way=\(name) --cpus 1 --memory 1GiB --maximum 1 \(more)"
-        try await cluster.done(line, asking: agent)
+        try await cluster.admin.done(line, asking: agent)
     }
 
     private func remove(_ name: String) async throws {
-        try await cluster.done("scale set \(name) --minimum 0 --maximum 0", asking: agent)
-        try await cluster.done("scale resume \(name)", asking: agent)
+        try await cluster.admin.done("scale set \(name) --minimum 0 --maximum 0", asking: agent)
+        try await cluster.admin.done("scale resume \(name)", asking: agent)
         try await cluster.expectMachines([], of: name, asking: agent)
     }
 
@@ -87,7 +87,7 @@ private struct Story {
     func refuse() async throws {
         try await set("refuses", "--label gpu=yes --boot 1s --pause 1h")
         let job = """
-            {name: due, image: {rootfs: \(try await run.makeRoot())}, command: [/counter], constraints: {labels: {gpu: 'yes'}},
+            {name: due, image: {rootfsArchive: \(try await run.makeRoot())}, command: [/counter], constraints: {labels: {gpu: 'yes'}},
              objective: {cpuTime: 5s, frame: 10m}}
             """
         try FileSystem.replace(run.folder + "/job.yaml", with: job)
@@ -118,14 +118,18 @@ private struct Story {
         let ways = ["twice", "never", "late"]
         for way in ways { try await set(way, "--minimum 1 --boot-limit 8s --pause 1h") }
         for way in ways {
-            try await cluster.expectWords("\(way)-1 was destroyed", from: "scale explain \(way)", asking: agent)
-            try await cluster.expectWords("has not joined within 8", from: "scale explain \(way)-1", asking: agent)
+            try await cluster.admin.expectWords("\(way)-1 was destroyed", from: "scale explain \(way)", asking: agent)
+            try await cluster.admin.expectWords(
+                "has not joined within 8",
+                from: "scale explain \(way)-1",
+                asking: agent
+            )
         }
         let tokens = try starts(of: "twice").map(\.token)
         try expectInTime(tokens.count >= 2, "a start whose answer was lost was not repeated")
         try expect(Set(tokens).count == 1, "one machine was asked for with several tokens: \(tokens)")
         try FileSystem.replace(folder + "/go", with: "")
-        try await cluster.expectWords("Destroy an orphan late-1", from: "scale explain", asking: agent)
+        try await cluster.admin.expectWords("Destroy an orphan late-1", from: "scale explain", asking: agent)
         for way in ways { try await remove(way) }
         run.note("machines that came twice, late and never were given up; the late one was removed as an orphan")
     }

@@ -15,7 +15,7 @@ struct QueueOrder: Scenario {
         + "a deadline in a reservation is refused"
 
     func run(_ run: ScenarioRun) async throws {
-        let cluster = try AgentCluster(
+        let cluster = try await AgentCluster(
             run,
             count: 3,
             partitionTimeout: .seconds(120),
@@ -25,7 +25,7 @@ struct QueueOrder: Scenario {
         await alone.use(programs: run.programs, settings: ["qos.capacity=0.4"])
         let root = try await run.makeRoot()
         try await alone.start()
-        async let lone: Void = tell(AgentCluster(run, agents: [alone], network: nil), on: alone, root: root) {}
+        async let lone: Void = tell(alone.asCluster, on: alone, root: root) {}
         try await cluster.start()
         try await cluster.expectVoters(3, within: .seconds(60))
         let leader = try await cluster.agreedLeader(of: cluster.agents).agent
@@ -42,11 +42,10 @@ struct QueueOrder: Scenario {
         root: String,
         fault: () async throws -> Void
     ) async throws {
-        let (run, identity) = (cluster.run, "\(cluster.run.folder)/\(agent.name)-user.pem")
-        try agent.credentials().identity.save(to: identity)
+        let run = cluster.run
         let node = try await agent.ask { try await $0.call(.nodeShow).node.name }
         func says(_ line: String, _ words: String...) async throws {
-            let text = try await cluster.godwitInTime(line, asking: agent, identity: identity).text
+            let text = try await cluster.godwitInTime(line, asking: agent).text
             let isSaid = words.allSatisfy { text.contains($0) }
             // A node that is slow to answer is another reason to wait.
             try expectInTime(isSaid || !text.contains("not answer"), "`\(line)` on \(agent.name): \(text)")
@@ -55,14 +54,14 @@ struct QueueOrder: Scenario {
         // Who overtook whom only the leader of that moment knows, and a story is told by the job's node.
         func comesToSay(_ line: String, _ words: String...) async throws {
             try await run.eventually("\(words) in `\(line)` on \(agent.name)", every: .milliseconds(250)) {
-                let text = try await cluster.godwit(line, asking: agent, identity: identity).text
+                let text = try await cluster.godwit(line, asking: agent).text
                 guard words.allSatisfy({ text.contains($0) }) else { throw NotYet(text) }
             }
         }
         func file(_ name: String, cpus: Double, _ keys: String, command: String = "/ends") throws -> String {
             let path = "\(run.folder)/\(agent.name)-\(name).yaml"
             let text =
-                "{name: \(name), image: {rootfs: \(root)}, command: [\(command)], resources: {cpus: \(cpus)}, "
+                "{name: \(name), image: {rootfsArchive: \(root)}, command: [\(command)], resources: {cpus: \(cpus)}, "
                 + "constraints: {node: \(node)}, \(keys)}"
             try FileSystem.writeAtomically(Array(text.utf8), to: path)
             return path
@@ -75,6 +74,7 @@ struct QueueOrder: Scenario {
                 return job
             }
         }
+        try await cluster.admin.done("account set tester --highest-priority 5", asking: agent)
         try await says("job submit " + file("first", cpus: 0.2, "longestRun: 1h", command: "/ends, sleep:3000"))
         let first = try await job("first", is: "running")
         try await says("job submit " + file("wide", cpus: 0.4, "longestRun: 1h"), "waits for vCPUs", "position 1")
@@ -89,12 +89,12 @@ struct QueueOrder: Scenario {
         let wait = try await job("long", is: "queued").estimate.startUnixSeconds - first.startedUnixSeconds
         try expect(abs(wait - 3 * 3600) < 1, "long is to start \(wait) s after first, not after three hours")
 
-        try await says("queue reserve repair --node \(node) --from 10s --for 1h")
+        try await cluster.admin.done("queue reserve repair --node \(node) --from 10s --for 1h", asking: agent)
         try await job("first", is: "queued")
         let due = try file("due", cpus: 0.4, "objective: {cpuTime: 10s, frame: 10m}")
         try await says("job submit \(due)", "was not submitted", "reservation 'repair'", "after its deadline")
         try await job("urgent", is: "queued")
-        try await says("queue unreserve repair")
+        try await cluster.admin.done("queue unreserve repair", asking: agent)
         try await job("first", is: "running")
         try await comesToSay(
             "job explain --all first",
@@ -137,18 +137,23 @@ struct QueueTraces: Scenario {
         var start: Double { Double(cells[7]) ?? 0 }
 
         func document(root: String) -> String {
-            "{name: \(name), image: {rootfs: \(root)}, command: [/ends, 'sleep:\(cells[5])'], "
+            "{name: \(name), image: {rootfsArchive: \(root)}, command: [/ends, 'sleep:\(cells[5])'], "
                 + "resources: {cpus: \(cells[4]), memory: \(cells[3])MiB}, longestRun: \((Double(cells[5]) ?? 0) + 60)s"
                 + (nodeClass == "any" ? "}" : ", constraints: {labels: {class: \(nodeClass)}}}")
         }
     }
 
     func run(_ run: ScenarioRun) async throws {
-        let cluster = try AgentCluster(run, count: 3, partitionTimeout: .seconds(120), settings: ["qos.capacity=0.15"])
+        let cluster = try await AgentCluster(
+            run,
+            count: 3,
+            partitionTimeout: .seconds(120),
+            settings: ["qos.capacity=0.15"]
+        )
         let (root, agent) = (try await run.makeRoot(), cluster.agents[0])
         try await cluster.start()
         for (node, name) in zip(cluster.agents, ["small", "small", "large"]) {
-            try await cluster.done("node label \(node.name) class=\(name)", asking: agent)
+            try await cluster.admin.done("node label \(node.name) class=\(name)", asking: agent)
         }
         for (trace, whole, cut) in Self.traces {
             let line =

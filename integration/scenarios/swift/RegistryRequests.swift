@@ -17,7 +17,6 @@ struct RegistryRequests: Scenario {
 /// Restricts registries and requires signatures; `workloads/trusted-images` has the commands.
 struct TrustedImages: Scenario {
     static let name = "TrustedImages"
-    static let isLong = true
     static let promise =
         "only images that a rule allows run, with a valid OpenPGP or sigstore signature where it requires one; neither "
         + "the cache nor an upload gets around that"
@@ -34,7 +33,7 @@ extension ScenarioRun {
         await agent.use(home: folder)
         try await agent.start()
         try agent.credentials("ada", .submit).identity.save(to: folder + "/ada.pem")
-        try agent.credentials("admin").identity.save(to: folder + "/admin.pem")
+        try agent.credentials("admin", .admin).identity.save(to: folder + "/admin.pem")
         let words = [
             "GODWIT=\(programs.hasPrefix("/") ? "" : here)\(programs)/godwit",
             "GODWIT_AGENT=\(agent.host):\(agent.port)", "GODWIT_IDENTITY=\(folder)/ada.pem",

@@ -9,6 +9,8 @@ import ResourceSamples
 /// back.
 struct DeadlinesAreSaved: Scenario {
     static let name = "DeadlinesAreSaved"
+    /// It restores jobs that have mounts.
+    static let setup = ClusterSetup(unixUser: 0)
     static let promise =
         "when a node cannot keep its deadlines a job moves to one that can, and says why; a job without a deadline makes room for one that has one, and comes "
         + "back with what it had"
@@ -22,7 +24,7 @@ struct DeadlinesAreSaved: Scenario {
 
     func run(_ run: ScenarioRun) async throws {
         let network = try await ScenarioNetwork.make(count: 3)
-        let cluster = try AgentCluster(
+        let cluster = try await AgentCluster(
             run,
             count: 3,
             // No node is to be lost here: its jobs would move for another reason.
@@ -46,10 +48,10 @@ struct DeadlinesAreSaved: Scenario {
         for agent in cluster.agents { try shrink(agent) }
 
         let patient = try await submitPatient(run, cluster, root: root, on: third)
-        for agent in [room, third] { try await cluster.done("node cordon \(agent.name)", asking: crowded) }
+        for agent in [room, third] { try await cluster.admin.done("node cordon \(agent.name)", asking: crowded) }
         let jobs = try await submitPair(root: root, on: crowded)
         for job in jobs { try await expectRunning(run, job, on: crowded, asking: crowded) }
-        for agent in [room, third] { try await cluster.done("node undrain \(agent.name)", asking: crowded) }
+        for agent in [room, third] { try await cluster.admin.done("node undrain \(agent.name)", asking: crowded) }
         chapter("two jobs that \(crowded.name) cannot keep the deadlines of together run there")
         let urgent = try await submitUrgent(cluster, root: root, on: third)
         chapter("a job with a deadline waits for memory of \(third.name) that one without has")
@@ -67,7 +69,7 @@ struct DeadlinesAreSaved: Scenario {
         for name in ["first", "second"] {
             let document = """
                 name: \(name)
-                image: {rootfs: \(root)}
+                image: {rootfsArchive: \(root)}
                 command: [/counter, "1000", "1", "16"]
                 resources: {cpus: 1, memory: 64MiB}
                 objective: {cpuTime: \(Self.amount)s, frame: \(Self.frame)s}
@@ -158,10 +160,10 @@ struct DeadlinesAreSaved: Scenario {
         root: String,
         on node: AgentProcess
     ) async throws -> String {
-        try FileSystem.createFolder(run.folder + "/given")
+        try run.makeUserFolder(run.folder + "/given")
         let document = """
             name: patient
-            image: {rootfs: \(root)}
+            image: {rootfsArchive: \(root)}
             command: [/traveller, /given/counts, "8"]
             mounts: [{source: \(run.folder)/given, target: /given}]
             resources: {cpus: 0.2, memory: \(try memory(0.7))}
@@ -176,7 +178,7 @@ struct DeadlinesAreSaved: Scenario {
     private func submitUrgent(_ cluster: AgentCluster, root: String, on node: AgentProcess) async throws -> String {
         let document = """
             name: urgent
-            image: {rootfs: \(root)}
+            image: {rootfsArchive: \(root)}
             command: [/counter, "1", "1"]
             resources: {cpus: 1, memory: \(try memory(0.5))}
             constraints: {node: \(node.name)}

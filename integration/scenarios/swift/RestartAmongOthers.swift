@@ -11,11 +11,12 @@ struct RestartAmongOthers: Scenario {
         "an agent that is stopped and started within its right to run, or killed, finds its containers undisturbed"
 
     func run(_ run: ScenarioRun) async throws {
-        let cluster = try AgentCluster(run, count: 3, partitionTimeout: .seconds(15))
+        let cluster = try await AgentCluster(run, count: 3, partitionTimeout: .seconds(15))
         let root = try await run.makeRoot()
         do {
             try await cluster.start()
-            let document = "image: {rootfs: \(root)}, command: [/counter, '100000', '0'], resources: {cpus: 0.1}}"
+            let document =
+                "image: {rootfsArchive: \(root)}, command: [/counter, '100000', '0'], resources: {cpus: 0.1}}"
             for number in 1...6 {
                 _ = try await cluster.agents[0].ask {
                     try await $0.submit("{name: c\(number), \(document)", folder: "/")

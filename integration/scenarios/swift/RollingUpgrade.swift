@@ -10,6 +10,7 @@ import TLS
 /// A new release comes to one node after the other, is taken back, and comes again, while everybody works.
 struct RollingUpgrade: Scenario {
     static let name = "RollingUpgrade"
+    static let setup = ClusterSetup(isUpgrade: true)
     static let promise =
         "three agents of a release are upgraded one by one: jobs run on, the old and the new command line work at "
         + "each step, and the way back is open until the last one is new; an agent alone keeps a copy for it"
@@ -19,7 +20,7 @@ struct RollingUpgrade: Scenario {
         if old == run.programs {
             say("not tried: an upgrade from an earlier release (--before); RollingUpgrade only restarts this build\n")
         }
-        let cluster = try AgentCluster(
+        let cluster = try await AgentCluster(
             run,
             count: 3,
             // Longer than any restart may take: no node is to be lost here.
@@ -141,7 +142,7 @@ private struct UpgradeStory {
 
     /// The audit log on disk has the submissions from while nodes ran the earlier release, and usage is counted.
     private func expectRecords() async throws {
-        let log = try await cluster.done("audit export", asking: cluster.agents[0])
+        let log = try await cluster.admin.done("audit export", asking: cluster.agents[0])
         for job in await work.acknowledged {
             try expect(log.contains("job '\(job.name)'"), "the audit log lacks job \(job.name)")
         }
@@ -232,7 +233,7 @@ private struct UpgradeStory {
     /// An older node would overlook a job key of the newest format.
     private func refusalOfNewKey(asking agent: AgentProcess) async throws -> String {
         let path = run.folder + "/early.yaml"
-        let image = "image: {rootfs: \(try await run.makeRoot())}"
+        let image = "image: {rootfsArchive: \(try await run.makeRoot())}"
         try FileSystem.replace(path, with: "{name: early, \(image), command: [/counter], \(Self.newKey)}")
         return try await refusal(of: "job submit \(path)", asking: agent)
     }
@@ -260,11 +261,11 @@ private struct UpgradeStory {
         let before = try await cluster.agreedLeader(of: cluster.agents)
         let (leader, other) = (before.agent, cluster.others(than: before.agent)[0])
         try await cluster.expectStatus("godwit access enforce", asking: other)
-        try await cluster.done("ca revoke user/open", of: old, asking: other)
-        let told = try await cluster.done("cluster events --user tester", asking: leader)
-        try await cluster.done("access close", asking: other)
-        let passed = try await cluster.godwitInTime("ca revoke user/closed", of: old, asking: other)
-        let direct = try await cluster.godwitInTime("ca revoke user/closed", of: old, asking: leader)
+        try await cluster.admin.done("ca revoke user/open", of: old, asking: other)
+        let told = try await cluster.admin.done("cluster events --user administrator", asking: leader)
+        try await cluster.admin.done("access close", asking: other)
+        let passed = try await cluster.admin.godwitInTime("ca revoke user/closed", of: old, asking: other)
+        let direct = try await cluster.admin.godwitInTime("ca revoke user/closed", of: old, asking: leader)
         try expectInTime(try await cluster.agreedLeader(of: cluster.agents).term == before.term, "the leader changed")
         let line = told.split(separator: " audit ").first { $0.contains("user/open") }
         try expect(line?.contains("as claimed by \(other.name)") == true, "the old act is told as: \(line ?? "")")
@@ -273,9 +274,9 @@ private struct UpgradeStory {
             "an unsigned act through \(other.name): \(passed.text)"
         )
         try expect(direct.status == 0, "an unsigned act at the leader: \(direct.text)")
-        try await cluster.done("access open unsigned-acts", asking: other)
-        try await cluster.done("ca revoke user/again", of: old, asking: other)
-        try await cluster.done("access close", asking: other)
+        try await cluster.admin.done("access open unsigned-acts", asking: other)
+        try await cluster.admin.done("ca revoke user/again", of: old, asking: other)
+        try await cluster.admin.done("access close", asking: other)
         for line in ["status", "job list", "job show veteran", "job logs veteran"] {
             try await cluster.done(line, of: old, asking: other)
         }
@@ -298,7 +299,7 @@ private struct UpgradeStory {
     /// An agent alone has nobody to wait for: it stores the new form at once, and goes back by its copy.
     private func upgradeAlone() async throws {
         let agent = try AgentProcess(run, name: "alone")
-        let image = "image: {rootfs: \(try await run.makeRoot())}"
+        let image = "image: {rootfsArchive: \(try await run.makeRoot())}"
         /// One life of the agent, in which it runs a job; returns the names of all that it knows.
         func live(as programs: String, _ name: String, _ command: String) async throws -> [String] {
             await agent.use(programs: programs)

@@ -1,10 +1,13 @@
 import ClusterModel
 import Glibc
 import LinuxSystem
+import TLS
 
 /// Who reaches whom in the cluster's network, and by which name.
 struct RulesNamesGuests: NetworkScenario {
     static let name = "RulesNamesGuests"
+    /// These are the rules for an administrator's containers; IsolatedNetworks has those for the others.
+    static let setup = ClusterSetup(role: .admin)
     static let promise =
         "containers find each other by name; machines and guests reach what a rule allows, through any gateway"
     static let nodes = ["north1", "north2", "north3", "south1", "south2"]
@@ -12,7 +15,6 @@ struct RulesNamesGuests: NetworkScenario {
 
     func tell(_ sites: ThreeSites) async throws {
         try await sites.start()
-        try await say("network enable", sites)
         try await say("network set south --lan 10.2.0.0/24 --gateway-address 10.2.0.200", sites)
         let (web, endpoint) = (try await sites.container("web", on: "north3"), sites.machine("south4"))
         // For another user's job of that name: it opens nothing.

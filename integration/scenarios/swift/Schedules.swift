@@ -13,9 +13,11 @@ struct Schedules: Scenario {
 
     func run(_ run: ScenarioRun) async throws {
         let (folder, agent) = (run.folder + "/work", try AgentProcess(run))
-        try FileSystem.createFolder(folder, mode: 0o777)
+        try run.makeUserFolder(folder)
         try await agent.start()
-        for user in ["admin", "ada"] { try agent.credentials(user).identity.save(to: "\(folder)/\(user).pem") }
+        for (user, role) in [(ClusterSetup.user, UserRight.submit), ("admin", .admin), ("ada", .admin)] {
+            try agent.credentials(user, role).identity.save(to: "\(folder)/\(user).pem")
+        }
         let words = ["integration/fixtures/workloads/schedules", run.programs, folder, "\(agent.host):\(agent.port)"]
         try await run.script(ProgramCommand("bash", words), within: .seconds(120))
     }

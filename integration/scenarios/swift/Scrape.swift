@@ -6,12 +6,14 @@ import TLS
 /// Scrapes a cluster with curl as Prometheus would; `workloads/scrape` has the commands.
 struct Scrape: Scenario {
     static let name = "Scrape"
+    /// No job runs.
+    static let setup = ClusterSetup(unixUser: nil, enablesNetwork: false)
     static let promise =
         "one agent serves the metrics of the cluster and of every node over HTTPS, only to users whose certificates "
         + "are valid, and `status --check` follows the cluster's health"
 
     func run(_ run: ScenarioRun) async throws {
-        let cluster = try AgentCluster(run, count: 2, partitionTimeout: .seconds(120))
+        let cluster = try await AgentCluster(run, count: 2, partitionTimeout: .seconds(120))
         let (first, second) = (cluster.agents[0], cluster.agents[1])
         let port = try AgentProcess.freePort()
         await first.use(programs: run.programs, settings: ["https.address=127.0.0.1", "https.port=\(port)"])

@@ -9,6 +9,7 @@ import TLS
 /// n1 votes, n2 runs a job with a secret, and n3 keeps its checkpoints; with `--before` they begin as that release.
 struct SecretsAreSealed: Scenario {
     static let name = "SecretsAreSealed"
+    static let setup = ClusterSetup(isUpgrade: true)
     static let promise =
         "a job's environment, inline texts and checkpoint key are in no file of a node that does not run it, also after an "
         + "upgrade; such nodes check its copies, and it is restored, exported and imported through them"
@@ -17,7 +18,7 @@ struct SecretsAreSealed: Scenario {
     private static let text = "password-in-a-text"
 
     func run(_ run: ScenarioRun) async throws {
-        let cluster = try AgentCluster(
+        let cluster = try await AgentCluster(
             run,
             count: 3,
             partitionTimeout: .seconds(120),
@@ -34,7 +35,7 @@ struct SecretsAreSealed: Scenario {
         for agent in cluster.agents { await agent.use(programs: run.options.programsBefore ?? run.programs) }
         try await cluster.start()
         let document = """
-            {name: keeper, image: {rootfs: \(try await run.makeRoot())}, command: [/counter, "100000", "0", "1"],
+            {name: keeper, image: {rootfsArchive: \(try await run.makeRoot())}, command: [/counter, "100000", "0", "1"],
              env: {TOKEN: \(Self.value)}, resources: {cpus: 0.2, memory: 64MiB}, checkpoint: {replicas: 2},
              constraints: {node: n2}}
             """
@@ -52,11 +53,11 @@ struct SecretsAreSealed: Scenario {
         try await checkpoint(cluster)
         try await cluster.done("checkpoint verify keeper", asking: n3)
         try await cluster.done("checkpoint export keeper --file \(run.folder)/keeper.tar", asking: n3)
-        try await cluster.done("checkpoint import \(run.folder)/keeper.tar --name twin", asking: n3)
-        try await cluster.done("job restore twin", asking: n3)
-        try await cluster.done("job restore twin --from-beginning", asking: n3)
-        try await expectValue(in: try await n1.ask { try await $0.job("twin").job.id }, on: n2, hasText: hasText)
-        try await cluster.done("job cancel twin --grace 100ms", asking: n3)
+        try await cluster.admin.done("checkpoint import \(run.folder)/keeper.tar --name twin", asking: n3)
+        try await cluster.admin.done("job restore twin", asking: n3)
+        try await cluster.admin.done("job restore twin --from-beginning", asking: n3)
+        try await expectValue(in: try await n1.administer { try await $0.job("twin").job.id }, on: n2, hasText: hasText)
+        try await cluster.admin.done("job cancel twin --grace 100ms", asking: n3)
         try await cluster.done("job checkpoint keeper --stop", asking: n3)
         // The node that ran it has them in the folder of a container, as long as there is one.
         _ = try await run.eventually("files without a secret", within: .seconds(30), every: .milliseconds(500)) {
@@ -105,7 +106,7 @@ struct SecretsAreSealed: Scenario {
 
     private func expectValue(in job: String, on agent: AgentProcess, hasText: Bool) async throws {
         _ = try await agent.run.eventually("the start of \(job)", within: .seconds(60)) {
-            try await agent.ask { try await $0.job(job).job.runs() } ? true : nil
+            try await agent.administer { try await $0.job(job).job.runs() } ? true : nil
         }
         let texts = try await agent.counting(job).compactMap { try? FileSystem.readText("/proc/\($0)/environ") }
         try expect(texts.contains { $0.contains("TOKEN=" + Self.value) }, "the container lacks its variable")
@@ -123,7 +124,7 @@ struct SecretsAreSealed: Scenario {
             try expect(
                 text.contains("TOKEN") && text.contains(Self.value) == (identity == nil)
                     && text.contains(Self.text) == (identity == nil && text.contains("app.conf")),
-                "\(identity ?? "an administrator") is shown \(text)"
+                "\(identity ?? "its owner") is shown \(text)"
             )
         }
     }

@@ -14,7 +14,7 @@ struct Shares: Scenario {
         + "is warned and killed on time although no agent runs"
 
     func run(_ run: ScenarioRun) async throws {
-        let cluster = try AgentCluster(
+        let cluster = try await AgentCluster(
             run,
             count: 3,
             partitionTimeout: .seconds(120),
@@ -25,6 +25,9 @@ struct Shares: Scenario {
         let first = try await cluster.agreedLeader(of: cluster.agents).agent
         let (second, asked) = (cluster.others(than: first)[0], cluster.others(than: first)[1])
         func done(_ lines: String...) async throws { for line in lines { try await cluster.done(line, asking: asked) } }
+        func administer(_ lines: String...) async throws {
+            for line in lines { try await cluster.admin.done(line, asking: asked) }
+        }
         func job(_ name: String, is state: String, halt: String? = nil) async throws -> WireJobSummary {
             try await run.eventually("\(name) being \(halt ?? state)") {
                 let job = try await asked.ask { try await $0.job(name).job }
@@ -37,22 +40,20 @@ struct Shares: Scenario {
             }
         }
 
-        try await done(
+        try await administer(
             "account set lab --add-member tester --jobs 1 --time-limit 1h",
             "queue set fast --label disk=ssd --default"
         )
-        let common = "image: {rootfs: \(try await run.makeRoot())}, resources: {cpus: 0.1}, labels: {project: x}"
+        let common = "image: {rootfsArchive: \(try await run.makeRoot())}, resources: {cpus: 0.1}, labels: {project: x}"
         for keys in [
             "name: long, command: [/ends, never], longestRun: {time: 1h, signal: USR1, grace: 2s}",
             "name: next, command: [/ends], array: 3",
         ] {
             _ = try await asked.ask { try await $0.submit("{\(keys), \(common)}", folder: "/") }
         }
-        try await done(
-            "job hold --label project=x --state queued",
-            "node label \(first.name) disk=ssd",
-            "job release long"
-        )
+        try await done("job hold --label project=x --state queued")
+        try await administer("node label \(first.name) disk=ssd")
+        try await done("job release long")
         try expect(try await job("long", is: "running").node == first.name, "long runs outside of its queue")
         try await cluster.refused("job migrate long --to \(second.name)", asking: asked, because: "queue fast")
 
@@ -70,7 +71,8 @@ struct Shares: Scenario {
         try expect(try first.cgroup(of: paused.id).makeSampler().sample().cpuTime == used, "the paused job ran")
         try expect(try await job("long", is: "running").runSeconds == paused.runSeconds, "the pause was counted")
 
-        try await done("node label \(second.name) disk=ssd", "job migrate long --to \(second.name)", "job pause long")
+        try await administer("node label \(second.name) disk=ssd")
+        try await done("job migrate long --to \(second.name)", "job pause long")
         let moved = try await job("long", is: "running", halt: "paused")
         try expect(moved.runSeconds > paused.runSeconds, "after the move: \(moved)")
         try await done("job update long --time-limit \(moved.runSeconds + 6)s", "job release next", "job resume long")

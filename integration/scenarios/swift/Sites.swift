@@ -8,6 +8,8 @@ import Methods
 /// The line of a site with voters and a job is dead for a minute.
 struct SiteCutOff: SitesScenario {
     static let name = "SiteCutOff"
+    /// The cluster network needs UDP, which west lacks.
+    static let setup = ClusterSetup(enablesNetwork: false)
     static let isLong = true
     static let promise =
         "the jobs of a site that is cut off go on for the time that was set, then start elsewhere and never run twice; "
@@ -17,7 +19,7 @@ struct SiteCutOff: SitesScenario {
     func tell(_ sites: ThreeSites) async throws {
         let (cluster, work) = (sites.cluster, try await Workload(sites.run, sites.cluster))
         try await sites.start()
-        try await cluster.done("site set west --partition-timeout 35s", asking: sites["south3"])
+        try await cluster.admin.done("site set west --partition-timeout 35s", asking: sites["south3"])
         try await sites.place(on: "west3") { [try await work.submit("far", seconds: 100_000, ends: false).id] }
         try await sites.expectSpreadVoters()
 
@@ -48,6 +50,8 @@ struct SiteCutOff: SitesScenario {
 /// Each of six gateways is killed, and one is revoked, while jobs are submitted in all sites.
 struct GatewaysInTurn: SitesScenario {
     static let name = "GatewaysInTurn"
+    /// The cluster network needs UDP, which west lacks.
+    static let setup = ClusterSetup(enablesNetwork: false)
     static let isLong = true
     static let promise =
         "either gateway of a site carries all its traffic, behind NAT and through an HTTP proxy too: no job notices "
@@ -71,7 +75,7 @@ struct GatewaysInTurn: SitesScenario {
             try await sites.expectWhole()
         }
 
-        try await cluster.expectWords(
+        try await cluster.admin.expectWords(
             " revoked",
             from: "ca revoke node/west1 --reason stolen",
             asking: sites["south3"]
@@ -116,6 +120,8 @@ struct GatewaysInTurn: SitesScenario {
 /// A job moves from behind NAT to behind a proxy, over a third site.
 struct DeadlineAcrossSites: SitesScenario {
     static let name = "DeadlineAcrossSites"
+    /// The cluster network needs UDP, which west lacks.
+    static let setup = ClusterSetup(enablesNetwork: false)
     static let promise =
         "between two sites that nobody can dial, checkpoints are copied and a job moves to keep its deadline"
     static let nodes = ["north1", "south1", "south3", "west2", "west3"]
@@ -144,6 +150,8 @@ struct DeadlineAcrossSites: SitesScenario {
 /// A cluster of an earlier release gets its second site, whose administrator makes two mistakes.
 struct SecondSite: SitesScenario {
     static let name = "SecondSite"
+    /// West lacks the UDP of the cluster network, and its gateway has its certificate before it meets the firewall.
+    static let setup = ClusterSetup(enablesNetwork: false, usesInvitations: false, isUpgrade: true)
     static let promise =
         "a cluster of one site is upgraded and joined by another while its job runs on; a firewall in the way and a "
         + "clock that is off are named"

@@ -12,6 +12,8 @@ import TLS
 /// n2. n5 tells an address at which it is not, and n6 tries to join through n1.
 struct TrustAtStart: Scenario {
     static let name = "TrustAtStart"
+    /// An administrator manages several CAs, and no job runs.
+    static let setup = ClusterSetup(role: .admin, enablesNetwork: false, usesInvitations: false)
     static let promise =
         "a starting agent learns its leader's authority and lets nobody in who was revoked; `godwit` refuses a revoked agent"
 
@@ -101,7 +103,7 @@ struct TrustAtStart: Scenario {
         try await cluster.done("ca revoke \(serial)", asking: honest)
         _ = try await cluster.run.eventually("the administrator's learning of it") {
             _ = try await cluster.godwit("job list", asking: honest)
-            let heard = try FileSystem.readText(cluster.run.folder + "/administrator.pem.revoked")
+            let heard = try FileSystem.readText(cluster.agents[0].folder + "/tester.pem.revoked")
             return heard.contains("n2 serial") ? true : nil
         }
         try await cluster.refused("status", asking: revoked, because: "was revoked", "--distrust n2")

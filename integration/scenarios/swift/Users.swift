@@ -6,6 +6,8 @@ import LinuxSystem
 /// The service's umask hides what the agent writes, and none of that reaches into containers.
 struct RunsAsItsUser: Scenario {
     static let name = "RunsAsItsUser"
+    /// The user of its job.
+    static let setup = ClusterSetup(unixUser: 1000)
     static let promise = "a job that is not root can read its own root folder, also under an agent with umask 077"
 
     func run(_ run: ScenarioRun) async throws {
@@ -22,7 +24,7 @@ struct RunsAsItsUser: Scenario {
         let job = try await client.submit(
             """
             name: somebody
-            image: {rootfs: \(root)}
+            image: {rootfsArchive: \(root)}
             command: [/ends, open, \(files.joined(separator: ", "))]
             user: "1000:1000"
             mounts: [{source: \(data), target: /given/data}]

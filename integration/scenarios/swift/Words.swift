@@ -24,7 +24,7 @@ struct EveryEndHasASentence: Scenario {
         try await agent.start()
         let client = try await agent.connect()
         func ends(_ name: String, _ how: String, _ more: String = "") -> String {
-            "{name: \(name), image: {rootfs: \(root)}, command: [/ends, '\(how)']\(more)}"
+            "{name: \(name), image: {rootfsArchive: \(root)}, command: [/ends, '\(how)']\(more)}"
         }
         let cases = [
             Case(document: ends("fine", "code:0"), state: "completed", words: ["Completed"]),
@@ -41,12 +41,12 @@ struct EveryEndHasASentence: Scenario {
                 words: ["exit code 4", "retries"]
             ),
             Case(
-                document: "{name: nothing, image: {rootfs: \(root)}, command: [/missing]}",
+                document: "{name: nothing, image: {rootfsArchive: \(root)}, command: [/missing]}",
                 state: "failed",
                 words: ["/missing"]
             ),
             Case(
-                document: "{name: nowhere, image: {rootfs: /no/such/folder}, command: [/x]}",
+                document: "{name: nowhere, image: {rootfs: \(run.folder)/no/such/folder}, command: [/x]}",
                 state: "failed",
                 words: ["/no/such/folder"]
             ),
@@ -67,10 +67,10 @@ struct EveryEndHasASentence: Scenario {
         try expect(again.count == 2, "it was tried \(again.count) times again instead of 2")
 
         for (document, word) in [
-            ("{name: typo, image: {rootfs: \(root)}, comand: [/x]}", "command"),
-            ("{name: units, image: {rootfs: \(root)}, resources: {memory: 5 parsecs}}", "resources.memory"),
+            ("{name: typo, image: {rootfsArchive: \(root)}, comand: [/x]}", "command"),
+            ("{name: units, image: {rootfsArchive: \(root)}, resources: {memory: 5 parsecs}}", "resources.memory"),
             (
-                "{name: late, image: {rootfs: \(root)}, command: [/x], resources: {cpus: 1}, "
+                "{name: late, image: {rootfsArchive: \(root)}, command: [/x], resources: {cpus: 1}, "
                     + "objective: {cpuTime: 100s, frame: 10s}}", "objective"
             ),
         ] {
@@ -97,7 +97,7 @@ struct LogsAreKept: Scenario {
         try await agent.start()
         let client = try await agent.connect()
         let job = try await client.submit(
-            "{name: flood, image: {rootfs: \(root)}, command: [/ends, flood]}",
+            "{name: flood, image: {rootfsArchive: \(root)}, command: [/ends, flood]}",
             folder: "/"
         )
         var request = WireJobLogsRequest()
@@ -134,13 +134,9 @@ struct WhoMayDoWhat: Scenario {
         let root = try await run.makeRoot()
         let agent = try AgentProcess(run)
         try await agent.start()
-        // Paths are the business of SubmitIsNotRoot.
-        var opening = WireAccessGatesRequest()
-        (opening.gates, opening.open) = (["paths"], true)
-        _ = try await agent.ask { try await $0.call(.accessGates, opening) }
-        let owner = try await agent.connect("owner", .submit)
+        let owner = try await agent.connect()
         let job = try await owner.submit(
-            "{name: mine, image: {rootfs: \(root)}, command: [/counter, '100000', '0']}",
+            "{name: mine, image: {rootfsArchive: \(root)}, command: [/counter, '100000', '0']}",
             folder: "/"
         )
 
@@ -148,7 +144,7 @@ struct WhoMayDoWhat: Scenario {
         let stranger = try CertificateAuthority.create(cluster: ClusterID(rawValue: "scenario"), now: WallClock.now())
         try await refused("a forged certificate", run) {
             let client = try await ControlClient.connect(
-                agent.credentials("owner", .admin, of: stranger),
+                agent.credentials(ClusterSetup.user, .admin, of: stranger),
                 software: "stranger",
                 group: AgentProcess.group
             )
@@ -157,7 +153,7 @@ struct WhoMayDoWhat: Scenario {
         let elsewhere = try CertificateAuthority.create(cluster: ClusterID(rawValue: "elsewhere"), now: WallClock.now())
         try await refused("another cluster's certificate", run) {
             let client = try await ControlClient.connect(
-                agent.credentials("owner", .admin, of: elsewhere),
+                agent.credentials(ClusterSetup.user, .admin, of: elsewhere),
                 software: "stranger",
                 group: AgentProcess.group
             )
@@ -166,7 +162,7 @@ struct WhoMayDoWhat: Scenario {
         let reader = try await agent.connect("reader", .read)
         _ = try await reader.allJobs()
         try await refused("a submission without the right", run) {
-            try await reader.submit("{name: no, image: {rootfs: \(root)}}", folder: "/")
+            try await reader.submit("{name: no, image: {rootfsArchive: \(root)}}", folder: "/")
         }
         await reader.close()
         let other = try await agent.connect("other", .submit)
@@ -220,7 +216,7 @@ struct FullDisk: Scenario {
         try await agent.start()
         let client = try await agent.connect()
         let steady = try await client.submit(
-            "{name: steady, image: {rootfs: \(root)}, command: [/counter, '100000', '0']}",
+            "{name: steady, image: {rootfsArchive: \(root)}, command: [/counter, '100000', '0']}",
             folder: "/"
         )
         let processes = try await agent.counting(steady)
@@ -232,7 +228,7 @@ struct FullDisk: Scenario {
             do {
                 accepted.append(
                     try await client.submit(
-                        "{name: more-\(number), image: {rootfs: \(root)}, command: [/ends, 'code:0']}",
+                        "{name: more-\(number), image: {rootfsArchive: \(root)}, command: [/ends, 'code:0']}",
                         folder: "/"
                     )
                 )
@@ -259,7 +255,10 @@ struct FullDisk: Scenario {
 
         try FileSystem.removeAll(ballast)
         _ = try await run.eventually("an accepted submission", within: .seconds(20)) {
-            try await client.submit("{name: after, image: {rootfs: \(root)}, command: [/ends, 'code:0']}", folder: "/")
+            try await client.submit(
+                "{name: after, image: {rootfsArchive: \(root)}, command: [/ends, 'code:0']}",
+                folder: "/"
+            )
         }
         for job in accepted + ["after"] {
             _ = try await run.eventually("the end of \(job)", within: .seconds(40)) {

@@ -11,7 +11,7 @@ struct Workflows: Scenario {
         + "only what failed, also from the archive"
 
     func run(_ run: ScenarioRun) async throws {
-        let cluster = try AgentCluster(
+        let cluster = try await AgentCluster(
             run,
             count: 3,
             partitionTimeout: .seconds(120),
@@ -25,10 +25,10 @@ struct Workflows: Scenario {
 
     private func tell(_ cluster: AgentCluster, in folder: String) async throws {
         let (run, agent, file) = (cluster.run, cluster.agents[1], folder + "/flow.yaml")
-        try FileSystem.createFolder(folder, mode: 0o777)
+        try run.makeUserFolder(folder)
         for mark in ["fail-3", "fail-17", "hold-23"] { try FileSystem.replace("\(folder)/\(mark)", with: "") }
         let job = """
-            image: {rootfs: \(try await run.makeRoot())}, command: [/ends, task, /work], env: {WORD: sealed}, \
+            image: {rootfsArchive: \(try await run.makeRoot())}, command: [/ends, task, /work], env: {WORD: sealed}, \
             mounts: [{source: \(folder), target: /work}], resources: {cpus: 0.1}
             """
         let workflow = """

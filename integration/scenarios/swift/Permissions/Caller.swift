@@ -167,7 +167,9 @@ struct CallerIssuer {
         _ = try await call(.jobSubmit, as: administrator) {
             $0.document.name = "job.yaml"
             $0.document.workingDirectory = "/"
-            $0.document.content = Data("{name: holder, image: {rootfs: \(root)}, command: [/counter, '0', '0']}".utf8)
+            $0.document.content = Data(
+                "{name: holder, image: {rootfsArchive: \(root)}, command: [/counter, '0', '0']}".utf8
+            )
             $0.tokenHash = key.hash
         }
         return try holder(Caller.job, of: "operator", key, "submit", Caller.WebAccess.bearer)

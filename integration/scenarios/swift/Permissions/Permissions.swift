@@ -7,6 +7,8 @@ import TLS
 /// Unit tests generate both tables from the declarations, so a new method or route is tried without a change here.
 struct Permissions: Scenario {
     static let name = "Permissions"
+    /// No job runs, and the agents reach the login provider on the loopback interface.
+    static let setup = ClusterSetup(unixUser: nil, enablesNetwork: false)
     static let promise =
         "each role and kind of credential opens the RPC methods and HTTP routes that the manual says and no others, "
         + "and one that has ended opens none"
@@ -15,7 +17,7 @@ struct Permissions: Scenario {
     var isExhaustive = false
 
     func run(_ run: ScenarioRun) async throws {
-        let cluster = try AgentCluster(
+        let cluster = try await AgentCluster(
             run,
             count: 2,
             partitionTimeout: .seconds(120),
@@ -23,7 +25,7 @@ struct Permissions: Scenario {
         )
         try cluster.agents[0].authority.save(to: run.folder + "/ca")
         try await cluster.start()
-        try await cluster.done("access rate 100000", asking: cluster.agents[0])
+        try await cluster.admin.done("access rate 100000", asking: cluster.agents[0])
         let issuer = try await CallerIssuer(cluster)
         let callers = try await issuer.users() + issuer.others()
         let methods = try MethodPermissions(cluster)
@@ -36,7 +38,7 @@ struct Permissions: Scenario {
         run.note("\(methods.rows.count) methods with \(callers.count) credentials")
         for (caller, command) in try await issuer.revocable() {
             try await routes.awaitStatus(200, for: caller)
-            try await cluster.done(command, asking: cluster.agents[0])
+            try await cluster.admin.done(command, asking: cluster.agents[0])
             try await routes.awaitStatus(401, for: caller)
             try await methods.awaitRefusal(of: caller)
         }
@@ -68,6 +70,7 @@ struct Permissions: Scenario {
 /// The same with every combination.
 struct AllPermissions: Scenario {
     static let name = "AllPermissions"
+    static let setup = Permissions.setup
     static let promise = "that of Permissions, with every credential on every route and forwarded call"
     static let isLong = true
 
