@@ -50,7 +50,9 @@ extension ContainerRuntime {
                 remedy: "Run it without -i and -t."
             )
         }
-        _ = try await KeptInodes.find(among: processFiles(of: id), in: self.folder(of: id))
+        let files = try processFiles(of: id)
+        try await requireReopenable(files, of: id)
+        _ = try await KeptInodes.find(among: files, in: self.folder(of: id))
         var obstacles = try await checkpointObstacles(of: id, tcpEstablished: tcpEstablished)
         if withMemory { obstacles += try space(for: group(of: id), in: folder) }
         guard let first = obstacles.first else { return }

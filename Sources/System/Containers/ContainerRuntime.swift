@@ -434,15 +434,6 @@ package final class ContainerRuntime: Sendable {
     /// The environment of a runc that calls CRIU.
     var criuEnvironment: [String] { ["PATH=\(searchPath)", "HOME=/root"] }
 
-    /// Tells the package's CRIU whose rights to use where NFS refuses root; empty unless the job has a Unix user.
-    func jobUserVariables(of id: ContainerID) -> [String] {
-        guard Privileges.current.isRoot, let specification = try? folder(of: id).readSpecification(),
-            !specification.hasUserNamespace, case let user = specification.process.user, user.uid != 0
-        else { return [] }
-        let ids = [user.uid, user.gid] + (user.additionalGids ?? [])
-        return ["GODWIT_JOB_USER=" + ids.map { "\($0)" }.joined(separator: " ")]
-    }
-
     /// Throws when nothing can be restored on this node.
     package func requireRestorable() throws { try requireCRIU(for: "restored") }
 

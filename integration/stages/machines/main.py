@@ -68,7 +68,7 @@ CHECKS = [
     Check("debian13", (1,), package_checks.purge),
     Check("cluster", (1, 2), cluster_checks.invitation),
     # Last, because the mounts stay.
-    *(Check("nfs", (1, 2), body) for body in (nfs_checks.recovery, nfs_checks.lock_file)),
+    *(Check("nfs", (1, 2), body) for body in (nfs_checks.recovery, nfs_checks.other_criu, nfs_checks.lock_file)),
 ]
 
 

@@ -8,6 +8,7 @@ from node import ROOTFS
 from pace import retry
 
 EXPORTS = {"homes": "root_squash", "volumes": "no_root_squash"}
+LIBRARY = "/usr/lib/godwit/criu/root-squash.so"
 
 
 def mount_exports(setting: Setting) -> None:
@@ -38,6 +39,20 @@ def recovery(setting: Setting) -> None:
     migrate(setting, writer.job)
     writer.kill()
     writer.expect_undisturbed_result()
+
+
+def other_criu(setting: Setting) -> None:
+    """With a CRIU that could not open a job's files again, a checkpoint is refused, and the job runs on."""
+    mount_exports(setting)
+    writer = Writer(setting, homes="/mnt/homes", storage="nfs /mnt/volumes --site here")
+    node = writer.job.process().node
+    node.run(f"mv {LIBRARY} {LIBRARY}.away")
+    try:
+        answer = writer.job.command("checkpoint", "2>&1 || true")
+    finally:
+        node.run(f"mv {LIBRARY}.away {LIBRARY}")
+    expect("does not let root open" in " ".join(answer.split()), f"the answer is {answer!r}")
+    writer.job.expect_running()
 
 
 def lock_file(setting: Setting) -> None:

@@ -1,0 +1,35 @@
+internal import Glibc
+internal import JobModel
+internal import LinuxSystem
+
+// CRIU opens a job's files as root, which NFS with root_squash refuses.
+extension ContainerRuntime {
+    /// Tells the package's CRIU whose rights to use where NFS refuses root; empty unless the job has a Unix user.
+    func jobUserVariables(of id: ContainerID) -> [String] {
+        guard Privileges.current.isRoot, let specification = try? folder(of: id).readSpecification(),
+            !specification.hasUserNamespace, case let user = specification.process.user, user.uid != 0
+        else { return [] }
+        let ids = [user.uid, user.gid] + (user.additionalGids ?? [])
+        return ["GODWIT_JOB_USER=" + ids.map { "\($0)" }.joined(separator: " ")]
+    }
+
+    /// Throws if this node's CRIU could dump one of the files, but not open it again.
+    func requireReopenable(_ files: [ProcessFile], of id: ContainerID) async throws {
+        guard let program = criu?.tool.path, !jobUserVariables(of: id).isEmpty,
+            !FileSystem.exists(FileSystem.parent(of: program) + "/../root-squash.so")
+        else { return }
+        guard let file = await onThread({ files.first { $0.isClosedToRoot() } }) else { return }
+        throw ContainerError(
+            .checkpointObstructed,
+            "The file server does not let root open \(file.path), so this node's CRIU could not restore the job.",
+            remedy: "Keep the file on a volume, or ask an administrator to use the CRIU of Godwit's Debian package."
+        )
+    }
+}
+
+extension ProcessFile {
+    fileprivate func isClosedToRoot() -> Bool {
+        guard place == .mount || place == .readOnlyMount else { return false }
+        return unsafe access("/proc/\(process)/root\(path)", isWritable ? W_OK : R_OK) != 0 && errno == EACCES
+    }
+}
