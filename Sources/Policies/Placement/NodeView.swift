@@ -59,6 +59,7 @@ package struct NodeView: Sendable {
             seed: stableHash(record.node.rawValue)
         )
         means.isPilot = Allocation.ends(record)
+        countAddresses(except: [])
     }
 
     /// Every node of a state that has not left, by name, with its jobs.
