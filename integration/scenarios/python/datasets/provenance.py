@@ -15,6 +15,7 @@ from typing import Any
 from cluster import ADMINISTRATOR, Cluster
 from datasets.catalog import HOLD, MARKER, READ, User, image
 from expectations import eventually, expect
+from isolation.tenants import oci_image
 from paths import WORKLOADS
 
 COPY = "cat /data/* >/result"
@@ -177,8 +178,10 @@ def arrays_and_schedules(cluster: Cluster) -> None:
     ada.run(f"dataset grant tiles --user {ADMINISTRATOR}")
     # With the cluster network, only an administrator's tasks run in blocks and reused containers.
     readers = (bob, User(cluster, ADMINISTRATOR))
+    # An administrator's archive would be read on the node, and have no digest.
+    layout = oci_image(image(cluster))
     for reader in readers:
-        reader.submit("tasks", "tiles", array={"indices": "1-24", "atOnce": 2, "reuse": True}, hold=True)
+        reader.submit("tasks", "tiles", image=layout, array={"indices": "1-24", "atOnce": 2, "reuse": True}, hold=True)
     bob.submit("yearly", "tiles", schedule="@yearly")
     ada.upload("update tiles", "second")
     for reader in readers:

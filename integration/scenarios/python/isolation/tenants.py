@@ -36,6 +36,14 @@ def image(cluster: Cluster) -> str:
     return str(archive)
 
 
+def oci_image(archive: Path | str) -> str:
+    """Makes an OCI layout of a root file system archive, which `godwit run` does not take."""
+    layout = str(archive).removesuffix(".tar")
+    script = 'umoci init --layout "$0"; umoci new --image "$0"; umoci raw add-layer --image "$0" "$1"'
+    subprocess.run(["sh", "-ec", script, layout, archive], check=True)
+    return layout
+
+
 def document(cluster: Cluster, name: str, *command: object, **keys: Any) -> str:
     words = [str(word) for word in command] or ["/web", "serve"]
     plain = {"name": name, "image": {"rootfsArchive": image(cluster)}, "command": words, "env": {"PORT": str(PORT)}}

@@ -10,7 +10,7 @@ from typing import Any
 
 from cluster import ADMINISTRATOR, Cluster
 from expectations import eventually, expect, note
-from isolation.tenants import FIRST_ID, HERE, THERE, Job, enrol, image
+from isolation.tenants import FIRST_ID, HERE, THERE, Job, enrol, image, oci_image
 
 COUNT = "exec 3>>/v/count; i=0; while :; do i=$((i+1)); echo $i >&3; sleep 0.1; done"
 FILL = "while :; do head -c 1000000 /dev/zero >>/v/fill; sleep 0.02; done"
@@ -32,13 +32,6 @@ def prepare(cluster: Cluster) -> None:
         (cluster.folder / name).mkdir()
         cluster.admin("volume", "storage", "set", name, cluster.folder / name, "--user-limit", "2GiB", *options)
     enrol(cluster, "bo")
-
-
-def oci_image(cluster: Cluster) -> Path:
-    """The tenants' image in the form that `godwit run` uploads."""
-    script = 'umoci init --layout "$0"; umoci new --image "$0"; umoci raw add-layer --image "$0" "$1"'
-    subprocess.run(["sh", "-ec", script, cluster.folder / "tenant", image(cluster)], check=True)
-    return cluster.folder / "tenant"
 
 
 class Volume:
@@ -103,7 +96,7 @@ def owners(cluster: Cluster) -> None:
     expect(said.startswith("secret") and "Read-only" in said, said)
     mounting = ["run", "-v", "notes:/v", image(cluster), "/bin/sh"]
     expect_refused(cluster, "has no volume 'notes'", *mounting, user="bo")
-    running = ["run", "-v", "home:/v", "-u", "1000", oci_image(cluster), "/tenant"]
+    running = ["run", "-v", "home:/v", "-u", "1000", oci_image(image(cluster)), "/tenant"]
     cluster.godwit(*running, "write", "/v/a", "kept")
     expect(cluster.godwit(*running, "read", "/v/a").strip() == "kept", "`godwit run` has lost the file")
     for words in (["list", "--all"], ["show", "notes", "--user", "ada"], ["remove", "notes", "-y", "--user", "ada"]):
