@@ -9,6 +9,7 @@ import textwrap
 import threading
 import time
 from collections.abc import Callable, Iterator
+from pathlib import Path
 from typing import Any, NamedTuple
 
 from cluster import Cluster, is_running
@@ -35,7 +36,7 @@ class Outcome(enum.StrEnum):
     WRONG = "WRONG"
     FAILED = "FAILED"
     STUCK = "STUCK"
-    # The program ended before its checkpoint or migration, so the trial proves nothing.
+    # The program ended before its checkpoint or migration, or was just opening a connection. That proves nothing.
     MISSED = "missed"
 
 
@@ -46,6 +47,11 @@ class Plan(NamedTuple):
 
     def __str__(self) -> str:
         return f"{self.case.name}/{self.place}/{self.fault}"
+
+
+def is_older(file: Path, moment: float) -> bool:
+    """A missing file counts as changed when its nearest folder was."""
+    return next(path for path in (file, *file.parents) if path.exists()).stat().st_mtime < moment
 
 
 class Trial:
@@ -80,6 +86,8 @@ class Trial:
                 step(self)
         except (Failure, OSError) as failure:
             self.outcome = Outcome.STUCK if isinstance(failure, Late) else Outcome.FAILED
+            if "just as the checkpoint began" in str(failure):
+                self.outcome = Outcome.MISSED
             self.events.append(str(failure))
             for job in self.jobs():
                 job.cancel()
@@ -195,13 +203,20 @@ class Trial:
             self.neighbour.check_and_remove()
         self.differences = differences(self.run.files(), self.reference.files)
         if self.differences:
-            self.outcome = Outcome.WARNED if are_named(self.differences, self.warnings()) else Outcome.WRONG
+            self.outcome = Outcome.WARNED if self.is_warned() else Outcome.WRONG
         elif self.must_continue and began > self.fault_times[0]:
             expect(self.warnings(), "the program began anew without a warning")
             self.outcome = Outcome.RESTARTED
         else:
             self.outcome = Outcome.IDENTICAL if ended > self.fault_times[-1] else Outcome.MISSED
             self.run.place.remove()
+
+    def is_warned(self) -> bool:
+        """No warning can name what a program later makes of files in doubt, such as GROMACS's backups of them."""
+        files = list(self.differences)
+        if (self.plan.place, self.plan.fault) == ("mount", "lost node") and "Check its results" in self.warnings():
+            files = [file for file in files if is_older(self.run.place.folder / file, self.fault_times[-1])]
+        return not files or are_named(files, self.warnings())
 
     def warnings(self) -> str:
         return " ".join(self.summary.get("warnings", []))
