@@ -129,7 +129,8 @@ struct CheckpointImport: GodwitCommand {
         discussion: """
             It becomes a suspended job of yours, which 'job restore' resumes on any node that has its image. With \
             --into it becomes the newest checkpoint of a job with the same image and command. A damaged, truncated or \
-            altered archive is refused, and nothing is kept. Requires the submit role. JSON: CheckpointImportReply.
+            altered archive is refused, and nothing is kept. Requires the admin role, unless the security \
+            setting paths is relaxed. JSON: CheckpointImportReply.
             """
     )
 

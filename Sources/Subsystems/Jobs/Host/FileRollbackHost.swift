@@ -13,7 +13,7 @@ package protocol FileRollbackHost: Sendable {
     )
         async throws
     /// Whether the container ended with the checkpoint that has these images.
-    func wasStopped(images: String) -> Bool
+    func wasStopped(_ job: JobID, at segment: SegmentID, images: String) -> Bool
     /// Opens the writable mounts and volumes; `images` are those of the checkpoint that the job resumes from.
     func writableMounts(of plan: ContainerPlan, images: String?) async throws -> [TrackedMount]
     /// Deletes the journals of jobs that have ended, and files that were set aside long enough.

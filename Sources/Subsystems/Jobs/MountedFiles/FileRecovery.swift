@@ -84,7 +84,7 @@ import LinuxSystem
             try await runner.images.extract(job: record.id, generation: entry.generation, into: folders, lazily: true)
                 .pages?.close()
             let mounts = try await host.writableMounts(of: plan, images: folders.images)
-            let isStopped = host.wasStopped(images: folders.images)
+            let isStopped = host.wasStopped(record.id, at: entry.segment, images: folders.images)
             await checkpoints.removeFolders(folders)
             return (mounts, isStopped)
         } catch {

@@ -1,9 +1,11 @@
 """RecoveredFiles: the cases that need only bash."""
 
 from cluster import Cluster
+from expectations import eventually, expect
 from programs.cases import CASES
 from programs.faults import crash, inflict, migration
 from programs.goals import expect_all, is_identical
+from programs.places import Place
 from programs.trial import Plan
 
 
@@ -20,4 +22,21 @@ def migrations(cluster: Cluster) -> None:
     expect_all(inflict(cluster, migration, plans), is_identical)
 
 
-CHECKS = (crashes, migrations)
+def imported(cluster: Cluster) -> None:
+    """A job that continues from another job's last checkpoint is warned about the files that both have written."""
+    place = Place(cluster, "volume", "imported")
+    rows = place.folder / "rows"
+    archive = cluster.folder / "imported.tar"
+    keys = place.keys | {"command": ["bash", "-c", "echo row >>rows; exec sleep 600"]}
+    for count, name in enumerate(("first", "second"), 1):
+        cluster.submit(name, **keys)
+        eventually("its row", lambda count=count: rows.exists() and len(rows.read_text().split()) == count)
+        eventually("a checkpoint", lambda name=name: cluster.godwit("job", "checkpoint", name, "--stop"))
+    cluster.godwit("checkpoint", "export", "first", "--file", archive)
+    cluster.admin("checkpoint", "import", archive, "--into", "second")
+    cluster.godwit("job", "restore", "second")
+    warnings = cluster.ask("job", "show", "second")["job"].get("warnings", [])
+    expect("/data/rows" in " ".join(warnings), f"the warnings are {warnings}")
+
+
+CHECKS = (crashes, migrations, imported)

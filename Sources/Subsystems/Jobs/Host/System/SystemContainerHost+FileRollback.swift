@@ -1,14 +1,19 @@
 import ClusterState
 import Containers
 package import FileJournal
+import FoundationEssentials
 package import JobModel
 import LinuxSystem
 import Logging
 import Synchronization
 
 extension SystemContainerHost: FileRollbackHost {
-    /// Beside CRIU's images: the container ended with them.
-    private static let stoppedName = "godwit-stopped"
+    /// A file beside CRIU's images, which says that the container ended with them.
+    ///
+    /// It names the job and holds the segment, so that it does not count for an imported checkpoint.
+    private static func stopMark(of job: JobID, in images: String) -> String {
+        "\(images)/godwit-stopped.\(job)"
+    }
 
     private var journals: JournalStore { JournalStore(stateFolder: runtime.configuration.stateFolder) }
 
@@ -19,7 +24,10 @@ extension SystemContainerHost: FileRollbackHost {
         stops: Bool,
         in images: String
     ) async throws {
-        if stops { try FileSystem.replace("\(images)/\(Self.stoppedName)", with: "\n") }
+        if stops {
+            let text = String(decoding: try JSONEncoder().encode(segment), as: UTF8.self)
+            try FileSystem.replace(Self.stopMark(of: key.job, in: images), with: text)
+        }
         guard try await runtime.recordFiles(of: id(key), as: segment) else { return }
         try await tryOnThread { [journals] in try journals[key.job.rawValue].export(segment, to: images, oldest: oldest)
         }
@@ -36,7 +44,10 @@ extension SystemContainerHost: FileRollbackHost {
         }
     }
 
-    package func wasStopped(images: String) -> Bool { FileSystem.exists("\(images)/\(Self.stoppedName)") }
+    package func wasStopped(_ job: JobID, at segment: SegmentID, images: String) -> Bool {
+        guard let bytes = try? FileSystem.read(Self.stopMark(of: job, in: images)) else { return false }
+        return (try? JSONDecoder().decode(SegmentID.self, from: Data(bytes))) == segment
+    }
 
     package func writableMounts(of plan: ContainerPlan, images: String?) async throws -> [TrackedMount] {
         try await tryOnThread { [self] in
