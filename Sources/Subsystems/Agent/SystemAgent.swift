@@ -281,7 +281,8 @@ struct SystemAgent: Sendable {
                 await assembly.problems.all()
             }
             let (address, port) = (configuration.metrics.address, configuration.metrics.port)
-            services.append(HTTPListener(host: address, port: port, group: group, respond: endpoint.respond))
+            let listener = HTTPListener(host: address, port: port, group: group, respond: endpoint.respond)
+            services.append(MetricsListener(listener: listener, logger: base.logger))
         }
         if let https {
             let (address, port) = (configuration.https.address, configuration.https.port)

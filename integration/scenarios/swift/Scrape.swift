@@ -17,6 +17,7 @@ struct Scrape: Scenario {
         let (first, second) = (cluster.agents[0], cluster.agents[1])
         let port = try AgentProcess.freePort()
         await first.use(programs: run.programs, settings: ["https.address=127.0.0.1", "https.port=\(port)"])
+        await second.use(programs: run.programs, settings: ["metrics.enabled=true", "metrics.port=0"])
         try await cluster.start()
         try first.credentials("prometheus", .read).identity.save(to: run.folder + "/prometheus.pem")
         try first.credentials("ada", .admin).identity.save(to: run.folder + "/admin.pem")
