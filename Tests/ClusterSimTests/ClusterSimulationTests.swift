@@ -45,15 +45,16 @@ struct ClusterSimulationTests {
         var options = ClusterSimulation.Options()
         options.profile = .reigns
         var lost = 0
-        for seed in 0..<25 as Range<UInt64> {
+        let count: UInt64 = Seeds.isThorough ? 25 : 6
+        for seed in 0..<count {
             let report = ClusterSimulation(seed: seed, options: options, origin: Self.origin).run()
             #expect(report.violations == [], "seed \(seed)")
             lost += report.statistics.lost
         }
-        #expect(lost > 10)
+        #expect(lost > count * 2 / 5)
     }
 
-    @Test(arguments: [(nil, 0..<6), (100, 3..<4)] as [(Int?, Range<UInt64>)])
+    @Test(arguments: ([(nil, 0..<6), (100, 3..<4)] as [(Int?, Range<UInt64>)]).prefix(Seeds.isThorough ? 2 : 1))
     func `No job runs twice while sites are cut off and their times change`(agents: Int?, seeds: Range<UInt64>) {
         var options = ClusterSimulation.Options()
         (options.profile, options.agents) = (.sites, agents)
@@ -73,7 +74,7 @@ struct ClusterSimulationTests {
     }
 
     @Test func `Two processes run a seed alike`() throws {
-        let seeds: ClosedRange<UInt64> = 0...5
+        let seeds: ClosedRange<UInt64> = 0...(Seeds.isThorough ? 5 : 1)
         let others = try OtherProcess.digests(of: seeds)
         for seed in seeds {
             let digest = ClusterSimulation(seed: seed, origin: Self.origin).run().digest

@@ -5,7 +5,7 @@ import Testing
 struct MigrationSimulationTests {
     private static let origin = ContinuousClock().systemEpoch
     /// The number of fixed seeds.
-    private static let seeds: UInt64 = 300
+    private static let seeds: UInt64 = Seeds.isThorough ? 300 : 75
     /// No mistake may need more seeds than this.
     private static let seedLimit: UInt64 = 2000
     /// Where to begin: the seeds before are known to miss the mistake.
@@ -33,7 +33,11 @@ struct MigrationSimulationTests {
                 + "\(emptied) did not"
         )
         // A simulation in which nothing happens proves nothing.
-        #expect(moved > 100 && kept > 100 && restarts > 10 && filled > 50 && emptied > 5)
+        #expect(moved > Self.seeds / 3)
+        #expect(kept > Self.seeds / 3)
+        #expect(restarts > Self.seeds / 30)
+        #expect(filled > Self.seeds / 6)
+        #expect(emptied > Self.seeds / 60)
     }
 
     @Test func theSameHoldsWithNewSeeds() {
@@ -44,7 +48,7 @@ struct MigrationSimulationTests {
         }
     }
 
-    @Test(arguments: MigrationSimulation.Mistake.allCases)
+    @Test(.enabled(if: Seeds.isThorough), arguments: MigrationSimulation.Mistake.allCases)
     func aPlantedMistakeIsFound(_ mistake: MigrationSimulation.Mistake) {
         let first = Self.firstSeed[mistake] ?? 0
         for seed in first..<(first + Self.seedLimit) {
@@ -74,7 +78,8 @@ struct MigrationSimulationTests {
             (moved, frames) = (moved + report.moved, frames + report.frames)
         }
         print("\(moved) moves, \(frames) frames")
-        #expect(moved > 100 && frames > 1000)
+        #expect(moved > Self.seeds / 3)
+        #expect(frames > Self.seeds * 10 / 3)
     }
 
     @Test func aSeedIsRepeated() {

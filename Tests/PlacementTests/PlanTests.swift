@@ -1,10 +1,14 @@
 import JobModel
 import ClusterState
+import FoundationEssentials
 import Placement
 import QoS
 import Testing
 
 struct PlanTests {
+    /// The stage `simulations` sets the variable.
+    static let seeds = UInt64(1)...(ProcessInfo.processInfo.environment["GODWIT_SEEDS"] == nil ? 8 : 30)
+
     @Test func aPlanThatIsCarriedOutIsEmpty() {
         var bench = Bench()
         for number in 1...3 { bench.node(number) }
@@ -283,7 +287,7 @@ struct PlanTests {
         Placement.choose(job, among: NodeView.all(of: state, suspects: [], now: now)).node
     }
 
-    @Test(arguments: UInt64(1)...30)
+    @Test(arguments: seeds)
     func theFastChoiceIsTheObviousOne(seed: UInt64) throws {
         var source = Source(generator: SeededGenerator(seed: seed))
         var bench = Bench()
@@ -314,7 +318,7 @@ struct PlanTests {
 
     /// Whatever happens, no node is promised more memory or devices than it has, every assignment is allowed, and plans
     /// come to rest.
-    @Test(arguments: UInt64(1)...30)
+    @Test(arguments: seeds)
     func randomClustersComeToRest(seed: UInt64) throws {
         var source = Source(generator: SeededGenerator(seed: 1000 + seed))
         var bench = Bench()

@@ -168,11 +168,19 @@ model() {
 }
 
 prerequisites() {
+    local installer process processes=() status=0
     agents/packaging/prerequisites
-    agents/packaging/install-criu
-    agents/packaging/install-wireguard
+    # Side by side, because they mostly wait for downloads.
+    for installer in agents/packaging/install-{criu,wireguard} integration/scenarios/python/login/install install_tools; do
+        "$installer" &
+        processes+=($!)
+    done
+    for process in "${processes[@]}"; do wait "$process" || status=$?; done
+    return "$status"
+}
+
+install_tools() {
     integration/scenarios/python/web/tools install
-    integration/scenarios/python/login/install
     # Debian 12 has no ruff.
     if [[ ! -x $ruff_folder/bin/ruff ]]; then
         /usr/bin/python3 -m venv "$ruff_folder"
@@ -223,7 +231,7 @@ simulations() {
     build
     export GODWIT_SEEDS=${GODWIT_SEEDS:-100} RAFT_SEEDS=${RAFT_SEEDS:-200}
     tests .build-debug --filter "$planted" --filter '^(Raft|ClusterSim)Tests\.(Cluster)?SimulationTests/' \
-        --filter '^ClusterSimTests\.RandomCommandTests/' | tee "$logs/seeds.log"
+        --filter '^ClusterSimTests\.(RandomCommand|MigrationSimulation)Tests/' --filter '^PlacementTests\.PlanTests/' | tee "$logs/seeds.log"
     [[ $(grep -acE 'Suite (Planted(Cluster)?Bug|(Cluster)?Simulation)Tests passed' "$logs/seeds.log") == 4 ]]
 }
 
