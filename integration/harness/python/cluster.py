@@ -181,7 +181,7 @@ class Cluster:
 
     def describe(self) -> None:
         commands = [("service", verb, service.name) for service in self.services for verb in ("show", "explain")]
-        for words in [("status",), ("job", "list"), *commands]:
+        for words in [("status",), ("job", "list", "--all"), *commands]:
             with contextlib.suppress(Failure):
                 done = self.attempt(*words, "--timeout", "5s", user=ADMINISTRATOR)
                 note("\n    ".join([f"$ godwit {' '.join(words)}", *(done.stdout + done.stderr).splitlines()[-40:]]))

@@ -296,7 +296,12 @@ actor AgentProcess {
         let found = ((try? FileSystem.list("/proc")) ?? []).compactMap { Int32($0) }.filter {
             $0 != getpid() && (try? FileSystem.readText("/proc/\($0)/cmdline"))?.contains(folder) == true
         }
-        for pid in found { kill(pid, SIGKILL) }
+        for pid in found {
+            // A killed agent leaves the file of its name server.
+            let names = (try? FileSystem.readText("/proc/\(pid)/cmdline"))?.firstMatch(of: /\/run\/godwit-names-[\w-]+/)
+            kill(pid, SIGKILL)
+            if let names { try? FileSystem.removeAll(String(names.0)) }
+        }
         return found.count
     }
 

@@ -12,7 +12,7 @@ let usage = """
 
     Runs scenarios against real agents, containers and checkpoints; must run as root.
     `list` prints what each scenario promises, and the Python checks of those that are named.
-    GODWIT_CHECKS="canary routes" runs only some of those checks.
+    GODWIT_CHECKS="canary routes" runs only some of those checks, after `reachable`.
 
       --all              every scenario but the benchmarks
       --short            those that are not long
@@ -150,7 +150,7 @@ enum Integration {
             say("\(scenario.name)\(kind.isEmpty ? "" : " (\(kind))"): \(scenario.promise)\n")
             guard !names.isEmpty, let python = scenario as? any PythonScenario.Type else { continue }
             let result = try await ProcessRunner.run(ProgramCommand("env", python.command), timeout: .seconds(60))
-            say(result.outputText + result.errorText)
+            say(result.outputText + result.errorText + "\n")
         }
     }
 

@@ -173,8 +173,8 @@ def moves(cluster: Cluster) -> None:
 
 def failed_checkpoint(cluster: Cluster) -> None:
     """One that cannot be checkpointed keeps running, and says why."""
-    script = "PORT=81 /web serve & until /web get 127.0.0.1 81; do sleep 0.1; done; "
-    script += "/web get 127.0.0.1 81 /slow/900000 & exec /web serve"
+    # A connection to the outside: the cluster's DNS server takes the request for the beginning of a long query.
+    script = "while :; do /web get 10.208.0.1 53; sleep 0.1; done & exec /web serve"
     with visited(cluster, command=["/bin/sh", "-c", script], checkpoint={"tcpEstablished": False}) as (lab, ada):
         first = token(ada)
         said = lab.command("stop", status=1)
