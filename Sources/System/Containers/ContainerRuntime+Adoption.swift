@@ -55,6 +55,9 @@ extension ContainerRuntime {
         if let shim = folder.readShim() {
             let end = MonotonicClock.nanoseconds() + configuration.startTimeout.nanoseconds
             while folder.readProcess() == nil, shim.isAlive, MonotonicClock.nanoseconds() < end {
+                // runc and CRIU would wait half a minute for that agent's answers, and hold up this one's start.
+                NetworkHook.abandon(in: folder)
+                try? FileSystem.writePlain([], to: folder.inspection + ".no")
                 try await Task.sleep(for: .milliseconds(10))
             }
         }

@@ -30,6 +30,13 @@ final class NetworkHook: Sendable {
         question = first
     }
 
+    /// Makes a hook fail that waits to open the pipes of a dead agent.
+    static func abandon(in folder: ContainerFolder) {
+        for name in ["question", "answer"] {
+            _ = try? OwnedDescriptor(opening: "\(folder.path)/network.\(name)", O_RDWR)
+        }
+    }
+
     /// Runs `launch`, and `setUp` with the container's first process when the hook asks for that.
     func serve(
         during launch: () async throws -> RunningContainer,
