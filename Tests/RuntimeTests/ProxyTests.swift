@@ -86,7 +86,9 @@ struct ProxyTests {
             try FileSystem.replace(folder + "/hold.lua", with: kill + ProxyConfiguration.holdScript)
             configuration.pools = [.init(owner: "a", servers: [])]
             let began = ContinuousClock.now
-            while await !proxy.apply(configuration).isSettled { try await Task.sleep(for: .milliseconds(50)) }
+            while await !proxy.apply(configuration).isSettled {
+                try await Task.sleep(for: .milliseconds(50))  // polls: HAProxy
+            }
             #expect(began.duration(to: .now) < .seconds(20))
             #expect(try FileSystem.readLine(folder + "/pid") != master)
         } catch { Issue.record(error) }

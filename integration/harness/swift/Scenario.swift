@@ -68,7 +68,7 @@ final class ScenarioRun: Sendable {
 
     /// The folder of a provider `local`, within the scenario's.
     static let machines = "/machines"
-    /// Marks a folder that may have processes. The clean-up of any other would kill whoever reads its logs.
+    /// Marks a folder that may have processes; the clean-up of any other would kill whoever reads its logs.
     private static let running: String = "/.running"
 
     let options: ScenarioOptions

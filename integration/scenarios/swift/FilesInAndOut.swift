@@ -7,7 +7,7 @@ import TLS
 /// Files, secrets and images reach jobs on any node, and their output leaves it; `workloads/files-in-and-out` types.
 struct FilesInAndOut: Scenario {
     static let name = "FilesInAndOut"
-    /// All nodes reach its server on the loopback interface. Its user is ada, who begins without paths.
+    /// All nodes reach its server on the loopback interface, and its user ada begins without paths.
     static let setup = ClusterSetup(unixUser: nil, enablesNetwork: false)
     static let promise =
         "uploads, downloads that break off, templates and secrets reach a job, also after a move; output is stored, "

@@ -41,6 +41,8 @@ def oci_image(archive: Path | str) -> str:
     layout = str(archive).removesuffix(".tar")
     script = 'umoci init --layout "$0"; umoci new --image "$0"; umoci raw add-layer --image "$0" "$1"'
     subprocess.run(["sh", "-ec", script, layout, archive], check=True)
+    # umoci keeps its files private, and an allowed path is read as the Unix user.
+    subprocess.run(["chmod", "-R", "a+rX", layout], check=True)
     return layout
 
 
