@@ -10,7 +10,8 @@ import Transport
 struct SitesBenchmark: Benchmark {
     static let name = "sites"
     static let summary =
-        "through gateways: a copy of 1 GiB, a request, a new site, a gateway killed, the leader's site lost (requests by the administrator); peer: the direct way"
+        "through gateways: a copy of 1 GiB, a request, a new site, a gateway killed, the leader's site lost "
+        + "(requests by the administrator); peer: the direct way"
 
     /// By round; seconds, but for the copies' Mbit/s.
     private struct Figures {
