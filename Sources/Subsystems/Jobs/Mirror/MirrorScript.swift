@@ -40,10 +40,11 @@ enum MirrorScript {
         ) <&0 >>"$godwit_folder/stdout" 2>>"$godwit_folder/stderr" &
         godwit_child=$!
         for godwit_signal in HUP INT QUIT TERM USR1 USR2 ALRM URG XCPU; do
-            trap "godwit_again=1; kill -$godwit_signal $godwit_child 2>/dev/null" $godwit_signal
+            trap "godwit_again=1 godwit_$godwit_signal=1; kill -$godwit_signal $godwit_child 2>/dev/null" $godwit_signal
         done
         while godwit_again=; wait $godwit_child; godwit_code=$?; [ -n "$godwit_again" ]; do :; done
-        echo $godwit_code >"$godwit_folder/exit"
+        # A script that answers the time limit's TERM with 0 has not completed.
+        echo $((godwit_TERM && godwit_code == 0 ? 143 : godwit_code)) >"$godwit_folder/exit"
         exit $godwit_code
 
         """
