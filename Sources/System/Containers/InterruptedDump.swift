@@ -55,7 +55,9 @@ struct InterruptedDump: Sendable {
     }
 
     /// A CRIU beside the system's libraries is run by a loader, whose name it then has.
-    private func dumps(_ program: String) -> Bool { programs.contains(program) || program.hasPrefix("ld-linux") }
+    private func dumps(_ program: String) -> Bool {
+        programs.contains(program) || program == "ld.so" || program.hasPrefix("ld-linux")
+    }
 
     private func namesFolder(_ pid: Int32) -> Bool {
         guard let words = try? FileSystem.read("/proc/\(pid)/cmdline") else { return false }
