@@ -1,6 +1,6 @@
 // The buttons of jobs.
 
-import {asProblem, downloadAddress, mayChange, path, queryText, send, stream, timeout} from "../api.js";
+import {asProblem, downloadAddress, isAdmin, mayChange, path, queryText, send, stream, timeout} from "../api.js";
 import {actButton, askButton, show} from "../dialog.js";
 import {h} from "../dom.js";
 import {count, decoded, duration, parseBytes, parseDuration} from "../format.js";
@@ -119,10 +119,11 @@ function uploadButton({id, name}) {
 }
 
 /**
- * Adds an exported checkpoint to a job, or makes a new job of it.
+ * Imports a checkpoint into a job, or as a new job.
  * @param {string} [into]
  */
 export function importButton(into) {
+  if (!isAdmin()) return false;
   const fields = [
     {name: "file", label: "Exported checkpoint", type: "file", required: true},
     ...(into ? [] : [{name: "name", label: "Name of the new job", hint: "Leave it empty for the original name."}]),

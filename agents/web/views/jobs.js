@@ -116,6 +116,6 @@ export function jobList(title, parent) {
 export const jobs = () => ({
   title: "Jobs",
   note: "Tasks, scheduled runs and the jobs of workflows are folded under their parent.",
-  actions: maySubmit() && importButton(),
+  actions: importButton(),
   body: jobList("All jobs"),
 });
