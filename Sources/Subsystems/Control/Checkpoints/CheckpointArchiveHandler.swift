@@ -171,9 +171,11 @@ struct CheckpointArchiveHandler: Sendable {
                     "the checkpoint has other data sets than '\(own.name)'; import it as a job of its own"
                 )
             }
+            try await requireUsedVolumes(of: own, owner: target.submitter)
             (job, generation) = (target.id, target.lastGeneration.next)
             incarnation = max(incarnation, target.incarnation)
         } else {
+            try await requireUsedVolumes(of: specification, owner: call.user)
             var generator = SystemRandomNumberGenerator()
             job = JobID.random(using: &generator)
             submission = try await checks.imported(specification, as: job, at: moment, call)
@@ -193,9 +195,27 @@ struct CheckpointArchiveHandler: Sendable {
             seal: record.seal
         )
         try await enter(CheckpointImport(submission: submission, job: job, entry: entry, by: call.user, time: moment))
+        // A job that waits would otherwise start from the beginning.
+        if await replica.state.job(job)?.state == .queued {
+            _ = try await replica.commit(
+                .checkpoint(.requestRestore(job: job, generation: generation, by: call.user, time: now()))
+            )
+        }
         (reply.jobID, reply.generation) = (job.rawValue, generation.rawValue)
         reply.jobName = await replica.state.job(job)?.specification.name ?? specification.name
         reply.message = await replica.state.job(job)?.message ?? ""
+    }
+
+    /// A restore needs the files that the checkpoint was taken with, and creates no volume.
+    private func requireUsedVolumes(of job: JobSpecification, owner: UserID) async throws {
+        let volumes = await replica.state.volumes
+        for mount in job.volumes where volumes.volume(mount.name, of: owner)?.measurement == nil {
+            throw RPCFailure(
+                .conflict,
+                "the checkpoint needs the files of volume '\(mount.name)', and \(owner) has none there; copy them "
+                    + "into that volume first, or import it with --into a held job of the volume's owner"
+            )
+        }
     }
 
     private static func description(_ bytes: [UInt8], of taken: CheckpointRecord) throws -> ArchiveDescription {

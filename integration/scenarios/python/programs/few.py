@@ -39,4 +39,25 @@ def imported(cluster: Cluster) -> None:
     expect("/data/rows" in " ".join(warnings), f"the warnings are {warnings}")
 
 
-CHECKS = (crashes, migrations, imported)
+def imported_into_held_job(cluster: Cluster) -> None:
+    """A held job continues from an imported checkpoint. Somebody who lacks its volume cannot make a job of it."""
+    place = Place(cluster, "volume", "held")
+    rows = place.folder / "rows"
+    archive = cluster.folder / "held.tar"
+    keys = place.keys | {"command": ["bash", "-c", "echo row >>rows; until [ -e go ]; do sleep 0.2; done"]}
+    cluster.submit("exported", **keys)
+    eventually("its row", rows.exists)
+    eventually("a checkpoint", lambda: cluster.godwit("job", "checkpoint", "exported", "--stop"))
+    cluster.godwit("checkpoint", "export", "exported", "--file", archive)
+    refusal = cluster.admin("checkpoint", "import", archive, "--name", "foreign", status=1)
+    expect("--into a held job" in refusal, refusal)
+    cluster.submit("held", hold=True, **keys)
+    cluster.admin("checkpoint", "import", archive, "--into", "held")
+    cluster.godwit("job", "release", "held")
+    eventually("its restore", lambda: cluster.ask("job", "show", "held")["job"]["state"] == "running")
+    (place.folder / "go").touch()
+    cluster.godwit("job", "wait", "held")
+    expect(rows.read_text() == "row\n", "the job has begun anew")
+
+
+CHECKS = (crashes, migrations, imported, imported_into_held_job)
