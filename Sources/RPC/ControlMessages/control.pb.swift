@@ -1529,6 +1529,9 @@ package nonisolated struct WireCertificateRevokeReply: Sendable {
   /// of a node: what the loss of its vote means for the cluster
   package var warnings: [String] = []
 
+  /// of a user: running work is paused too, and `godwit user enable` releases all of it
+  package var isLocked: Bool = false
+
   package var unknownFields = SwiftProtobuf.UnknownStorage()
 
   package init() {}
@@ -6861,7 +6864,7 @@ nonisolated extension WireCertificateRevokeRequest: SwiftProtobuf.Message, Swift
 
 nonisolated extension WireCertificateRevokeReply: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
   package static let protoMessageName: String = _protobuf_package + ".CertificateRevokeReply"
-  package static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}revocation\0\u{3}held_count\0\u{1}held\0\u{3}running_count\0\u{1}warnings\0")
+  package static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}revocation\0\u{3}held_count\0\u{1}held\0\u{3}running_count\0\u{1}warnings\0\u{3}is_locked\0")
 
   package mutating func decodeMessage<D: SwiftProtobuf.Decoder>(decoder: inout D) throws {
     while let fieldNumber = try decoder.nextFieldNumber() {
@@ -6874,6 +6877,7 @@ nonisolated extension WireCertificateRevokeReply: SwiftProtobuf.Message, SwiftPr
       case 3: try { try decoder.decodeRepeatedStringField(value: &self.held) }()
       case 4: try { try decoder.decodeSingularUInt32Field(value: &self.runningCount) }()
       case 5: try { try decoder.decodeRepeatedStringField(value: &self.warnings) }()
+      case 6: try { try decoder.decodeSingularBoolField(value: &self.isLocked) }()
       default: break
       }
     }
@@ -6899,6 +6903,9 @@ nonisolated extension WireCertificateRevokeReply: SwiftProtobuf.Message, SwiftPr
     if !self.warnings.isEmpty {
       try visitor.visitRepeatedStringField(value: self.warnings, fieldNumber: 5)
     }
+    if self.isLocked != false {
+      try visitor.visitSingularBoolField(value: self.isLocked, fieldNumber: 6)
+    }
     try unknownFields.traverse(visitor: &visitor)
   }
 
@@ -6908,6 +6915,7 @@ nonisolated extension WireCertificateRevokeReply: SwiftProtobuf.Message, SwiftPr
     if lhs.held != rhs.held {return false}
     if lhs.runningCount != rhs.runningCount {return false}
     if lhs.warnings != rhs.warnings {return false}
+    if lhs.isLocked != rhs.isLocked {return false}
     if lhs.unknownFields != rhs.unknownFields {return false}
     return true
   }

@@ -249,6 +249,8 @@ package nonisolated struct WireDatasetReply: Sendable {
 
   package var affectedCount: UInt32 = 0
 
+  package var warnings: [String] = []
+
   package var unknownFields = SwiftProtobuf.UnknownStorage()
 
   package init() {}
@@ -831,7 +833,7 @@ nonisolated extension WireDatasetShowRequest: SwiftProtobuf.Message, SwiftProtob
 
 nonisolated extension WireDatasetReply: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
   package static let protoMessageName: String = _protobuf_package + ".DatasetReply"
-  package static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}dataset\0\u{1}affected\0\u{3}stopped_jobs\0\u{3}affected_count\0")
+  package static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}dataset\0\u{1}affected\0\u{3}stopped_jobs\0\u{3}affected_count\0\u{1}warnings\0")
 
   package mutating func decodeMessage<D: SwiftProtobuf.Decoder>(decoder: inout D) throws {
     while let fieldNumber = try decoder.nextFieldNumber() {
@@ -843,6 +845,7 @@ nonisolated extension WireDatasetReply: SwiftProtobuf.Message, SwiftProtobuf._Me
       case 2: try { try decoder.decodeRepeatedMessageField(value: &self.affected) }()
       case 3: try { try decoder.decodeSingularUInt32Field(value: &self.stoppedJobs) }()
       case 4: try { try decoder.decodeSingularUInt32Field(value: &self.affectedCount) }()
+      case 5: try { try decoder.decodeRepeatedStringField(value: &self.warnings) }()
       default: break
       }
     }
@@ -865,6 +868,9 @@ nonisolated extension WireDatasetReply: SwiftProtobuf.Message, SwiftProtobuf._Me
     if self.affectedCount != 0 {
       try visitor.visitSingularUInt32Field(value: self.affectedCount, fieldNumber: 4)
     }
+    if !self.warnings.isEmpty {
+      try visitor.visitRepeatedStringField(value: self.warnings, fieldNumber: 5)
+    }
     try unknownFields.traverse(visitor: &visitor)
   }
 
@@ -873,6 +879,7 @@ nonisolated extension WireDatasetReply: SwiftProtobuf.Message, SwiftProtobuf._Me
     if lhs.affected != rhs.affected {return false}
     if lhs.stoppedJobs != rhs.stoppedJobs {return false}
     if lhs.affectedCount != rhs.affectedCount {return false}
+    if lhs.warnings != rhs.warnings {return false}
     if lhs.unknownFields != rhs.unknownFields {return false}
     return true
   }

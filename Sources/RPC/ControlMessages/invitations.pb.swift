@@ -118,6 +118,8 @@ package nonisolated struct WireInviteReply: Sendable {
   /// filled in by the client: agents never see it
   package var token: String = String()
 
+  package var warnings: [String] = []
+
   package var unknownFields = SwiftProtobuf.UnknownStorage()
 
   package init() {}
@@ -332,7 +334,7 @@ nonisolated extension WireInviteRequest: SwiftProtobuf.Message, SwiftProtobuf._M
 
 nonisolated extension WireInviteReply: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
   package static let protoMessageName: String = _protobuf_package + ".InviteReply"
-  package static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}invitation\0\u{1}cluster\0\u{3}ca_fingerprint\0\u{1}addresses\0\u{3}is_new_site\0\u{1}token\0")
+  package static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}invitation\0\u{1}cluster\0\u{3}ca_fingerprint\0\u{1}addresses\0\u{3}is_new_site\0\u{1}token\0\u{1}warnings\0")
 
   package mutating func decodeMessage<D: SwiftProtobuf.Decoder>(decoder: inout D) throws {
     while let fieldNumber = try decoder.nextFieldNumber() {
@@ -346,6 +348,7 @@ nonisolated extension WireInviteReply: SwiftProtobuf.Message, SwiftProtobuf._Mes
       case 4: try { try decoder.decodeRepeatedStringField(value: &self.addresses) }()
       case 5: try { try decoder.decodeSingularBoolField(value: &self.isNewSite) }()
       case 6: try { try decoder.decodeSingularStringField(value: &self.token) }()
+      case 7: try { try decoder.decodeRepeatedStringField(value: &self.warnings) }()
       default: break
       }
     }
@@ -374,6 +377,9 @@ nonisolated extension WireInviteReply: SwiftProtobuf.Message, SwiftProtobuf._Mes
     if !self.token.isEmpty {
       try visitor.visitSingularStringField(value: self.token, fieldNumber: 6)
     }
+    if !self.warnings.isEmpty {
+      try visitor.visitRepeatedStringField(value: self.warnings, fieldNumber: 7)
+    }
     try unknownFields.traverse(visitor: &visitor)
   }
 
@@ -384,6 +390,7 @@ nonisolated extension WireInviteReply: SwiftProtobuf.Message, SwiftProtobuf._Mes
     if lhs.addresses != rhs.addresses {return false}
     if lhs.isNewSite != rhs.isNewSite {return false}
     if lhs.token != rhs.token {return false}
+    if lhs.warnings != rhs.warnings {return false}
     if lhs.unknownFields != rhs.unknownFields {return false}
     return true
   }

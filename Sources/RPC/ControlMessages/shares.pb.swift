@@ -307,6 +307,9 @@ package nonisolated struct WireSharesReply: Sendable {
 
   package var halfLifeSeconds: Double = 0
 
+  /// what a change of members means for their work
+  package var warnings: [String] = []
+
   package var unknownFields = SwiftProtobuf.UnknownStorage()
 
   package init() {}
@@ -922,7 +925,7 @@ nonisolated extension WireSharesShowRequest: SwiftProtobuf.Message, SwiftProtobu
 
 nonisolated extension WireSharesReply: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
   package static let protoMessageName: String = _protobuf_package + ".SharesReply"
-  package static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}accounts\0\u{1}queues\0\u{1}reservations\0\u{3}half_life_seconds\0")
+  package static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}accounts\0\u{1}queues\0\u{1}reservations\0\u{3}half_life_seconds\0\u{1}warnings\0")
 
   package mutating func decodeMessage<D: SwiftProtobuf.Decoder>(decoder: inout D) throws {
     while let fieldNumber = try decoder.nextFieldNumber() {
@@ -934,6 +937,7 @@ nonisolated extension WireSharesReply: SwiftProtobuf.Message, SwiftProtobuf._Mes
       case 2: try { try decoder.decodeRepeatedMessageField(value: &self.queues) }()
       case 3: try { try decoder.decodeRepeatedMessageField(value: &self.reservations) }()
       case 4: try { try decoder.decodeSingularDoubleField(value: &self.halfLifeSeconds) }()
+      case 5: try { try decoder.decodeRepeatedStringField(value: &self.warnings) }()
       default: break
       }
     }
@@ -952,6 +956,9 @@ nonisolated extension WireSharesReply: SwiftProtobuf.Message, SwiftProtobuf._Mes
     if self.halfLifeSeconds.bitPattern != 0 {
       try visitor.visitSingularDoubleField(value: self.halfLifeSeconds, fieldNumber: 4)
     }
+    if !self.warnings.isEmpty {
+      try visitor.visitRepeatedStringField(value: self.warnings, fieldNumber: 5)
+    }
     try unknownFields.traverse(visitor: &visitor)
   }
 
@@ -960,6 +967,7 @@ nonisolated extension WireSharesReply: SwiftProtobuf.Message, SwiftProtobuf._Mes
     if lhs.queues != rhs.queues {return false}
     if lhs.reservations != rhs.reservations {return false}
     if lhs.halfLifeSeconds != rhs.halfLifeSeconds {return false}
+    if lhs.warnings != rhs.warnings {return false}
     if lhs.unknownFields != rhs.unknownFields {return false}
     return true
   }

@@ -608,7 +608,7 @@ package nonisolated struct WireUser: Sendable {
 
   package var name: String = String()
 
-  /// active, disabled, lapsed, or unmapped: no group matches any more
+  /// active, disabled, revoked, removed, lapsed, or unmapped: no group matches any more
   package var state: String = String()
 
   /// empty where only the user's certificate says it
@@ -695,8 +695,54 @@ package nonisolated struct WireUserDisableRequest: Sendable {
 
   package var enable: Bool = false
 
-  /// allows a name that has left no trace in the cluster
+  /// allows a name that has left no trace in the cluster, and jobs that fail with older nodes
   package var force: Bool = false
+
+  package var unknownFields = SwiftProtobuf.UnknownStorage()
+
+  package init() {}
+}
+
+/// Gives a user's data sets and volumes to another user, or removes a disabled user, or both.
+package nonisolated struct WireUserTransferRequest: Sendable {
+  // SwiftProtobuf.Message conformance is added in an extension below. See the
+  // `Message` and `Message+*Additions` files in the SwiftProtobuf library for
+  // methods supported on all messages.
+
+  package var name: String = String()
+
+  /// the new owner
+  package var to: String = String()
+
+  /// names of data sets and volumes; empty: all. Not with remove
+  package var only: [String] = []
+
+  /// cancels the user's work, and deletes secrets, grants and memberships
+  package var remove: Bool = false
+
+  /// with remove, in place of a new owner
+  package var deleteData: Bool = false
+
+  /// allows a new owner who has left no trace in the cluster
+  package var force: Bool = false
+
+  package var unknownFields = SwiftProtobuf.UnknownStorage()
+
+  package init() {}
+}
+
+/// Something that belongs to a user, or that is allowed to that user by name.
+package nonisolated struct WirePossession: Sendable {
+  // SwiftProtobuf.Message conformance is added in an extension below. See the
+  // `Message` and `Message+*Additions` files in the SwiftProtobuf library for
+  // methods supported on all messages.
+
+  /// job, schedule, service, workspace, function, dataset, volume, secret, grant, node, machineClass, path, route or setupJob
+  package var kind: String = String()
+
+  package var name: String = String()
+
+  package var detail: String = String()
 
   package var unknownFields = SwiftProtobuf.UnknownStorage()
 
@@ -725,6 +771,22 @@ package nonisolated struct WireUserReply: @unchecked Sendable {
   package var cluster: String {
     get {_storage._cluster}
     set {_uniqueStorage()._cluster = newValue}
+  }
+
+  /// only for a request that names the user; at most 200 of the kind job
+  package var possessions: [WirePossession] {
+    get {_storage._possessions}
+    set {_uniqueStorage()._possessions = newValue}
+  }
+
+  package var omittedJobs: UInt32 {
+    get {_storage._omittedJobs}
+    set {_uniqueStorage()._omittedJobs = newValue}
+  }
+
+  package var warnings: [String] {
+    get {_storage._warnings}
+    set {_uniqueStorage()._warnings = newValue}
   }
 
   package var unknownFields = SwiftProtobuf.UnknownStorage()
@@ -1892,14 +1954,112 @@ nonisolated extension WireUserDisableRequest: SwiftProtobuf.Message, SwiftProtob
   }
 }
 
+nonisolated extension WireUserTransferRequest: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
+  package static let protoMessageName: String = _protobuf_package + ".UserTransferRequest"
+  package static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}name\0\u{1}to\0\u{1}only\0\u{1}remove\0\u{3}delete_data\0\u{1}force\0")
+
+  package mutating func decodeMessage<D: SwiftProtobuf.Decoder>(decoder: inout D) throws {
+    while let fieldNumber = try decoder.nextFieldNumber() {
+      // The use of inline closures is to circumvent an issue where the compiler
+      // allocates stack space for every case branch when no optimizations are
+      // enabled. https://github.com/apple/swift-protobuf/issues/1034
+      switch fieldNumber {
+      case 1: try { try decoder.decodeSingularStringField(value: &self.name) }()
+      case 2: try { try decoder.decodeSingularStringField(value: &self.to) }()
+      case 3: try { try decoder.decodeRepeatedStringField(value: &self.only) }()
+      case 4: try { try decoder.decodeSingularBoolField(value: &self.remove) }()
+      case 5: try { try decoder.decodeSingularBoolField(value: &self.deleteData) }()
+      case 6: try { try decoder.decodeSingularBoolField(value: &self.force) }()
+      default: break
+      }
+    }
+  }
+
+  package func traverse<V: SwiftProtobuf.Visitor>(visitor: inout V) throws {
+    if !self.name.isEmpty {
+      try visitor.visitSingularStringField(value: self.name, fieldNumber: 1)
+    }
+    if !self.to.isEmpty {
+      try visitor.visitSingularStringField(value: self.to, fieldNumber: 2)
+    }
+    if !self.only.isEmpty {
+      try visitor.visitRepeatedStringField(value: self.only, fieldNumber: 3)
+    }
+    if self.remove != false {
+      try visitor.visitSingularBoolField(value: self.remove, fieldNumber: 4)
+    }
+    if self.deleteData != false {
+      try visitor.visitSingularBoolField(value: self.deleteData, fieldNumber: 5)
+    }
+    if self.force != false {
+      try visitor.visitSingularBoolField(value: self.force, fieldNumber: 6)
+    }
+    try unknownFields.traverse(visitor: &visitor)
+  }
+
+  package static func ==(lhs: WireUserTransferRequest, rhs: WireUserTransferRequest) -> Bool {
+    if lhs.name != rhs.name {return false}
+    if lhs.to != rhs.to {return false}
+    if lhs.only != rhs.only {return false}
+    if lhs.remove != rhs.remove {return false}
+    if lhs.deleteData != rhs.deleteData {return false}
+    if lhs.force != rhs.force {return false}
+    if lhs.unknownFields != rhs.unknownFields {return false}
+    return true
+  }
+}
+
+nonisolated extension WirePossession: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
+  package static let protoMessageName: String = _protobuf_package + ".Possession"
+  package static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}kind\0\u{1}name\0\u{1}detail\0")
+
+  package mutating func decodeMessage<D: SwiftProtobuf.Decoder>(decoder: inout D) throws {
+    while let fieldNumber = try decoder.nextFieldNumber() {
+      // The use of inline closures is to circumvent an issue where the compiler
+      // allocates stack space for every case branch when no optimizations are
+      // enabled. https://github.com/apple/swift-protobuf/issues/1034
+      switch fieldNumber {
+      case 1: try { try decoder.decodeSingularStringField(value: &self.kind) }()
+      case 2: try { try decoder.decodeSingularStringField(value: &self.name) }()
+      case 3: try { try decoder.decodeSingularStringField(value: &self.detail) }()
+      default: break
+      }
+    }
+  }
+
+  package func traverse<V: SwiftProtobuf.Visitor>(visitor: inout V) throws {
+    if !self.kind.isEmpty {
+      try visitor.visitSingularStringField(value: self.kind, fieldNumber: 1)
+    }
+    if !self.name.isEmpty {
+      try visitor.visitSingularStringField(value: self.name, fieldNumber: 2)
+    }
+    if !self.detail.isEmpty {
+      try visitor.visitSingularStringField(value: self.detail, fieldNumber: 3)
+    }
+    try unknownFields.traverse(visitor: &visitor)
+  }
+
+  package static func ==(lhs: WirePossession, rhs: WirePossession) -> Bool {
+    if lhs.kind != rhs.kind {return false}
+    if lhs.name != rhs.name {return false}
+    if lhs.detail != rhs.detail {return false}
+    if lhs.unknownFields != rhs.unknownFields {return false}
+    return true
+  }
+}
+
 nonisolated extension WireUserReply: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
   package static let protoMessageName: String = _protobuf_package + ".UserReply"
-  package static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}user\0\u{1}tokens\0\u{1}cluster\0")
+  package static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}user\0\u{1}tokens\0\u{1}cluster\0\u{1}possessions\0\u{3}omitted_jobs\0\u{1}warnings\0")
 
   fileprivate class _StorageClass {
     var _user: WireUser? = nil
     var _tokens: [WireToken] = []
     var _cluster: String = String()
+    var _possessions: [WirePossession] = []
+    var _omittedJobs: UInt32 = 0
+    var _warnings: [String] = []
 
       // This property is used as the initial default value for new instances of the type.
       // The type itself is protecting the reference to its storage via CoW semantics.
@@ -1913,6 +2073,9 @@ nonisolated extension WireUserReply: SwiftProtobuf.Message, SwiftProtobuf._Messa
       _user = source._user
       _tokens = source._tokens
       _cluster = source._cluster
+      _possessions = source._possessions
+      _omittedJobs = source._omittedJobs
+      _warnings = source._warnings
     }
   }
 
@@ -1934,6 +2097,9 @@ nonisolated extension WireUserReply: SwiftProtobuf.Message, SwiftProtobuf._Messa
         case 1: try { try decoder.decodeSingularMessageField(value: &_storage._user) }()
         case 2: try { try decoder.decodeRepeatedMessageField(value: &_storage._tokens) }()
         case 3: try { try decoder.decodeSingularStringField(value: &_storage._cluster) }()
+        case 4: try { try decoder.decodeRepeatedMessageField(value: &_storage._possessions) }()
+        case 5: try { try decoder.decodeSingularUInt32Field(value: &_storage._omittedJobs) }()
+        case 6: try { try decoder.decodeRepeatedStringField(value: &_storage._warnings) }()
         default: break
         }
       }
@@ -1955,6 +2121,15 @@ nonisolated extension WireUserReply: SwiftProtobuf.Message, SwiftProtobuf._Messa
       if !_storage._cluster.isEmpty {
         try visitor.visitSingularStringField(value: _storage._cluster, fieldNumber: 3)
       }
+      if !_storage._possessions.isEmpty {
+        try visitor.visitRepeatedMessageField(value: _storage._possessions, fieldNumber: 4)
+      }
+      if _storage._omittedJobs != 0 {
+        try visitor.visitSingularUInt32Field(value: _storage._omittedJobs, fieldNumber: 5)
+      }
+      if !_storage._warnings.isEmpty {
+        try visitor.visitRepeatedStringField(value: _storage._warnings, fieldNumber: 6)
+      }
     }
     try unknownFields.traverse(visitor: &visitor)
   }
@@ -1967,6 +2142,9 @@ nonisolated extension WireUserReply: SwiftProtobuf.Message, SwiftProtobuf._Messa
         if _storage._user != rhs_storage._user {return false}
         if _storage._tokens != rhs_storage._tokens {return false}
         if _storage._cluster != rhs_storage._cluster {return false}
+        if _storage._possessions != rhs_storage._possessions {return false}
+        if _storage._omittedJobs != rhs_storage._omittedJobs {return false}
+        if _storage._warnings != rhs_storage._warnings {return false}
         return true
       }
       if !storagesAreEqual {return false}

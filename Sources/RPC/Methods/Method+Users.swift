@@ -94,3 +94,8 @@ extension Method<WireUserDisableRequest, WireUserReply> {
     /// Shuts a user out, or lets the user in again.
     package static let userDisable = Self(.userDisable, place: .leader, right: .user(.admin), since: 10)
 }
+
+extension Method<WireUserTransferRequest, WireUserReply> {
+    /// Gives a user's data to another user, or removes a user.
+    package static let userTransfer = Self(.userTransfer, place: .leader, right: .user(.admin), since: 11)
+}

@@ -27,8 +27,7 @@ extension ClusterState {
     package func mayCall(_ function: JobRecord, as user: UserID) -> Bool {
         function.submitter == user
             || (function.specification.function?.callers ?? []).contains { name in
-                [FunctionSettings.everyone, user.rawValue].contains(name)
-                    || shares.account(AccountID(rawValue: name))?.members.contains(user) == true
+                name == FunctionSettings.everyone || shares.rules(of: AccountID(rawValue: name)).hasMember(user)
             }
     }
 }

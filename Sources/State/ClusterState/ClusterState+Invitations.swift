@@ -73,6 +73,10 @@ extension ClusterState {
         switch command {
         case .createInvitation(let invitation):
             if case .ownedNodes = invitation.grant, let refusal = refusal(ofOwner: invitation.by) { throw refusal }
+            for name in invitation.origins ?? [] where name.hasPrefix("token/") {
+                let id = String(name.trimmingPrefix("token/"))
+                if users.current(id) == nil { throw Refusal(.conflict, "Token \(id) has been revoked.") }
+            }
             try invitations.add(invitation, audit: &auditLog)
         case .redeemInvitation(let id, let use): try redeem(id, use)
         case .revokeInvitation(let id, let user, let time):

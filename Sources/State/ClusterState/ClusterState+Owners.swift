@@ -80,7 +80,7 @@ extension Command {
         let isOwn =
             switch self {
             case .node(.registerNode(let told)): told.owner != nil && told.site == site
-            case .network, .perimeter, .trust, .service: false
+            case .network, .perimeter, .trust, .service, .user: false
             default: true
             }
         return isOwn && mayCome(from: node)

@@ -20,7 +20,7 @@ extension ClusterState {
             try requireUnused("reservation", new.name) { $0.specification.terms.reservation == new.name }
         default: break
         }
-        try shares.apply(command, usage: &jobTable.usage, audit: &auditLog)
+        try shares.apply(recordingMembers(of: command), usage: &jobTable.usage, audit: &auditLog)
         var acceptance = Acceptance()
         acceptance.changedNodes = nodes.map(\.node).filter { bind($0) }
         return acceptance

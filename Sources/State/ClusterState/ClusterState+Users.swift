@@ -23,6 +23,7 @@ extension ClusterState {
         switch command {
         case .createKey(let key):
             guard try users.add(key) else { return }
+            if version >= 11, isRevoked(key) { throw Refusal(.conflict, "Your credential has been revoked.") }
             let what = "Created \(key.kind) \(key.id) with the role \(key.role), valid until \(key.expires)."
             auditLog.add(what, reason: Reason(.tokenChanged), by: key.user.rawValue, at: key.created)
         case .revokeKey(let id, let user, let time):
@@ -57,18 +58,30 @@ extension ClusterState {
             users[name]?.membership?.setup = result
             let outcome = if case .submitted(let job) = result { "is job \(job)" } else { "was refused" }
             note("The set-up job of user \(name) \(outcome).", by: Self.leader, at: time)
+        case .transferData(let name, let successor, let names, let user, let time):
+            try transferData(of: name, to: successor, only: names, by: user, at: time)
+        case .removeUser(let removal): try remove(removal, into: &acceptance)
+        case .recordRequests(let notes, let node): try auditLog.add(notes, from: node)
         }
     }
 
     /// Deletes the keys that an accepted revocation ends.
     mutating func endKeys(after command: TrustCommand, into acceptance: inout Acceptance) {
         switch command {
-        case .distrust(let fingerprint, _, _):
+        case .trust(let added) where added.fingerprint == users.removedAuthority?.fingerprint:
+            users.removedAuthority = nil
+        case .distrust(let fingerprint, _, let time):
+            if version >= 11 { users.removedAuthority = RemovedUserAuthority(fingerprint: fingerprint, at: time) }
             endKeys(madeWith: .authority(fingerprint: fingerprint), into: &acceptance)
         case .revoke(let revocation):
             switch revocation.subject {
             case .certificate(let serial, _): endKeys(madeWith: UserKey.Origin(serial: serial), into: &acceptance)
-            case .identity(let uri): endKeys(into: &acceptance) { uri.hasSuffix("/user/\($0.user)") }
+            case .identity(let uri):
+                endKeys(into: &acceptance) { uri.hasSuffix("/user/\($0.user)") }
+                guard locksWork, let name = user(inURI: uri) else { break }
+                var record = users[name] ?? UserRecord(name: name)
+                record.revoked = max(revocation.time, record.revoked ?? .epoch)
+                users[name] = record
             }
         default: break
         }
@@ -83,14 +96,31 @@ extension ClusterState {
     private func isRevoked(_ token: UserKey) -> Bool {
         if let record = users[token.user], !users.hasAccess(record) { return true }
         for case .token(let id) in token.origins where users.current(id) == nil { return true }
-        return revocations.contains { revocation in
-            guard case .certificate(let serial, _) = revocation.subject else { return false }
-            return token.origins.contains(UserKey.Origin(serial: serial))
+        if let removed = users.removedAuthority, token.created < removed.until,
+            token.origins.contains(.authority(fingerprint: removed.fingerprint))
+        {
+            return true
         }
+        return revocations.contains { revocation in
+            switch revocation.subject {
+            case .certificate(let serial, _): return token.origins.contains(UserKey.Origin(serial: serial))
+            case .identity where version < 11: return false
+            case .identity(let uri):
+                return user(inURI: uri) == token.user && token.authenticated ?? token.created <= revocation.time
+            }
+        }
+    }
+
+    /// The user of this cluster whom an identity names.
+    private func user(inURI uri: String) -> UserID? {
+        let parts = uri.split(separator: "/").map(String.init)
+        guard parts.count == 4, parts[2] == "user", isLabel(parts[3]) else { return nil }
+        return clusterID == nil || clusterID?.rawValue == parts[1] ? UserID(rawValue: parts[3]) : nil
     }
 
     private mutating func endKeys(madeWith origin: UserKey.Origin, into acceptance: inout Acceptance) {
         endKeys(into: &acceptance) { $0.origins.contains(origin) }
+        invitations.revoke(madeWith: origin.name)
     }
 
     private mutating func endKeys(into acceptance: inout Acceptance, where isEnded: (UserKey) -> Bool) {
@@ -101,7 +131,7 @@ extension ClusterState {
 
     private static let leader = UserID(rawValue: "leader")
 
-    private mutating func note(_ what: String, by user: UserID, at time: Timestamp) {
+    mutating func note(_ what: String, by user: UserID, at time: Timestamp) {
         auditLog.add(what, reason: Reason(.userChanged), by: user.rawValue, at: time)
     }
 
@@ -135,16 +165,20 @@ extension ClusterState {
             throw Refusal(.conflict, "You cannot disable yourself. Ask another administrator.")
         }
         var record = users[name] ?? UserRecord(name: name)
-        guard record.isDisabled != isDisabled else { return false }
+        guard record.isDisabled != isDisabled || (!isDisabled && record.revoked != nil) else { return false }
         if users[name] == nil { try requireRoomForUser() }
         record.isDisabled = isDisabled
+        if !isDisabled {
+            record.revoked = nil
+            record.isRemoved = nil
+        }
         users[name] = record
         return true
     }
 
     private func requireRoomForUser() throws(Refusal) {
-        guard users.records.count >= UserTable.userLimit else { return }
-        throw Refusal(.exhausted, "The cluster has reached its limit of \(UserTable.userLimit) users.")
+        guard users.records.values.count(where: { $0.isRemoved != true }) >= UserTable.userLimit else { return }
+        throw Refusal(.exhausted, "The cluster has \(UserTable.userLimit) users. `godwit user remove` makes room.")
     }
 
     // MARK: Logins
@@ -157,7 +191,7 @@ extension ClusterState {
         guard users.key(hash: login.keyHash, at: login.time) == nil else { return }
         let known = users.user(issuer: login.issuer, subject: login.subject)
         let role = UserRole(mappings: provider.mappings(of: login.groups))
-        guard known != nil || role != nil else { return }
+        guard known != nil || role != nil, known?.isRemoved != true else { return }
         try users.spend(login)
         var record = if let known { known } else { try createUser(login, provider) }
         record.membership?.groups = login.groups
@@ -216,6 +250,7 @@ extension ClusterState {
     /// Whether anything would come with a name: jobs, secrets, an account, a Unix user, paths or host names.
     private func isTaken(_ name: UserID, at time: Timestamp) -> Bool {
         if volumes.all.contains(where: { $0.id.owner == name }) { return true }
+        if version >= 11, hasData(for: name) { return true }
         return users[name] != nil || knows(user: name, at: time) || access.account(of: name) != nil
             || shares.accounts.contains { $0.name.rawValue == name.rawValue || $0.members.contains(name) }
             || datasets.all.contains { $0.owner == name }

@@ -71,6 +71,7 @@ package struct ClusterState: Sendable, Equatable {
             }
             if case .attributed = command { return .accepted(acceptance) }
             endTokenIfRevoked(into: &acceptance)
+            reviewAccess(after: command, from: before, into: &acceptance)
             chargeMirroredJob(after: command, acceptance)
             if version >= 9, let time = command.time {
                 jobTable.settle(&acceptance, at: time, in: context, tendsGangs: !command.isMeasurement)

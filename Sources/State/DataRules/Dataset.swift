@@ -12,7 +12,7 @@ package struct Dataset: Sendable, Codable, Equatable {
     package static let grantLimit = 256
 
     package let name: DatasetID
-    package let owner: UserID
+    package internal(set) var owner: UserID
     package let created: Timestamp
     /// The sites that its bytes must not leave, sorted; nil is no restriction.
     package let sites: [SiteID]?

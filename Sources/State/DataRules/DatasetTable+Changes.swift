@@ -61,6 +61,15 @@ extension DatasetTable {
         return events
     }
 
+    /// Gives a data set another owner, who needs no grant any more.
+    package mutating func transfer(_ name: DatasetID, from old: UserID, to new: UserID) -> DatasetEvent {
+        update(name) { dataset in
+            dataset.owner = new
+            dataset.grants.removeAll { $0.grantee == .user(name: new) }
+        }
+        return DatasetEvent(.datasetChanged, name, "Transferred data set \(name) from \(old) to \(new).")
+    }
+
     /// Who may lift a restriction, besides administrators.
     package func owner(of restriction: SiteRestriction) -> UserID? { restriction.source.flatMap { self[$0]?.owner } }
 

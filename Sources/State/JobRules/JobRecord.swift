@@ -83,7 +83,9 @@ package struct JobRecord: Sendable, Codable, Equatable {
     @Rare package internal(set) var hold: JobHalt?
     /// Who wants it to stand still.
     @Rare package internal(set) var pause: JobHalt?
-    /// The container that its node has frozen for that.
+    /// Why its owner may not run it now; version 11.
+    package internal(set) var lock: AccessLock?
+    /// The container that its node has frozen for a pause or a lock.
     package internal(set) var frozen: Incarnation?
     /// How long it has run; nil before it did, and before version 9.
     var clock: RunClock?
@@ -245,7 +247,7 @@ extension JobRecord {
     ///
     /// `fallback` is the interval where the job gives none.
     package func nextCheckpointDue(now: Timestamp, everyNow fallback: Duration? = nil) -> Timestamp? {
-        guard let interval = specification.checkpoint.interval ?? fallback, state == .running, pause == nil,
+        guard let interval = specification.checkpoint.interval ?? fallback, state == .running, !isPaused,
             let started = incarnationStarted
         else {
             return nil

@@ -9,19 +9,32 @@ package struct ShareAccount: Sendable, Codable, Equatable {
     /// Its fair share, against the weights of the others; 0.01...10000.
     package var weight: Double
     package var quota: Quota
-    /// Who may use it, beside the user of its name; sorted.
+    /// Who may use it; sorted.
     package var members: [UserID]
     /// The most that they may give their jobs.
     package var highestPriority = 0
     /// Whether its members see the work that is charged to it, although `privacy` is enforced; nil is no.
     package var sharesWork: Bool?
+    /// Whether it has had members, so that it is not the personal account of the user with its name; version 11.
+    package var isGroup: Bool?
+    /// Who has been removed from it, sorted; version 11.
+    ///
+    /// This tells their work from that of administrators, who need no membership.
+    package var formerMembers: [UserID]?
 
     package init(name: AccountID, weight: Double = 1, quota: Quota = Quota(), members: [UserID] = []) {
         (self.name, self.weight, self.quota, self.members) = (name, weight, quota, members)
     }
 
     /// Whether a user may use it.
-    package func hasMember(_ user: UserID) -> Bool { name.rawValue == user.rawValue || members.contains(user) }
+    package func hasMember(_ user: UserID) -> Bool {
+        members.contains(user) || (isGroup != true && name.rawValue == user.rawValue)
+    }
+
+    /// Whether a user's work that is charged to it may not start.
+    package func excludes(_ user: UserID) -> Bool {
+        (formerMembers?.contains(user) == true || name.rawValue == user.rawValue) && !hasMember(user)
+    }
 }
 
 /// The most that the jobs of an account have at once; nil is no limit.

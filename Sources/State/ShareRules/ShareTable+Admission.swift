@@ -67,13 +67,18 @@ extension ShareTable {
     private func choose(_ wanted: AccountID?, for user: UserID, isAdministrator: Bool) throws(Refusal) -> AccountID? {
         let own = AccountID(rawValue: user.rawValue)
         let usable = accounts.lazy.filter { $0.hasMember(user) }.map(\.name)
-        guard let wanted else { return account(own) != nil ? own : usable.first }
+        guard let wanted else {
+            if usable.contains(own) { return own }
+            // Without an account the job would be charged to the group with the user's name.
+            guard usable.isEmpty, account(own) != nil else { return usable.first }
+            return try choose(own, for: user, isAdministrator: false)
+        }
         // A member has no account of their own to evade the quotas with.
-        if usable.contains(wanted) || (wanted == own && usable.isEmpty) { return wanted }
+        if usable.contains(wanted) || (wanted == own && usable.isEmpty && account(own) == nil) { return wanted }
         guard account(wanted) != nil else { throw .unknown("account", wanted, among: accounts.map(\.name)) }
         try require(wanted != ShareAccount.standard, "No job can be charged to 'default'. Leave `account` out.")
         try require(
-            isAdministrator,
+            isAdministrator && account(wanted)?.excludes(user) != true,
             "\(user) is not a member of account '\(wanted)'. Have an administrator run `godwit account set \(wanted) "
                 + "--add-member \(user)`."
         )

@@ -74,6 +74,11 @@ package struct ShareTable: Sendable, Codable, Equatable {
         }
     }
 
+    /// Changes accounts in place; their names must stay.
+    package mutating func updateAccounts(_ body: (inout ShareAccount) -> Void) {
+        for index in accounts.indices { body(&accounts[index]) }
+    }
+
     /// Forgets reservations that are over.
     package mutating func prune(at time: Timestamp) { reservations.removeAll { $0.end <= time } }
 
@@ -117,7 +122,7 @@ package struct ShareTable: Sendable, Codable, Equatable {
             "A quota is at least 0."
         )
         try check(priority: account.highestPriority, longestRun: quota.longestRun)
-        try check(names: account.members)
+        try check(names: account.members, limit: account.isGroup == true ? 10_000 : 1024)
         try require(
             account.name != ShareAccount.standard || account.members.isEmpty,
             "The account 'default' applies to each user without another account, and has no members. Choose another name."
@@ -180,8 +185,8 @@ package struct ShareTable: Sendable, Codable, Equatable {
         try require(longestRun.map(SchedulingOptions.runs.contains) ?? true, "A time limit is 1 s to 10 years.")
     }
 
-    private func check(names: [some Identifier]) throws(Refusal) {
-        try require(names.count <= 1024, "A list has at most 1024 names.")
+    private func check(names: [some Identifier], limit: Int = 1024) throws(Refusal) {
+        try require(names.count <= limit, "A list has at most \(limit) names.")
         for name in names { try requireLabel(name) }
     }
 

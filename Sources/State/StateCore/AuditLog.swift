@@ -71,6 +71,25 @@ package struct AuditLog: Sendable, Codable, Equatable {
         jobActs = (jobActs.take() ?? Pages()).adding(entry)
     }
 
+    /// Adds what an agent says of its callers; these cannot push out what administrators did either.
+    package mutating func add(_ notes: [RequestNote], from node: NodeID) throws(Refusal) {
+        guard notes.count <= RequestNote.batchLimit, notes.allSatisfy(\.isWithinLimits) else {
+            throw Refusal(.invalid, "The notes of requests are too many or too long.")
+        }
+        for note in notes {
+            last += 1
+            let entry = AuditEntry(
+                sequence: last,
+                time: note.time,
+                by: note.user.rawValue,
+                what: note.what,
+                origin: ActOrigin(agent: node, address: note.address, isProved: false),
+                reason: Reason(note.kind.code)
+            )
+            jobActs = (jobActs.take() ?? Pages()).adding(entry)
+        }
+    }
+
     /// Removes the reasons of the entries behind a number, since the stored form before version 10 has none.
     package mutating func removeReasons(after sequence: UInt64) {
         for index in entries.firstSortedIndex(where: { $0.sequence > sequence })..<entries.count {

@@ -14,7 +14,9 @@ package enum InvitationCommand: SubsystemCommand {
         case createInvitation, redeemInvitation, revokeInvitation
     }
 
-    package var requiredVersion: Int { 10 }
+    package var requiredVersion: Int {
+        if case .createInvitation(let invitation) = self, invitation.origins != nil { 11 } else { 10 }
+    }
 
     package var time: Timestamp? {
         switch self {
@@ -67,6 +69,8 @@ package struct Invitation: Sendable, Codable, Equatable {
     package fileprivate(set) var uses: [Use] = []
     /// A revoked invitation grants no more certificates.
     package fileprivate(set) var isRevoked = false
+    /// The names of the tokens, certificate and CA that it was made with, whose revocation ends it; version 11.
+    package var origins: [String]?
 
     /// Takes the values as they are; the table checks them.
     package init(
@@ -198,6 +202,13 @@ package struct InvitationTable: Sendable, Codable, Equatable {
         guard !all[place].isRevoked else { return }
         all[place].isRevoked = true
         audit.add("Revoked invitation \(id).", by: user.rawValue, at: time)
+    }
+
+    /// Revokes the invitations with uses left that were made with a credential.
+    package mutating func revoke(madeWith origin: String) {
+        for (index, invitation) in all.enumerated() where invitation.origins?.contains(origin) == true {
+            if invitation.uses.count < invitation.useLimit { all[index].isRevoked = true }
+        }
     }
 
     /// Forgets invitations that expired more than ``retention`` ago.

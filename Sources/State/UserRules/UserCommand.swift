@@ -1,5 +1,5 @@
 package import ClusterModel
-import StateCore
+package import StateCore
 
 /// Changes keys, providers and users; version 10.
 package enum UserCommand: SubsystemCommand {
@@ -18,24 +18,36 @@ package enum UserCommand: SubsystemCommand {
     case disableUser(UserID, isDisabled: Bool, by: UserID, time: Timestamp)
     /// Records the ID of a user's set-up job, or why it was refused.
     case finishSetup(UserID, result: LoginMembership.Setup, time: Timestamp)
+    /// Gives the named data sets and volumes of a user to another, or all of them; version 11.
+    case transferData(of: UserID, to: UserID, only: [String], by: UserID, time: Timestamp)
+    /// Version 11.
+    case removeUser(UserRemoval)
+    /// Adds requests that changed nothing to the audit log, on the word of the agent that was asked; version 11.
+    case recordRequests([RequestNote], node: NodeID)
 
     /// The names in the stored form.
     package enum CodingKeys: String, CodingKey, CaseIterable {
         case createKey, revokeKey, openSession, setLoginProvider, removeLoginProvider, logIn, lapseMemberships
-        case disableUser, finishSetup
+        case disableUser, finishSetup, transferData, removeUser, recordRequests
     }
 
     package var requiredVersion: Int {
-        if case .createKey(let key) = self, key.makerSeesAll != nil { 11 } else { 10 }
+        switch self {
+        case .createKey(let key): key.makerSeesAll == nil ? 10 : 11
+        case .transferData, .removeUser, .recordRequests: 11
+        default: 10
+        }
     }
 
     package var time: Timestamp? {
         switch self {
         case .createKey(let key): key.created
         case .logIn(let login): login.time
+        case .removeUser(let removal): removal.time
+        case .recordRequests: nil
         case .revokeKey(_, _, let time), .openSession(_, _, let time), .setLoginProvider(_, _, let time),
             .removeLoginProvider(_, _, let time), .lapseMemberships(let time), .disableUser(_, _, _, let time),
-            .finishSetup(_, _, let time):
+            .finishSetup(_, _, let time), .transferData(_, _, _, _, let time):
             time
         }
     }
@@ -43,9 +55,27 @@ package enum UserCommand: SubsystemCommand {
     /// Whether a known user asks for it, so that the audit log attributes it.
     package var isOfUsers: Bool {
         switch self {
-        case .createKey, .revokeKey, .setLoginProvider, .removeLoginProvider, .disableUser: true
-        case .openSession, .logIn, .lapseMemberships, .finishSetup: false
+        case .createKey, .revokeKey, .setLoginProvider, .removeLoginProvider, .disableUser, .transferData, .removeUser:
+            true
+        case .openSession, .logIn, .lapseMemberships, .finishSetup, .recordRequests: false
         }
+    }
+}
+
+/// An administrator's order to remove a disabled user with all that the user owns.
+package struct UserRemoval: Sendable, Codable, Equatable {
+    package var user: UserID
+    /// Who gets the data sets and volumes.
+    package var successor: UserID?
+    /// Whether they may be deleted when there is no successor.
+    package var deletesData = false
+    package var by: UserID
+    package var time: Timestamp
+
+    package init(of user: UserID, by: UserID, time: Timestamp) {
+        self.user = user
+        self.by = by
+        self.time = time
     }
 }
 

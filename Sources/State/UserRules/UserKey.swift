@@ -44,6 +44,15 @@ package struct UserKey: Sendable, Codable, Equatable {
 
         /// The certificate with a serial number in lower-case hexadecimal digits.
         package init(serial: String) { self = .certificate(serial: String(serial.drop { $0 == "0" })) }
+
+        /// Its stored form in an invitation.
+        package var name: String {
+            switch self {
+            case .certificate(let serial): "certificate/\(serial)"
+            case .authority(let fingerprint): "authority/\(fingerprint)"
+            case .token(let id): "token/\(id)"
+            }
+        }
     }
 
     /// The longest that a token is valid.
@@ -68,6 +77,8 @@ package struct UserKey: Sendable, Codable, Equatable {
     package var origins: [Origin] = []
     /// Of a token or link with the role `read`: whether the credential that made it saw all users' work; version 11.
     package var makerSeesAll: Bool?
+    /// When the certificate or login was issued that it goes back to; only set from version 11.
+    package var authenticated: Timestamp?
 
     /// Takes the values as they are; the table checks them.
     package init(hash: String, kind: Kind, user: UserID, role: UserRole, created: Timestamp, expires: Timestamp) {

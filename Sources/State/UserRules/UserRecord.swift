@@ -1,6 +1,6 @@
 package import ClusterModel
 
-/// A user who has logged in at a provider, or whom an administrator has disabled.
+/// A user who has logged in at a provider, or whom an administrator has disabled or revoked.
 package struct UserRecord: Sendable, Codable, Equatable {
     package var name: UserID
     /// Nil for a user who has only certificates.
@@ -11,9 +11,23 @@ package struct UserRecord: Sendable, Codable, Equatable {
     package var assignedUID: UInt32?
     /// The schedules and functions that were held when the user lost access; they are released when it comes back.
     package var heldSchedules: [JobID] = []
+    /// When the identity was revoked; work from before is locked until the user is enabled; version 11.
+    package var revoked: Timestamp?
+    /// The record of a removed user only keeps that person out, and the name from being used again; version 11.
+    package var isRemoved: Bool?
 
     /// Has no membership.
     package init(name: UserID) { self.name = name }
+
+    /// Forgets all but the name, the Unix ID and who the person is at the provider.
+    package mutating func markRemoved() {
+        isRemoved = true
+        heldSchedules = []
+        membership?.email = ""
+        membership?.groups = []
+        membership?.accounts = []
+        membership?.setup = nil
+    }
 }
 
 /// Who a user is at a provider.

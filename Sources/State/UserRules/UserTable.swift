@@ -1,6 +1,18 @@
 package import ClusterModel
 package import StateCore
 
+/// A CA whose certificates make no more keys.
+package struct RemovedUserAuthority: Sendable, Codable, Equatable {
+    package let fingerprint: String
+    /// By then every agent's handshakes refuse it.
+    package let until: Timestamp
+
+    package init(fingerprint: String, at time: Timestamp) {
+        self.fingerprint = fingerprint
+        until = time + .seconds(60)
+    }
+}
+
 /// Login providers, users and their keys.
 package struct UserTable: Sendable, Codable, Equatable {
     /// The most users.
@@ -20,6 +32,8 @@ package struct UserTable: Sendable, Codable, Equatable {
     private var keys: [String: UserKey] = [:]
     /// The hashes of ID tokens that were used, until they expire.
     private var usedTokens: [String: Timestamp] = [:]
+    /// The CA that was removed last, for requests that were checked just before; version 11.
+    package var removedAuthority: RemovedUserAuthority?
 
     /// Has no provider, user or key.
     package init() {}

@@ -110,7 +110,7 @@ extension ClusterState {
 }
 
 extension Acceptance {
-    fileprivate mutating func add(_ other: Acceptance) {
+    mutating func add(_ other: Acceptance) {
         if !other.changed.isEmpty { changed = Set(changed + other.changed).sorted() }
         decisions += other.decisions
         usage += other.usage

@@ -6,7 +6,8 @@ extension ClusterState {
     ///
     /// Administrators need a grant like everybody else.
     package func access(of user: UserID, to dataset: Dataset, at time: Timestamp) -> DatasetAccess? {
-        guard dataset.removed == nil, users[user]?.isDisabled != true else { return nil }
+        // From version 11 a disabled user's jobs are locked, and must not fail.
+        guard dataset.removed == nil, version >= 11 || users[user]?.isDisabled != true else { return nil }
         guard dataset.owner != user else { return .write }
         let held = dataset.grants.filter { grant in
             guard !grant.isExpired(at: time) else { return false }

@@ -46,6 +46,7 @@ extension Command {
         case .volume(.volumeMeasured(_, _, let measurement)): .itself(measurement.node)
         case .volume(.volumeDeleted(_, _, let node)): .itself(node)
         case .machine(.reclaim(let node, _)): .itself(node)
+        case .user(.recordRequests(_, let node)): .itself(node)
         case .network(.reportNetwork(let report)): .itself(report.node)
         case .perimeter(.reportEntrance(let entrance)): .itself(entrance.node)
         case .node(.registerNode(let registration)): .itself(registration.node)

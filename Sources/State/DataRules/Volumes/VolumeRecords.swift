@@ -53,7 +53,7 @@ package struct Volume: Sendable, Codable, Equatable {
         }
     }
 
-    package let id: VolumeID
+    package internal(set) var id: VolumeID
     /// Never used again, so that a node with an old state cannot delete a new volume of the same name.
     package let number: Int
     /// The name of its storage.
@@ -66,6 +66,8 @@ package struct Volume: Sendable, Codable, Equatable {
     package internal(set) var sites: [SiteID]?
     /// When it was removed; the record stays until its files are deleted.
     var removed: Timestamp?
+    /// Its ID before it was first transferred, which still names its folder; version 11.
+    package internal(set) var firstID: VolumeID?
 
     /// As last reported.
     package var used: ByteCount { measurement?.used ?? .zero }
@@ -78,5 +80,5 @@ package struct Volume: Sendable, Codable, Equatable {
     }
 
     /// Where its files are on the nodes.
-    package func folder(on storage: VolumeStorage) -> String { "\(storage.root)/\(id).\(number)" }
+    package func folder(on storage: VolumeStorage) -> String { "\(storage.root)/\(firstID ?? id).\(number)" }
 }

@@ -218,6 +218,20 @@ package struct VolumeTable: Sendable, Codable, Equatable {
         self[id] = volume.measurement == nil ? nil : volume
     }
 
+    /// Gives a volume to another user, as `OWNER-NAME` if that user has one of its name; returns its new ID.
+    package mutating func transfer(_ id: VolumeID, to user: UserID) throws(Refusal) -> VolumeID {
+        var moved = try existing(id)
+        let names = [id.name, "\(id.owner)-\(id.name)", "volume-\(moved.number)"]
+        guard let name = names.first(where: { isLabel($0) && volume($0, of: user) == nil }) else {
+            throw Refusal(.conflict, "\(user) has a volume '\(id.name)' already. Choose another new owner.")
+        }
+        moved.firstID = moved.firstID ?? id
+        moved.id = VolumeID(name, of: user)
+        self[id] = nil
+        self[moved.id] = moved
+        return moved.id
+    }
+
     /// Sets or lifts the restriction to sites.
     package mutating func restrict(_ id: VolumeID, to sites: [SiteID]?) { self[id]?.sites = sites }
 

@@ -117,6 +117,7 @@ extension JobTable {
             throw Refusal(.conflict, "'\(name)' is not a schedule. `godwit job restart` runs an ended job again.")
         }
         try change.requireUnended(else: "`godwit job restart \(name)` starts the schedule again.")
+        try job.requireUnlocked()
         if job.isOnHold {
             throw change.refuse("it is held or paused", "Continue it with `godwit job release` or `resume` first.")
         }

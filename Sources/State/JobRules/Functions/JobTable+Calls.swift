@@ -20,6 +20,7 @@ extension JobTable {
         var acceptance = Acceptance()
         acceptance.submitted = call.idempotencyKey.flatMap { job(submittedBy: function.submitter, withKey: $0) }
         guard acceptance.submitted == nil else { return acceptance }
+        try function.requireUnlocked()
         guard !function.isOnHold else {
             throw Refusal(
                 .conflict,

@@ -55,7 +55,9 @@ extension JobChange {
         guard !record.state.isFinal else { return }
         record.specification.terms = gang.specification.terms
         // A member that is frozen before all run would keep the others from starting.
-        record.pause = gang.incarnationStarted != nil && record.state.mayHaveContainer ? gang.pause : nil
+        let mayFreeze = gang.incarnationStarted != nil && record.state.mayHaveContainer
+        record.pause = mayFreeze ? gang.pause : nil
+        record.lock = mayFreeze ? gang.lock : nil
         guard gang.state.isFinal else { return }
         let end = record.member?.end
         if gang.state == .completed || end?.isSuccess == true {

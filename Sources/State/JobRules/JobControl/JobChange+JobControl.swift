@@ -25,9 +25,11 @@ extension JobChange {
             }
             halt(\.pause, steering)
         case .release:
+            if record.hold == nil { try record.requireUnlocked() }
             if record.hold == nil, record.isPaused { throw refuse("it is paused", "Run `godwit job resume \(name)`.") }
             try lift(\.hold, steering)
         case .resume:
+            if record.pause == nil { try record.requireUnlocked() }
             if !record.isPaused, record.hold != nil { throw refuse("it is held", "Run `godwit job release \(name)`.") }
             if !record.isPaused, record.state == .suspended { throw refuse("it is not paused", remedyUntilItRuns) }
             try lift(\.pause, steering)
@@ -69,7 +71,7 @@ extension JobChange {
     }
 
     /// Tells of an act; a node that was chosen before it may not be right any more.
-    private mutating func tell(_ event: JobEvent) {
+    mutating func tell(_ event: JobEvent) {
         decide(event)
         guard record.state == .queued, record.assignment != nil else { return }
         record.assignment = nil

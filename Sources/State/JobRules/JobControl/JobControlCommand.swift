@@ -73,10 +73,10 @@ package struct JobHalt: Sendable, Codable, Equatable {
 
 extension JobRecord {
     /// Whether it may not be begun; a paused job that has lost its container waits too.
-    package var isOnHold: Bool { hold != nil || pause != nil }
+    package var isOnHold: Bool { hold != nil || pause != nil || lock != nil }
 
-    /// Whether a user wants it to stand still.
-    package var isPaused: Bool { pause != nil }
+    /// Whether it is to stand still, for a user or for its lock.
+    package var isPaused: Bool { pause != nil || isPausedByLock }
 
     /// Whether its container is to be frozen now; a checkpoint or a move needs it running.
     package var isToBeFrozen: Bool { isPaused && state == .running && request == nil && migration == nil }

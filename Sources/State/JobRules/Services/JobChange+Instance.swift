@@ -64,7 +64,7 @@ extension JobChange {
         // They hold the memory of a process that has been replaced.
         if restores { retireAll() }
         let event = JobEvent.instanceRestarts(in: delay, because: why)
-        guard delay == .zero, !exit.isInterruption, isNodeUsable else {
+        guard delay == .zero, !exit.isInterruption, isNodeUsable, record.lock == nil else {
             return requeueCold(event, notBefore: notBefore)
         }
         decide(event)

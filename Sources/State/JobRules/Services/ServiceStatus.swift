@@ -152,7 +152,7 @@ extension JobRecord {
     /// Whether it is an instance whose memory may be given up; that of a work space is kept like that of a job.
     package var isReplaceable: Bool { instance != nil && !specification.isWorkspace }
     /// Whether it is an instance that should get requests.
-    package var isServing: Bool { instance?.readySince != nil && instance?.retirement == nil }
+    package var isServing: Bool { instance?.readySince != nil && instance?.retirement == nil && lock == nil }
     /// Whether it is an instance that waits with a checkpoint for the next request.
     package var isAsleep: Bool { instance != nil && state == .suspended }
 }

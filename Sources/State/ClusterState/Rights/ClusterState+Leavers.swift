@@ -1,0 +1,184 @@
+package import JobModel
+
+/// Something that belongs to a user, or that is allowed to that user by name.
+package struct Possession: Sendable, Equatable {
+    /// What it is.
+    package enum Kind: String, Sendable {
+        case job, schedule, service, workspace, function, dataset, volume, secret, grant, node, machineClass
+        case path, route, setupJob
+    }
+
+    package let kind: Kind
+    package let name: String
+    /// Its state or size; may be empty.
+    package var detail = ""
+}
+
+// What a user owns, and its transfer or removal when that user leaves.
+extension ClusterState {
+    /// All that the state has under a user's name, except keys, memberships and ended jobs.
+    package func possessions(of user: UserID) -> [Possession] {
+        var all = work { $0.submitter == user }.map(Possession.init)
+        func add(_ kind: Possession.Kind, _ name: some CustomStringConvertible, _ detail: String = "") {
+            all.append(Possession(kind: kind, name: name.description, detail: detail))
+        }
+        for dataset in datasets.all where dataset.owner == user {
+            add(.dataset, dataset.name, dataset.removed == nil ? "" : "removed; the name is reserved")
+        }
+        for volume in volumes.all where volume.id.owner == user {
+            add(.volume, volume.id.name, "\(volume.state.rawValue), \(volume.used)")
+        }
+        for secret in secrets.all where secret.owner == user { add(.secret, secret.name) }
+        for dataset in datasets.all {
+            for grant in dataset.grants where grant.grantee == .user(name: user) {
+                add(.grant, dataset.name, grant.access.rawValue)
+            }
+        }
+        for node in nodes where node.owner?.user == user && node.state != .left { add(.node, node.node) }
+        for settings in machines.classes where settings.owner == user { add(.machineClass, settings.name) }
+        for allowed in access.paths where allowed.user == user { add(.path, allowed.path) }
+        for claim in access.routeClaims where claim.user == user { add(.route, "\(claim)") }
+        for provider in users.providers where provider.setupJob?.owner == user { add(.setupJob, provider.name) }
+        return all
+    }
+
+    /// Whether a new user of this name would get data: a volume, a data set or a grant.
+    package func hasData(for user: UserID) -> Bool {
+        volumes.all.contains { $0.id.owner == user }
+            || datasets.all.contains { $0.owner == user || $0.grants.contains { $0.grantee == .user(name: user) } }
+    }
+
+    /// Gives the named data sets and volumes of a user to another; all of them without any name.
+    mutating func transferData(
+        of user: UserID,
+        to successor: UserID,
+        only names: [String],
+        by actor: UserID,
+        at time: Timestamp
+    ) throws(Refusal) {
+        try requireSuccessor(successor, of: user)
+        let sets = datasets.all.filter { $0.owner == user }.map(\.name)
+        let ids = volumes.all.filter { $0.id.owner == user && $0.state != .removing }.map(\.id)
+        if let name = Set(names).subtracting(sets.map(\.rawValue) + ids.map(\.name)).min() {
+            let message = "\(user) has no data set or volume '\(name.prefix(70))'. See `godwit user show \(user)`."
+            throw Refusal(.notFound, message)
+        }
+        for name in sets where names.isEmpty || names.contains(name.rawValue) {
+            log([datasets.transfer(name, from: user, to: successor)], by: actor, at: time)
+        }
+        for id in ids where names.isEmpty || names.contains(id.name) {
+            if let job = jobs(mounting: [id], limit: 1).first {
+                let message = "Volume \(id) is in use by '\(job.specification.name)'. Cancel or remove that first."
+                throw Refusal(.conflict, message)
+            }
+            let what = "Volume \(id) is now \(try volumes.transfer(id, to: successor))."
+            auditLog.add(what, reason: Reason(.volumeChanged), by: actor.rawValue, at: time)
+        }
+    }
+
+    private func requireSuccessor(_ successor: UserID, of user: UserID) throws(Refusal) {
+        guard successor != user, isLabel(successor.rawValue), users[successor]?.isDisabled != true else {
+            throw Refusal(.invalid, "The new owner must be another user, who is not disabled.")
+        }
+    }
+
+    /// Cancels a user's work, and removes the rest once that has ended; until then the command must be repeated.
+    mutating func remove(_ removal: UserRemoval, into acceptance: inout Acceptance) throws(Refusal) {
+        try check(removal)
+        let (user, actor, time) = (removal.user, removal.by, removal.time)
+        for job in work(where: { $0.submitter == user }) {
+            // It may have ended with a job that it depends on.
+            guard self.job(job.id)?.state.isFinal == false else { continue }
+            let cancel = JobCommand.requestCancel(job: job.id, grace: nil, by: actor, time: time)
+            acceptance.add(try jobTable.apply(cancel, in: context))
+        }
+        jobTable.settle(&acceptance, at: time, in: context)
+        guard work(where: { $0.submitter == user }).isEmpty else {
+            return note("The work of user \(user) is cancelled, to remove that user.", by: actor, at: time)
+        }
+        if let successor = removal.successor {
+            try transferData(of: user, to: successor, only: [], by: actor, at: time)
+        }
+        for dataset in datasets.all where dataset.owner == user {
+            log(datasets.remove(nil, of: dataset.name, at: time), by: actor, at: time)
+        }
+        for volume in volumes.all where volume.id.owner == user && volume.state != .removing {
+            _ = try accept(VolumeCommand.removeVolume(id: volume.id, by: actor, time: time))
+        }
+        try removeRights(of: user, by: actor, at: time)
+        users[user]?.markRemoved()
+        note("User \(user) is removed.", by: actor, at: time)
+    }
+
+    private func check(_ removal: UserRemoval) throws(Refusal) {
+        let user = removal.user
+        guard users[user]?.isDisabled == true else {
+            throw Refusal(.conflict, "Only a disabled user is removed. Run `godwit user disable \(user)` first.")
+        }
+        // Its machines may cost money, and are stopped with the user's secrets.
+        if let owned = machines.classes.first(where: { $0.owner == user }) {
+            throw Refusal(.conflict, "\(user) owns the machine class \(owned.name). Remove that first.")
+        }
+        if let successor = removal.successor { return try requireSuccessor(successor, of: user) }
+        let ownsData =
+            datasets.all.contains { $0.owner == user && $0.removed == nil }
+            || volumes.all.contains { $0.id.owner == user && $0.state != .removing }
+        guard ownsData, !removal.deletesData else { return }
+        throw Refusal(
+            .conflict,
+            "\(user) owns data sets or volumes, which `godwit user show \(user)` lists. Add --to USER to transfer them, "
+                + "or --delete-data."
+        )
+    }
+
+    private mutating func removeRights(of user: UserID, by actor: UserID, at time: Timestamp) throws(Refusal) {
+        log(datasets.endGrants("ended with that user") { $0.grantee == .user(name: user) }, by: actor, at: time)
+        shares.updateAccounts { account in
+            account.members.removeAll { $0 == user }
+            account.formerMembers?.removeAll { $0 == user }
+        }
+        // Versions in S3 or on a shared file system are read with their creator's secret or Unix user.
+        let origins = datasets.all.flatMap(\.versions).filter { $0.creator == user && $0.isUsable }.map(
+            \.content.origin
+        )
+        var logins: Set<String> = []
+        for case .storage(_, let login) in origins { logins.insert(login) }
+        for secret in secrets.all where secret.owner == user && !logins.contains(secret.name) {
+            let command = SecretCommand.removeSecret(secret.name, owner: user, by: actor, time: time)
+            _ = try secrets.apply(command, keys: keys, audit: &auditLog)
+        }
+        var commands: [AccessCommand] = []
+        for claim in access.routeClaims where claim.user == user {
+            commands.append(.setClaim(claim, isAllowed: false, by: actor, time: time))
+        }
+        if !origins.contains(where: { if case .folder = $0 { true } else { false } }) {
+            for allowed in access.paths where allowed.user == user {
+                commands.append(.withdrawPath(allowed.path, user: user, by: actor, time: time))
+            }
+            if let unixUser = access.account(of: user) {
+                if users[user]?.assignedUID == nil { users[user]?.assignedUID = unixUser.uid }
+                commands.append(.setAccount(nil, user: user, by: actor, time: time))
+            }
+        }
+        for command in commands { _ = try access.apply(command, audit: &auditLog) }
+    }
+}
+
+extension Possession {
+    fileprivate init(_ job: JobRecord) {
+        let kind: Kind =
+            if job.specification.isWorkspace {
+                .workspace
+            } else if job.service != nil {
+                .service
+            } else if job.function != nil {
+                .function
+            } else if job.specification.schedule != nil {
+                .schedule
+            } else {
+                .job
+            }
+        let state = job.isParent ? "active" : job.state.rawValue
+        self.init(kind: kind, name: job.specification.name, detail: job.lock == nil ? state : "locked")
+    }
+}

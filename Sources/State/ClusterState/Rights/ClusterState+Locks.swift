@@ -1,0 +1,83 @@
+import JobModel
+
+// Work starts only with its owner's present memberships. `reconcileDatasets` does the same for grants.
+extension ClusterState {
+    /// Whether the work of disabled users, revoked users and former members is locked.
+    package var locksWork: Bool { version >= 11 }
+
+    /// Brings the locks of jobs in line with their owners' rights, in the entry that changes either.
+    ///
+    /// Runs, calls, tasks and instances that are made later in that entry are copies of a reviewed record.
+    mutating func reviewAccess(after command: Command, from oldVersion: Int, into acceptance: inout Acceptance) {
+        guard locksWork, let time = command.time else { return }
+        var changes: [(job: JobID, lock: AccessLock?)] = []
+        if oldVersion < 11 || command.mayChangeRights {
+            let before = self
+            shares.updateAccounts { before.markIfGroup(&$0, at: time) }
+            visit(.live) { job in
+                if case let lock = lock(for: job), lock != job.lock { changes.append((job.id, lock)) }
+                return true
+            }
+        } else if !command.isMeasurement, !users.records.isEmpty || !shares.accounts.isEmpty {
+            for job in acceptance.changed.lazy.compactMap(job) where !job.state.isFinal {
+                if case let lock = lock(for: job), lock != job.lock { changes.append((job.id, lock)) }
+            }
+        }
+        guard !changes.isEmpty else { return }
+        for (job, lock) in changes { jobTable.setLock(lock, of: job, at: time, in: context, into: &acceptance) }
+        acceptance.changed = Set(acceptance.changed).sorted()
+    }
+
+    private func lock(for job: JobRecord) -> AccessLock? {
+        // A member follows its gang.
+        guard !job.isMember else { return job.lock }
+        if let owner = users[job.submitter] {
+            if owner.isDisabled { return .ownerDisabled }
+            if let revoked = owner.revoked, submissionTime(of: job) <= revoked { return .ownerRevoked }
+        }
+        return shares.account(job.shareAccount)?.excludes(job.submitter) == true ? .membershipEnded : nil
+    }
+
+    private func submissionTime(of job: JobRecord) -> Timestamp {
+        job.parent.flatMap(self.job).map(submissionTime) ?? job.submitted
+    }
+
+    /// Adds to a new account record what only the state may say: whether it is a group, and who has left it.
+    func recordingMembers(of command: ShareCommand) -> ShareCommand {
+        guard locksWork, case .setAccountShare(var account, let user, let time) = command else { return command }
+        let old = shares.account(account.name)
+        account.isGroup = old?.isGroup
+        markIfGroup(&account, at: time)
+        let former = Set(old?.members ?? []).union(old?.formerMembers ?? []).subtracting(account.members)
+        account.formerMembers = former.isEmpty ? nil : former.sorted()
+        return .setAccountShare(account, by: user, time: time)
+    }
+
+    /// An account becomes a group with its first member; an existing user of its name stays in it, and is listed.
+    private func markIfGroup(_ account: inout ShareAccount, at time: Timestamp) {
+        guard account.isGroup == nil, !account.members.isEmpty else { return }
+        account.isGroup = true
+        let user = UserID(rawValue: account.name.rawValue)
+        if knows(user: user, at: time) { account.members = Set(account.members + [user]).sorted() }
+    }
+
+    /// The live jobs, arrays, workflows, schedules, services and functions that fulfil a condition, without children.
+    package func work(where isSelected: (JobRecord) -> Bool) -> [JobRecord] {
+        var found: [JobRecord] = []
+        visit(.live) { job in
+            if job.parent == nil, isSelected(job) { found.append(job) }
+            return true
+        }
+        return found
+    }
+}
+
+extension Command {
+    fileprivate var mayChangeRights: Bool {
+        switch self {
+        case .user(.createKey), .user(.revokeKey), .user(.openSession), .user(.recordRequests): false
+        case .user, .share(.setAccountShare), .share(.removeAccountShare), .trust(.revoke): true
+        default: false
+        }
+    }
+}

@@ -1,0 +1,67 @@
+package import JobModel
+package import StateCore
+
+/// Why a job's owner may not run it now.
+///
+/// It is kept apart from holds and pauses, so that those stay as they were when it ends.
+package enum AccessLock: String, Sendable, Codable {
+    case ownerDisabled
+    /// The job was submitted before its owner's identity was revoked.
+    case ownerRevoked
+    /// The owner is no longer a member of the job's account.
+    case membershipEnded
+}
+
+extension JobRecord {
+    /// Whether its lock also freezes its container.
+    ///
+    /// A former member's running job may finish, which an instance of a service never would.
+    var isPausedByLock: Bool {
+        guard let lock, state.mayHaveContainer, !specification.isMirrored else { return false }
+        return lock != .membershipEnded || instance != nil
+    }
+
+    /// Explains its lock, with the remedy; nil without one.
+    package var lockSentence: String? {
+        let enable = "An administrator lets it continue with `godwit user enable \(submitter)`."
+        switch lock {
+        case nil: return nil
+        case .ownerDisabled: return "Its owner \(submitter) is disabled. \(enable)"
+        case .ownerRevoked: return "Its owner \(submitter) was revoked. \(enable)"
+        case .membershipEnded:
+            let isApplied = specification.service != nil || specification.function != nil
+            let own = isApplied ? "Apply it again" : "Use `godwit job update --account`"
+            return
+                "Its owner \(submitter) is no longer a member of account '\(shareAccount)'. \(own) to choose another "
+                + "account, or have an administrator run `godwit account set \(shareAccount) --add-member \(submitter)`."
+        }
+    }
+
+    func requireUnlocked() throws(Refusal) {
+        guard let lockSentence else { return }
+        throw Refusal(.conflict, "'\(specification.name)' is locked. \(lockSentence)", reason: Reason(.held))
+    }
+}
+
+extension JobTable {
+    /// Sets or removes the lock of a job.
+    package mutating func setLock(
+        _ lock: AccessLock?,
+        of id: JobID,
+        at time: Timestamp,
+        in cluster: JobContext,
+        into acceptance: inout Acceptance
+    ) {
+        guard let record = records[id], record.lock != lock else { return }
+        var change = JobChange(record, at: time, in: cluster)
+        change.record.lock = lock
+        // An update of a service must not time out for having stood still.
+        change.record.flow?.service?.update?.progressed = time
+        if let sentence = change.record.lockSentence {
+            change.tell(JobEvent(.suspended, reason: Reason(.held), sentence))
+        } else {
+            change.tell(JobEvent(.admitted, code: "released", "Its owner may run it again."))
+        }
+        take(change, into: &acceptance)
+    }
+}

@@ -1,0 +1,44 @@
+package import ClusterModel
+
+/// A request that changed nothing, and that the audit log records all the same.
+package struct RequestNote: Sendable, Codable, Equatable {
+    /// Why it is recorded; the raw value is the code of its audit entry.
+    package enum Kind: String, Sendable, Codable {
+        case requestRefused
+        /// It asked for the logs, output or checkpoint of another user's job.
+        case dataRead
+
+        /// The code of its audit entry.
+        package var code: Reason.Code { self == .dataRead ? .dataRead : .requestRefused }
+    }
+
+    /// The most notes in one command.
+    package static let batchLimit = 100
+    /// The most bytes of a sentence.
+    package static let sentenceLimit = 400
+
+    package var kind: Kind
+    package var user: UserID
+    /// The user's IP address; empty when it is not known.
+    package var address: String
+    /// One sentence; never a secret.
+    package var what: String
+    package var time: Timestamp
+
+    package init(_ kind: Kind, user: UserID, address: String, what: String, time: Timestamp) {
+        self.kind = kind
+        self.user = user
+        self.address = address
+        self.what = what
+        self.time = time
+    }
+
+    var isWithinLimits: Bool {
+        isLabel(user.rawValue) && address.utf8.count <= 64 && what.utf8.count <= Self.sentenceLimit
+    }
+}
+
+extension Reason.Code {
+    static let requestRefused = Self(rawValue: "requestRefused")
+    static let dataRead = Self(rawValue: "dataRead")
+}
