@@ -136,7 +136,7 @@ extension ControlServiceTests {
             #expect(
                 status.problems == [
                     "State cannot be written: no space left on the disk",
-                    "Containers cannot run. Install it with apt-get install runc.",
+                    "Containers cannot run. Install it with apt-get install runc. Then restart the agent.",
                 ]
             )
             #expect(status.cluster == "flock" && status.leader == "knot" && status.capacityVcpus == 2)

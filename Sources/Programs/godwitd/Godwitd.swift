@@ -50,8 +50,9 @@ struct RunCommand: AsyncParsableCommand {
             Containers keep running when the agent stops; the next agent with the same state folder adopts them. After \
             a machine crash, each job resumes from its last good checkpoint or restarts, as its job file specifies.
 
-            An agent that is not yet a member of a cluster creates a single-node cluster, unless --join or \
-            cluster.join is set. An existing member finds its peers automatically.
+            At its first start an agent creates a single-node cluster, unless --join or cluster.join is set. One \
+            that has lost its state does not start without them. An existing member finds its peers automatically, \
+            and needs --join only if its own address and those of all voters have changed.
 
             Every configuration key can be set with an environment variable GODWIT_<SECTION>_<KEY>, for example \
             GODWIT_LOG_LEVEL=debug. Exit codes: 0 stopped on request, 1 failed, 64 usage error, 78 invalid \

@@ -12,6 +12,14 @@ package struct OwnNode: Sendable {
     package var kernel: String
     package var capabilities: [CapabilityReport]
     package var startedAt: ContinuousClock.Instant
+    /// Probes again those capabilities that change without a restart, such as free space.
+    package var probeAgain: @Sendable () -> [CapabilityReport] = { [] }
+
+    /// The capabilities, with the present values of those that are probed again.
+    package var currentCapabilities: [CapabilityReport] {
+        let fresh = probeAgain()
+        return capabilities.map { old in fresh.first { $0.name == old.name } ?? old }
+    }
 
     package init(
         cluster: ClusterID,

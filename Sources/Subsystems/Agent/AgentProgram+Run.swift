@@ -72,6 +72,7 @@ extension AgentProgram {
             startedAt: .now
         )
         facts.owner = bundle.identity.owner
+        facts.probeAgain = { [NodeProbe.stateSpace(in: configuration.folders.state)] }
         let cgroups = Privileges.current.isRoot ? try? CgroupHierarchy.detect() : nil
         let inventory = GPUInventory(limitsCgroup: cgroups?.unifiedMountPoint.map { $0 + configuration.cgroup.parent })
         let monitor = await ResourceMonitor(inventory: inventory)
@@ -87,6 +88,9 @@ extension AgentProgram {
             recentLines: past.lines,
             now: { WallClock.now() }
         )
+        do { try ClusterTraces(configuration).mark() } catch {
+            logger.warning("node.marker.failed", metadata: ["error": "\(error)"])
+        }
         let host = try SystemContainerHost(
             configuration,
             engine: engine,
@@ -114,6 +118,10 @@ extension AgentProgram {
     /// An agent alone stores new forms at once, so its way back from an upgrade is a copy that is made here.
     private static func openStore(_ configuration: AgentConfiguration, logger: Logger) async throws -> StateStore {
         let (store, stored) = try await StateStore.open(folder: configuration.folders.state + "/state")
+        if let objection = ClusterTraces(configuration).objection(toStartingWith: stored) {
+            try await store.close()
+            throw Failure(objection, exitCode: 78)
+        }
         if let copy = try await store.upgrade(to: ClusterState.newestVersion, keepsCopy: stored.isOfAgentAlone()) {
             logger.notice("state.copied", metadata: ["folder": "\(copy)"])
         }

@@ -129,6 +129,8 @@ struct NodeSetup {
                 to: configurationFile,
                 mode: mode
             )
+            let marker = ClusterTraces(configuration).marker
+            if FileSystem.exists(marker) { try FileSystem.removeAll(marker) }
             try identity.save(to: configuration.identity.bundle)
         } catch {
             if let old {

@@ -1,5 +1,5 @@
 internal import CLinux
-internal import ClusterModel
+internal package import ClusterModel
 internal import Glibc
 internal import ResourceSamples
 
@@ -231,12 +231,12 @@ extension NodeProbe {
                 remedy: "Install the modules of the running kernel, or boot one with CONFIG_OVERLAY_FS.",
                 isRequired: true
             )
-        return [overlay, fastSpace(facts.memory), stateSpace()]
+        return [overlay, fastSpace(facts.memory), Self.stateSpace(in: configuration.stateFolder)]
     }
 
     private func fastSpace(_ memory: ByteCount) -> CapabilityReport {
         let folder = configuration.fastFolder
-        guard let space = try? FileSystem.space(at: existing(folder)), space.isMemory else {
+        guard let space = try? FileSystem.space(at: Self.existing(folder)), space.isMemory else {
             return .absent(
                 "tmpfs",
                 "\(folder) is not in memory",
@@ -258,8 +258,8 @@ extension NodeProbe {
         return .present("tmpfs", text)
     }
 
-    private func stateSpace() -> CapabilityReport {
-        let folder = configuration.stateFolder
+    /// Whether the disk of the state folder has enough free space.
+    package static func stateSpace(in folder: String) -> CapabilityReport {
         guard let space = try? FileSystem.space(at: existing(folder)) else {
             return .absent(
                 "stateSpace",
@@ -282,7 +282,7 @@ extension NodeProbe {
     }
 
     /// The folder itself, or the closest one above it that exists.
-    private func existing(_ folder: String) -> String {
+    private static func existing(_ folder: String) -> String {
         var folder = folder
         while folder.count > 1, !FileSystem.exists(folder) { folder = FileSystem.parent(of: folder) }
         return folder

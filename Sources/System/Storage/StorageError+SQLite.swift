@@ -5,8 +5,8 @@ extension StorageError {
     static func damaged(file: String, detail: String) -> StorageError {
         StorageError(
             .damaged,
-            "\(file) is damaged: \(detail). Containers keep running. Move the folder aside, put back a copy from a backup if there "
-                + "is one, or start with an empty folder and submit the jobs again; check the disk (`dmesg`, `smartctl`)."
+            "\(file) is damaged: \(detail). Containers keep running. Move the folder aside. Then start the agent with "
+                + "--join if other nodes have the cluster, or run `godwitd restore` with a backup; check the disk (`dmesg`, `smartctl`)."
         )
     }
 

@@ -19,7 +19,7 @@ extension NodeFactsSummary {
         summary.site = facts.site
         summary.role = facts.role
         summary.version = productVersion
-        summary.capabilities = Set(facts.capabilities.filter(\.isPresent).map(\.name))
+        summary.capabilities = Set(facts.currentCapabilities.filter(\.isPresent).map(\.name))
         summary.load.capacity = controller.settings.capacity
         summary.load.used = use.vcpus
         summary.load.memoryTotal = reading.memoryTotal

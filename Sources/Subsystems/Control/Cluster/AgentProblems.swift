@@ -38,8 +38,9 @@ package struct AgentProblems: Sendable {
             problems.append(Problem(Reason(.snapshotTooLarge), message: message))
         }
         problems += await reported()
-        for missing in node.capabilities where !missing.isPresent && missing.isRequired {
-            add(.prerequisiteMissing, "\(missing.cost) \(missing.remedy)")
+        for missing in node.currentCapabilities where !missing.isPresent && missing.isRequired {
+            let restart = node.probeAgain().contains { $0.name == missing.name } ? "" : " Then restart the agent."
+            add(.prerequisiteMissing, "\(missing.cost) \(missing.remedy)\(restart)")
         }
         let statuses = await controller.allRuntimeStatuses
         let state = await replica.state

@@ -116,7 +116,7 @@ struct NodeHandler: Sendable {
         wire.memoryBytes = UInt64(max(0, reading.memoryTotal.rawValue))
         wire.memoryUsedBytes = UInt64(max(0, reading.memoryUsed.rawValue))
         wire.gpus = await replica.state.wireDevices(of: node.node, samples: reading.devices)
-        wire.capabilities = node.capabilities.map(\.wire)
+        wire.capabilities = node.currentCapabilities.map(\.wire)
         wire.count(running: jobs)
         wire.takesJobs = record?.takesJobs ?? true
         wire.uptimeSeconds = node.startedAt.duration(to: .now).inSeconds

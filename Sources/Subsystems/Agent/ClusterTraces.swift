@@ -1,0 +1,35 @@
+import AgentConfiguration
+import LinuxSystem
+import Secrets
+import Storage
+
+/// The files that show that a node has been in a cluster, even if its database is lost.
+///
+/// Such a node must not found a cluster by itself: it would report no jobs as healthy, perhaps beside the real cluster.
+struct ClusterTraces {
+    private let configuration: AgentConfiguration
+
+    init(_ configuration: AgentConfiguration) { self.configuration = configuration }
+
+    /// Beside the certificate, so that it outlasts a state disk that is replaced or not mounted.
+    var marker: String { configuration.identity.bundle + ".started" }
+
+    /// Why the agent must not start with this database, and what to do; nil if it may.
+    func objection(toStartingWith stored: StoredState) -> String? {
+        guard stored.hardState == nil, stored.nextIndex == 1, configuration.cluster.join.isEmpty else { return nil }
+        let folder = configuration.folders.state
+        let found = [marker, "\(folder)/\(OwnKeys.fileName)"].filter { FileSystem.exists($0) }
+        guard !found.isEmpty else { return nil }
+        return "this node has run before, but its database in \(folder)/state is missing or empty. Check that its disk "
+            + "is mounted. If the cluster has other nodes, start the agent with --join HOST or set cluster.join. If "
+            + "you have a backup, run `godwitd restore FILE`. To found a new, empty cluster instead, move "
+            + "\(found.joined(separator: " and ")) aside"
+    }
+
+    /// Writes the marker unless it exists.
+    func mark() throws {
+        guard !FileSystem.exists(marker) else { return }
+        let text = "While this file exists, an agent that has lost its state founds no new cluster.\n"
+        try FileSystem.writeAtomically(text, to: marker, mode: 0o600)
+    }
+}
