@@ -252,11 +252,13 @@ package final class TLSHandler: ChannelDuplexHandler {
             let refused = refusedCertificate
             let subject = refused?.subject ?? "not shown"
             if context?.role != .client, let refused, refused.isSelfIssued, !refused.isAuthority,
-                (try? refused.identity.right) != nil
+                let identity = try? refused.identity, identity.node == nil
             {
+                let kind = identity.right == nil ? "invitation" : "login or token"
                 return TLSError(
                     .authorityUnknown,
-                    "the login or token of the client (\(subject)) is unknown or has ended"
+                    "the \(kind) of the client (\(subject)) is unknown or has ended; a new one takes a moment to "
+                        + "reach every agent"
                 )
             }
             return TLSError.verification(verification, of: peerName, subject: subject)

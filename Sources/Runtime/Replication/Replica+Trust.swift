@@ -30,6 +30,9 @@ extension Replica {
     /// As the state says; whoever holds a copy of the whole state makes the next change copy its tables.
     package var users: UserTable { state.users }
 
+    /// As the state says, for the same reason.
+    package var invitations: InvitationTable { state.invitations }
+
     /// The valid tokens of these jobs, by default of all.
     package func activeTokens(of jobs: [JobID]? = nil) -> [JobID: UserKey] {
         var tokens: [JobID: UserKey] = [:]

@@ -34,6 +34,8 @@ package actor TrustService: Service {
     private var bound: (users: UserTable, until: Timestamp?) = (UserTable(), nil)
     /// Those of the jobs that have containers, and whether the handshakes have yet to learn of a change.
     private var jobTokens: (all: [JobID: UserKey], hasChanged: Bool) = ([:], false)
+    /// Those whose keys the handshakes know.
+    private var invitations = InvitationTable()
     /// The last entry that was applied at the last pass.
     private var applied: LogIndex = 0
     /// What another agent has told, which counts until the log has come as far.
@@ -105,7 +107,8 @@ package actor TrustService: Service {
             jobTokens.all[id] = tokens[id]
             jobTokens.hasChanged = true
         }
-        if await replica.users != bound.users || jobTokens.hasChanged { await reconcile() }
+        let hasOtherInvitations = await replica.invitations != invitations
+        if await replica.users != bound.users || jobTokens.hasChanged || hasOtherInvitations { await reconcile() }
     }
 
     /// Tells the handshakes whose keys are registered; true when that is news.
@@ -146,7 +149,8 @@ package actor TrustService: Service {
             wanted.authorities = told.trust.authorities
             wanted.revocations += told.trust.revocations
         }
-        tls.revocations.bind(invitations: Set(state.invitations.all.map(\.keyHash)))
+        invitations = state.invitations
+        tls.revocations.bind(invitations: Set(invitations.all.map(\.keyHash)))
         let hasChanged = [bind(state.users), bind(state.nodes), wanted != inForce].contains(true)
         if wanted != inForce { putInForce(wanted) }
         let present = tls.trusted
