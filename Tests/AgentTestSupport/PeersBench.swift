@@ -159,10 +159,10 @@ final class PeersAgent: Sendable {
         self.identity = identity
         let (events, continuation) = AsyncStream.makeStream(of: PeerEvent.self)
         self.events = events
+        directory.ownAddress = try PeerAddress("127.0.0.1:\(kept.number)")
         let link = PeerConnections(
             node: node,
             member: member,
-            address: try PeerAddress("127.0.0.1:\(kept.number)"),
             directory: directory,
             software: "godwitd test",
             group: MultiThreadedEventLoopGroup.singleton,
@@ -393,6 +393,7 @@ final class FixedRouting: CallRouting {
         }
     }
     func isCutOff(_ node: NodeID) -> Bool { false }
+    func leaderlessTime() -> Duration? { nil }
     func requestRate() -> Int? { nil }
     func holder(ofJob reference: String, for viewer: Viewer) async -> JobHolder {
         state.withLock { $0.holders[reference] ?? .unknown }

@@ -107,7 +107,7 @@ struct PeersConnectionTests {
         let clock = StandingClock()
         try await PeersBench.with(["a", "b", "c"], now: { clock.now }) { _, agents in
             agents[0].directory.learn(agents[1].node, address: agents[2].address, from: .replicated)
-            agents[0].directory.learn(agents[1].node, address: agents[1].address, from: .gossip)
+            agents[0].directory.learn(agents[1].node, address: agents[1].address, from: .contact)
             let first = await failure { _ = try await agents[0].link.ping(agents[1].node, timeout: Self.wait) }
             #expect(first?.wasNotBegun == true)
             clock.advance(.seconds(3))
@@ -354,7 +354,7 @@ struct PeersConnectionTests {
         try await PeersBench.with(["a"]) { _, agents in
             let node = NodeID(rawValue: "z")
             let port = silent.localAddress?.port ?? 0
-            agents[0].directory.learn(node, address: try PeerAddress("127.0.0.1:\(port)"), from: .gossip)
+            agents[0].directory.learn(node, address: try PeerAddress("127.0.0.1:\(port)"), from: .contact)
             let link = agents[0].link
             let call = Task { await failure { _ = try await link.ping(node, timeout: Self.wait) } }
             call.cancel()

@@ -16,7 +16,6 @@ struct PeersDirectoryTests {
 
     @Test func `The most reliable source comes first, the others follow`() throws {
         let directory = PeerDirectory()
-        directory.learn(a, address: try address("10.0.0.3"), from: .gossip)
         directory.learn(a, member: one, address: try address("10.0.0.1"), from: .replicated)
         directory.learn(a, address: try address("10.0.0.3"), from: .contact)
         directory.learn(a, address: try address("10.0.0.2"), from: .joined)
@@ -51,7 +50,7 @@ struct PeersDirectoryTests {
             PeerMember(node: node, member: member, address: try address(host), isVoter: true)
         }
         directory.replace(with: [try entry(a, one, "10.0.0.1"), try entry(b, two, "10.0.0.2")], from: .replicated)
-        directory.learn(b, address: try address("10.0.0.9"), from: .gossip)
+        directory.learn(b, address: try address("10.0.0.9"), from: .contact)
         directory.replace(with: [try entry(a, one, "10.0.0.7")], from: .replicated)
         #expect(directory.addresses(of: a).map(\.host) == ["10.0.0.7"])
         #expect(directory.addresses(of: b).map(\.host) == ["10.0.0.9"])
@@ -62,10 +61,10 @@ struct PeersDirectoryTests {
 
     @Test func `It is bounded`() throws {
         let directory = PeerDirectory(nodeLimit: 2)
-        #expect(directory.learn(a, from: .gossip))
-        #expect(directory.learn(b, from: .gossip))
-        #expect(!directory.learn(NodeID(rawValue: "c"), from: .gossip))
-        #expect(directory.learn(a, member: one, from: .gossip))
+        #expect(directory.learn(a, from: .contact))
+        #expect(directory.learn(b, from: .contact))
+        #expect(!directory.learn(NodeID(rawValue: "c"), from: .contact))
+        #expect(directory.learn(a, member: one, from: .contact))
         let more = PeerMember(
             node: NodeID(rawValue: "d"),
             member: two,

@@ -257,7 +257,9 @@ struct PeersRoutingTests {
     }
 
     @Test func `A leader that dies meanwhile is not asked twice for the same change`() async throws {
-        try await Self.withLeader { bench, agents in
+        try await PeersBench.with(["a", "b"], leaderTimeout: .milliseconds(100)) { bench, agents in
+            agents[0].routing.lead(.here)
+            agents[1].routing.lead(.at(agents[0].node))
             let began = Promised<Void>()
             agents[0].local.answer { _ in
                 began.give(())
@@ -271,6 +273,31 @@ struct PeersRoutingTests {
             #expect(refusal?.code == .unavailable)
             #expect(refusal?.wasNotBegun == false)
             #expect(agents[0].local.calls.count == 1)
+            await user.close()
+        }
+    }
+
+    @Test func `An interrupted submission is repeated once, with its key`() async throws {
+        try await Self.withLeader { bench, agents in
+            let key = Promised<String>()
+            agents[0].local.answer { call in
+                key.give(try call.decode(WireJobSubmitRequest.self).idempotencyKey)
+                agents[1].routing.lead(.here)
+                throw RPCFailure(.unavailable, "this agent stops")
+            }
+            agents[1].local.answer { call in
+                let key = try call.decode(WireJobSubmitRequest.self).idempotencyKey
+                call.reply(WireJobSubmitReply.with { $0.name = key })
+            }
+            let user = try await bench.user(at: agents[1])
+            #expect(try await Self.submit(user, "").name == key.value())
+
+            agents[1].routing.lead(.at(agents[2].node))
+            agents[2].routing.lead(.here)
+            agents[2].local.answer { _ in throw RPCFailure(.unavailable, "the disk fails") }
+            let refusal = await failure { _ = try await Self.submit(user, "") }
+            #expect(refusal?.message == "the disk fails")
+            #expect(agents[2].local.calls.count == 2)
             await user.close()
         }
     }

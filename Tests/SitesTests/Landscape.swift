@@ -105,7 +105,6 @@ final class Landscape {
         let peers = PeerConnections(
             node: own.node,
             member: RaftMemberID(rawValue: 1),
-            address: nil,
             directory: directory,
             software: "test",
             group: group,

@@ -92,7 +92,6 @@ struct RenewalServiceTests {
             let link = PeerConnections(
                 node: asking,
                 member: RaftMemberID(rawValue: 2),
-                address: nil,
                 directory: directory,
                 software: "godwitd test",
                 group: MultiThreadedEventLoopGroup.singleton,

@@ -4,6 +4,7 @@ import ControlAPI
 import ControlMessages
 import Methods
 import SwiftProtobuf
+import Synchronization
 import TLS
 import Transport
 
@@ -17,6 +18,19 @@ struct ControlConnection: AgentConnection {
 
     /// The longest time for the way to an agent: name, TCP, TLS, hello.
     private static let connectLimit = Duration.seconds(10)
+
+    private static let hasWarned = Atomic(false)
+
+    /// Says once per command that an answer comes from an agent without a leader; a status explains that itself.
+    private static func warnIfStale(_ reply: some Message) {
+        guard let seconds = reply.staleSeconds, !(reply is WireStatusReply),
+            !hasWarned.exchange(true, ordering: .relaxed)
+        else { return }
+        OutputChannel.standardError().write(
+            "godwit: warning: the agent has heard no leader for \(Duration.seconds(Int(seconds)).text). This answer may "
+                + "be out of date, and jobs and services may be frozen. 'godwit status' says why.\n"
+        )
+    }
 
     /// Connects to the first agent that answers.
     static func open(_ request: ConnectionRequest, early: EarlyIdentity) async throws -> any AgentConnection {
@@ -84,6 +98,7 @@ struct ControlConnection: AgentConnection {
 
     func call<Request, Reply>(_ method: Method<Request, Reply>, _ request: Request) async throws -> Reply {
         let reply = try await Self.translating { try await client.call(method, request, timeout: timeout) }
+        Self.warnIfStale(reply)
         // The very next command may go to the agent that this one has revoked.
         if [.certificateRevoke, .nodeRemove].contains(method.facts.number) {
             await revocations?.learn(from: client.rpc)
@@ -97,7 +112,10 @@ struct ControlConnection: AgentConnection {
         while receive: (Reply) throws -> Bool
     ) async throws {
         try await Self.translating {
-            for try await reply in client.stream(method, request) where try !receive(reply) { break }
+            for try await reply in client.stream(method, request) {
+                Self.warnIfStale(reply)
+                guard try receive(reply) else { break }
+            }
         }
     }
 

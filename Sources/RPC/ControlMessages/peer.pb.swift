@@ -313,6 +313,9 @@ package nonisolated struct WirePeerPing: Sendable {
   /// the caller's member of the Raft group; 0: not told
   package var member: UInt64 = 0
 
+  /// HOST:PORT of a caller that hears no leader, since it may have changed
+  package var address: String = String()
+
   package var unknownFields = SwiftProtobuf.UnknownStorage()
 
   package init() {}
@@ -349,6 +352,9 @@ package nonisolated struct WirePeerPong: Sendable {
 
   /// the members that vote, as far as it knows; absent: it is too old to tell
   package var voters: [UInt64] = []
+
+  /// for a caller that told its address: where voters may be, as HOST:PORT
+  package var voterAddresses: [String] = []
 
   package var unknownFields = SwiftProtobuf.UnknownStorage()
 
@@ -1567,7 +1573,7 @@ nonisolated extension WireTrustFetchReply.Revoked: SwiftProtobuf.Message, SwiftP
 
 nonisolated extension WirePeerPing: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
   package static let protoMessageName: String = _protobuf_package + ".PeerPing"
-  package static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}nonce\0\u{1}member\0")
+  package static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}nonce\0\u{1}member\0\u{1}address\0")
 
   package mutating func decodeMessage<D: SwiftProtobuf.Decoder>(decoder: inout D) throws {
     while let fieldNumber = try decoder.nextFieldNumber() {
@@ -1577,6 +1583,7 @@ nonisolated extension WirePeerPing: SwiftProtobuf.Message, SwiftProtobuf._Messag
       switch fieldNumber {
       case 1: try { try decoder.decodeSingularUInt64Field(value: &self.nonce) }()
       case 2: try { try decoder.decodeSingularFixed64Field(value: &self.member) }()
+      case 3: try { try decoder.decodeSingularStringField(value: &self.address) }()
       default: break
       }
     }
@@ -1589,12 +1596,16 @@ nonisolated extension WirePeerPing: SwiftProtobuf.Message, SwiftProtobuf._Messag
     if self.member != 0 {
       try visitor.visitSingularFixed64Field(value: self.member, fieldNumber: 2)
     }
+    if !self.address.isEmpty {
+      try visitor.visitSingularStringField(value: self.address, fieldNumber: 3)
+    }
     try unknownFields.traverse(visitor: &visitor)
   }
 
   package static func ==(lhs: WirePeerPing, rhs: WirePeerPing) -> Bool {
     if lhs.nonce != rhs.nonce {return false}
     if lhs.member != rhs.member {return false}
+    if lhs.address != rhs.address {return false}
     if lhs.unknownFields != rhs.unknownFields {return false}
     return true
   }
@@ -1602,7 +1613,7 @@ nonisolated extension WirePeerPing: SwiftProtobuf.Message, SwiftProtobuf._Messag
 
 nonisolated extension WirePeerPong: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
   package static let protoMessageName: String = _protobuf_package + ".PeerPong"
-  package static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}nonce\0\u{1}member\0\u{1}term\0\u{1}leads\0\u{1}leader\0\u{1}applied\0\u{1}version\0\u{3}time_unix_seconds\0\u{3}caller_left\0\u{1}voters\0")
+  package static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}nonce\0\u{1}member\0\u{1}term\0\u{1}leads\0\u{1}leader\0\u{1}applied\0\u{1}version\0\u{3}time_unix_seconds\0\u{3}caller_left\0\u{1}voters\0\u{3}voter_addresses\0")
 
   package mutating func decodeMessage<D: SwiftProtobuf.Decoder>(decoder: inout D) throws {
     while let fieldNumber = try decoder.nextFieldNumber() {
@@ -1620,6 +1631,7 @@ nonisolated extension WirePeerPong: SwiftProtobuf.Message, SwiftProtobuf._Messag
       case 8: try { try decoder.decodeSingularDoubleField(value: &self.timeUnixSeconds) }()
       case 9: try { try decoder.decodeSingularBoolField(value: &self.callerLeft) }()
       case 10: try { try decoder.decodeRepeatedFixed64Field(value: &self.voters) }()
+      case 11: try { try decoder.decodeRepeatedStringField(value: &self.voterAddresses) }()
       default: break
       }
     }
@@ -1656,6 +1668,9 @@ nonisolated extension WirePeerPong: SwiftProtobuf.Message, SwiftProtobuf._Messag
     if !self.voters.isEmpty {
       try visitor.visitPackedFixed64Field(value: self.voters, fieldNumber: 10)
     }
+    if !self.voterAddresses.isEmpty {
+      try visitor.visitRepeatedStringField(value: self.voterAddresses, fieldNumber: 11)
+    }
     try unknownFields.traverse(visitor: &visitor)
   }
 
@@ -1670,6 +1685,7 @@ nonisolated extension WirePeerPong: SwiftProtobuf.Message, SwiftProtobuf._Messag
     if lhs.timeUnixSeconds != rhs.timeUnixSeconds {return false}
     if lhs.callerLeft != rhs.callerLeft {return false}
     if lhs.voters != rhs.voters {return false}
+    if lhs.voterAddresses != rhs.voterAddresses {return false}
     if lhs.unknownFields != rhs.unknownFields {return false}
     return true
   }

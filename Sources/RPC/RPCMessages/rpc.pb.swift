@@ -134,6 +134,20 @@ package nonisolated struct WireSignedRequest: Sendable {
   fileprivate var _proof: WireProof? = nil
 }
 
+/// Any reply of a view, seen only for its warning: field 2000 is set aside in all of them, and older clients ignore it.
+package nonisolated struct WireStaleReply: Sendable {
+  // SwiftProtobuf.Message conformance is added in an extension below. See the
+  // `Message` and `Message+*Additions` files in the SwiftProtobuf library for
+  // methods supported on all messages.
+
+  /// how long the agent that answers has heard no leader; absent: it hears one
+  package var leaderlessSeconds: Double = 0
+
+  package var unknownFields = SwiftProtobuf.UnknownStorage()
+
+  package init() {}
+}
+
 package nonisolated struct WireProof: Sendable {
   // SwiftProtobuf.Message conformance is added in an extension below. See the
   // `Message` and `Message+*Additions` files in the SwiftProtobuf library for
@@ -484,6 +498,36 @@ nonisolated extension WireSignedRequest: SwiftProtobuf.Message, SwiftProtobuf._M
 
   package static func ==(lhs: WireSignedRequest, rhs: WireSignedRequest) -> Bool {
     if lhs._proof != rhs._proof {return false}
+    if lhs.unknownFields != rhs.unknownFields {return false}
+    return true
+  }
+}
+
+nonisolated extension WireStaleReply: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
+  package static let protoMessageName: String = _protobuf_package + ".StaleReply"
+  package static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{4}P\u{1f}leaderless_seconds\0")
+
+  package mutating func decodeMessage<D: SwiftProtobuf.Decoder>(decoder: inout D) throws {
+    while let fieldNumber = try decoder.nextFieldNumber() {
+      // The use of inline closures is to circumvent an issue where the compiler
+      // allocates stack space for every case branch when no optimizations are
+      // enabled. https://github.com/apple/swift-protobuf/issues/1034
+      switch fieldNumber {
+      case 2000: try { try decoder.decodeSingularDoubleField(value: &self.leaderlessSeconds) }()
+      default: break
+      }
+    }
+  }
+
+  package func traverse<V: SwiftProtobuf.Visitor>(visitor: inout V) throws {
+    if self.leaderlessSeconds.bitPattern != 0 {
+      try visitor.visitSingularDoubleField(value: self.leaderlessSeconds, fieldNumber: 2000)
+    }
+    try unknownFields.traverse(visitor: &visitor)
+  }
+
+  package static func ==(lhs: WireStaleReply, rhs: WireStaleReply) -> Bool {
+    if lhs.leaderlessSeconds != rhs.leaderlessSeconds {return false}
     if lhs.unknownFields != rhs.unknownFields {return false}
     return true
   }

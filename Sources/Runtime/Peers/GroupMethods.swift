@@ -77,6 +77,20 @@ extension PeerLink {
         )
     }
 
+    /// Tells a node this agent's address, and returns the addresses that it knows of the voters.
+    package func announce(_ own: PeerAddress, to node: NodeID, timeout: Duration) async throws -> [PeerAddress] {
+        let pong = try await call(.peerPing, .with { $0.address = own.text() }, on: node, timeout: timeout)
+        return pong.voterAddresses.compactMap { try? PeerAddress($0) }
+    }
+
+    /// The same with whatever agent is at an address.
+    package func announce(_ own: PeerAddress, at other: PeerAddress, timeout: Duration) async throws -> [PeerAddress] {
+        let method = Method.peerPing
+        let payload = ByteBuffer(message: WirePeerPing.with { $0.address = own.text() })
+        let pong = try await method.reply(call(method.facts, payload: payload, at: other, until: .now + timeout))
+        return pong.voterAddresses.compactMap { try? PeerAddress($0) }
+    }
+
     /// Asks a node how it stands.
     package func ping(_ node: NodeID, timeout: Duration) async throws -> PeerRuntimeStatus {
         try await PeerRuntimeStatus(call(.peerPing, .with { $0.member = member.rawValue }, on: node, timeout: timeout))

@@ -101,6 +101,14 @@ package struct GroupRoutes: Sendable {
         let node = try request.callingNode()
         var status = delegate.runtimeStatus()
         status.callerLeft = ping.member != 0 && delegate.hasLeft(node, member: RaftMemberID(rawValue: ping.member))
-        return status.wire(nonce: ping.nonce)
+        var pong = status.wire(nonce: ping.nonce)
+        // Only members have addresses here, so neither an owned node nor a stranger enters the directory.
+        if !ping.address.isEmpty, request.peer.owner == nil, !directory.addresses(of: node).isEmpty {
+            directory.learn(node, address: try? PeerAddress(ping.address), from: .contact)
+            heard(node)
+            let voters = status.voters.compactMap(directory.node(of:)).filter { $0 != node }
+            pong.voterAddresses = voters.flatMap(directory.addresses(of:)).map { $0.text() }
+        }
+        return pong
     }
 }

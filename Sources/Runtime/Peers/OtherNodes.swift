@@ -3,6 +3,7 @@ package import ClusterModel
 package import ControlMessages
 package import Methods
 package import NIO
+import Raft
 import SwiftProtobuf
 import Synchronization
 import TLS
@@ -28,6 +29,8 @@ package final class OtherNodes: Sendable {
         package var status: WireStatusReply?
         /// Why it says nothing of itself.
         package var reserve: RPCFailure?
+        /// Whether it answers but is in no Raft group, as after the loss of its state.
+        package var isOutsideGroup = false
     }
 
     private let link: any PeerLink
@@ -98,12 +101,15 @@ package final class OtherNodes: Sendable {
     /// How nodes are: whether each answers, and what is wrong there.
     package func words(of nodes: [NodeID]) async -> [NodeID: Word] {
         await gather(nodes) { [self] node in
-            async let silence = silence(of: node)
+            async let pong = result { try await self.link.ping(node, timeout: self.timeout) }
             let status = await result {
                 try await self.ask(.status, WireStatusRequest(), of: node)
             }
             var word = Word()
-            word.silence = await silence
+            switch await pong {
+            case .success(let reply): word.isOutsideGroup = reply.member == nil
+            case .failure(let failure): word.silence = failure
+            }
             switch status {
             case .success(let reply): word.status = reply
             case .failure(let failure): word.reserve = failure

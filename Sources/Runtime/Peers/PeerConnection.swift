@@ -48,8 +48,6 @@ struct PeerContext: Sendable {
     let directory: PeerDirectory
     /// Our Raft log.
     let member: RaftMemberID
-    /// Where the others reach us; empty when nobody can.
-    let address: String
     let tls: @Sendable () throws -> TLSContext
     let software: String
     let group: any EventLoopGroup
@@ -139,7 +137,7 @@ final class PeerConnection: Sendable {
             let delivery = WireRaftDelivery.with { delivery in
                 delivery.messages = batch.map { Data($0) }
                 delivery.fromMember = context.member.rawValue
-                if tellsAddress { delivery.fromAddress = context.address }
+                if tellsAddress { delivery.fromAddress = context.directory.ownAddress?.text() ?? "" }
                 delivery.lineage = context.directory.lineage ?? 0
             }
             guard let bytes: [UInt8] = try? delivery.serializedBytes() else {
@@ -162,7 +160,7 @@ final class PeerConnection: Sendable {
         byteCount: Int,
         _ result: Result<ByteBuffer, RPCFailure>
     ) {
-        var refusal: RPCFailure?
+        var event: PeerEvent?
         state.withLock { state in
             guard state.attempt == attempt else { return }
             state.inFlight.count -= 1
@@ -170,7 +168,10 @@ final class PeerConnection: Sendable {
             if case .success = result { state.takenCount += 1 } else { state.takenCount = 0 }
             if case .failure(let failure) = result, failure.code != .unavailable, !state.hasReportedRefusal {
                 state.hasReportedRefusal = true
-                refusal = failure
+                event = .refused(node, failure)
+            } else if case .success = result, state.hasReportedRefusal {
+                state.hasReportedRefusal = false
+                event = .connected(node)
             }
             deliver(&state)
         }
@@ -178,7 +179,7 @@ final class PeerConnection: Sendable {
         case .success: context.counters.sent.add(messageCount)
         case .failure: context.counters.lost.add(messageCount)
         }
-        if let refusal { context.observe(.refused(node, refusal)) }
+        if let event { context.observe(event) }
     }
 
     // MARK: Calls

@@ -11,6 +11,7 @@ package import Transport
 
 /// What is worth a log line about the connections to other agents.
 package enum PeerEvent: Sendable {
+    /// A connection was made, or the node takes Raft messages again after it refused some.
     case connected(NodeID)
     /// The connection for Raft's messages has ended, and not by this agent.
     case closed(NodeID)
@@ -126,13 +127,11 @@ package final class PeerConnections: PeerLink {
 
     /// Prepares to connect; nothing is connected yet.
     ///
-    /// `address` is where the others reach this agent. `tls` gives the context of a client with the node's present
-    /// certificate, each time one is needed. `generator` draws the pauses between attempts. `observe` may be called on
-    /// an event loop and must not wait.
+    /// `tls` gives the context of a client with the node's present certificate, each time one is needed. `generator`
+    /// draws the pauses between attempts. `observe` may be called on an event loop and must not wait.
     package init(
         node: NodeID,
         member: RaftMemberID,
-        address: PeerAddress?,
         directory: PeerDirectory,
         software: String,
         group: any EventLoopGroup,
@@ -149,7 +148,6 @@ package final class PeerConnections: PeerLink {
             own: node,
             directory: directory,
             member: member,
-            address: address?.text() ?? "",
             tls: tls,
             software: software,
             group: group,

@@ -6,7 +6,7 @@ import Synchronization
 /// Where the other agents are, and which member of the Raft group each one is.
 ///
 /// Several sources tell, and none of them is always right or always there: the replicated node records, the answer to
-/// joining, gossip, and agents that call. All their addresses are kept, the most reliable source first; a wrong one
+/// joining, and agents that call. All their addresses are kept, the most reliable source first; a wrong one
 /// does no harm, because a connection is only used after its certificate has shown the node that was wanted. Which
 /// member belongs to which node decides who may speak for a member, so a member that a reliable source gave to one node
 /// is never given to another by a lesser one.
@@ -19,8 +19,6 @@ package final class PeerDirectory: Sendable {
         case joined
         /// The agent itself, with its certificate.
         case contact
-        /// Gossip.
-        case gossip
 
         package static func < (left: Self, right: Self) -> Bool { left.rawValue < right.rawValue }
     }
@@ -35,6 +33,7 @@ package final class PeerDirectory: Sendable {
         var claims: [NodeID: [Source: Claim]] = [:]
         var lineage: UInt64? = 0
         var uplinks: [NodeID: NodeID] = [:]
+        var ownAddress: PeerAddress?
         /// Derived from the claims.
         var nodes: [RaftMemberID: (node: NodeID, source: Source)] = [:]
 
@@ -62,6 +61,12 @@ package final class PeerDirectory: Sendable {
     package var lineage: UInt64? {
         get { state.withLock(\.lineage) }
         set { state.withLock { $0.lineage = newValue } }
+    }
+
+    /// Where the others reach this agent; nil until it listens.
+    package var ownAddress: PeerAddress? {
+        get { state.withLock(\.ownAddress) }
+        set { state.withLock { $0.ownAddress = newValue } }
     }
 
     /// The owned nodes, each with the agent through which it is reached; they have no addresses here.

@@ -32,6 +32,9 @@ package protocol CallRouting: Sendable {
     /// Whether this agent leads for certain and sees everything that was acknowledged to anybody before this call.
     func isUpToDate() async -> Bool
 
+    /// How long this agent has heard no leader; nil if it hears one, or only an election's time has passed.
+    func leaderlessTime() async -> Duration?
+
     /// Throws an `RPCFailure` that names whom to upgrade, unless all nodes know this version of the state.
     func require(version: Int) async throws
 
@@ -58,6 +61,8 @@ package struct RoutingHandler: RPCHandler {
     private let limiter = RequestLimiter()
     /// Requests per second of one owned node.
     private static let ownedRate = 500
+    /// A call waits so many times longer while a quorum answers, because busy voters may need several elections.
+    private static let electionFactor = 4
 
     /// Calls that this agent answers go to `routes`.
     ///
@@ -186,7 +191,14 @@ package struct RoutingHandler: RPCHandler {
 
     private func answer(_ call: DeclaredCall) async throws {
         if let version = call.method.since { try await routing.require(version: version) }
-        try await routes.handle(call.rpc)
+        let rpc = call.rpc
+        guard call.method.effect == .view, rpc.peer.node == nil, let time = await routing.leaderlessTime() else {
+            return try await routes.handle(rpc)
+        }
+        let sink = StaleReplySink(rpc.sink, leaderlessFor: time)
+        try await routes.handle(
+            RPCCall(request: rpc.request, deadline: rpc.deadline, sink: sink, incoming: rpc.incoming)
+        )
     }
 
     private func askHolder(_ call: DeclaredCall, _ holder: NodeID, elseHere: Bool) async throws {
@@ -211,7 +223,10 @@ package struct RoutingHandler: RPCHandler {
         asLeader: ((DeclaredCall) async throws -> Void)? = nil
     ) async throws {
         // Counted from the first refusal, or a slow old leader would use up the time for the election.
-        var leaderDeadline: ContinuousClock.Instant?
+        var firstRefusal: ContinuousClock.Instant?
+        var timeout = leaderTimeout
+        // The failure of an attempt that may have been carried out.
+        var interruption: RPCFailure?
         // The same request each time, so that a submission is known again.
         lazy var repeatable = call.method.repeated(call.rpc.request)
         while true {
@@ -228,6 +243,9 @@ package struct RoutingHandler: RPCHandler {
                 if arrival != .fromCaller { throw refusal }
                 if case .at = await routing.leader() { continue }
             case .here:
+                // An earlier leader may have carried it out, so it must have the same idempotency key.
+                let call =
+                    firstRefusal == nil ? call : call.replacingPayload(by: (repeatable ?? call.rpc.request).payload)
                 guard let asLeader else { return try await answer(call) }
                 return try await asLeader(call)
             case .at(let leader) where arrival == .fromCaller:
@@ -237,6 +255,11 @@ package struct RoutingHandler: RPCHandler {
                     where failure.wasNotBegun || elseHere && call.mayBeAnsweredElsewhere(after: failure)
                 {
                     refusal = failure
+                } catch let failure as RPCFailure where failure.code == .unavailable {
+                    // The leader may have died with the request. Only once, since it may also be the leader's answer.
+                    guard repeatable != nil, interruption == nil else { throw failure }
+                    interruption = failure
+                    refusal = failure
                 }
             case .at(let leader):
                 throw RPCFailure(
@@ -245,6 +268,7 @@ package struct RoutingHandler: RPCHandler {
                     wasNotBegun: true
                 )
             case .unknown(let answering, let voters):
+                timeout = leaderTimeout * (answering > voters / 2 ? Self.electionFactor : 1)
                 refusal = RPCFailure(
                     .unavailable,
                     "node \(node) knows no leader at the moment (\(answering) of \(voters) voters answer); "
@@ -256,8 +280,8 @@ package struct RoutingHandler: RPCHandler {
                 if arrival != .fromCaller { throw refusal }
             }
             if elseHere { return try await answer(call) }
-            if let leaderDeadline, ContinuousClock.now >= leaderDeadline { throw refusal }
-            leaderDeadline = leaderDeadline ?? ContinuousClock.now + leaderTimeout
+            if let firstRefusal, ContinuousClock.now >= firstRefusal + timeout { throw interruption ?? refusal }
+            firstRefusal = firstRefusal ?? ContinuousClock.now
             // An election takes tens of milliseconds, and this is the only place that waits for one.
             try await Task.sleep(for: .milliseconds(10))
         }
@@ -376,6 +400,18 @@ private struct DeclaredCall {
     /// what was already handed out of a stream cannot be taken back.
     func mayBeAnsweredElsewhere(after failure: RPCFailure) -> Bool {
         failure.wasNotBegun || (failure.code == .unavailable && method.flow == .once)
+    }
+
+    func replacingPayload(by payload: ByteBuffer) -> DeclaredCall {
+        let request = RPCRequest(
+            method: rpc.method,
+            payload: payload,
+            peer: rpc.peer,
+            certificate: rpc.request.certificate,
+            address: rpc.request.address
+        )
+        let replaced = RPCCall(request: request, deadline: rpc.deadline, sink: rpc.sink, incoming: rpc.incoming)
+        return DeclaredCall(rpc: replaced, method: method, evidence: evidence)
     }
 
     /// The call as it is passed on.

@@ -68,7 +68,6 @@ struct SystemAgent: Sendable {
         peers = PeerConnections(
             node: base.node,
             member: base.replica.member,
-            address: nil,
             directory: base.directory,
             software: "godwitd \(productVersion)",
             group: group,
@@ -171,6 +170,8 @@ struct SystemAgent: Sendable {
         defer { linking.cancel() }
         let intake = Task(name: "cluster.intake") { await assembly.cluster.takeIn() }
         defer { intake.cancel() }
+        let following = Task(name: "cluster.address") { await followAddress(from: reachable) }
+        defer { following.cancel() }
         let (node, cluster) = (base.node, base.settings.facts.cluster)
         let notifier = NotifierService(ServiceNotifier(), logger: base.logger) {
             let place =
@@ -213,11 +214,25 @@ struct SystemAgent: Sendable {
         return assembly.departure.reason
     }
 
+    private var choosesAddress: Bool {
+        configuration.cluster.advertise == nil && (try? PeerAddress(configuration.listen.address)) == nil
+    }
+
+    /// Advertises another address of the machine while the first one is gone, as after a new DHCP lease.
+    private func followAddress(from first: PeerAddress) async {
+        guard choosesAddress, gatewayAddress == nil, base.settings.facts.owner == nil else { return }
+        while (try? await Ticker.wait(.seconds(5))) != nil {
+            let hosts = Machine.addresses().filter { $0.contains(":") == first.host.contains(":") }
+            guard let host = hosts.contains(first.host) ? first.host : hosts.first,
+                let address = try? PeerAddress(host).with(port: first.port ?? configuration.listen.port)
+            else { continue }
+            assembly.cluster.changeAddress(to: address)
+        }
+    }
+
     /// Nil unless this is a gateway whose configuration names no address.
     private var gatewayAddress: GatewayAddress? {
-        guard base.settings.facts.role == .gateway, configuration.cluster.advertise == nil,
-            (try? PeerAddress(configuration.listen.address)) == nil
-        else { return nil }
+        guard base.settings.facts.role == .gateway, choosesAddress else { return nil }
         let isIPv4Only = configuration.listen.address == "0.0.0.0"
         return GatewayAddress { isIPv4Only && $0.contains(":") ? nil : Machine.address(toward: $0) }
     }

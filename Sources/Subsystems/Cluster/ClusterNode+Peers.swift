@@ -52,6 +52,14 @@ extension ClusterNode: PeerDelegate {
                 "member \(request.member) is another node; remove the state folder of node \(node) and join again"
             )
         }
+        // The state would give privacy up for such a node, and must go on doing so for recorded logs.
+        if request.speaks < AccessGate.privacy.since, await replica.state.access.isClosed(.privacy) {
+            throw RPCFailure(
+                .conflict,
+                "node \(node) runs godwitd \(request.version), which cannot keep users' jobs private; install "
+                    + "\(productVersion) there"
+            )
+        }
         // A newcomer's silence counts from now, not from the beginning of the reign: over a long line it asks late.
         if await replica.state.node(node)?.state.isLive != true { _ = await leadership.renew(node) }
         // The newcomer needs this node's record, which a full disk may have kept back.

@@ -45,8 +45,6 @@ package final class ClusterNode: CallRouting, Service {
         var isRegistering = false
         /// Members that are to become learners.
         var entering: Set<RaftMemberID> = []
-        /// Where others reach this agent; known when it listens.
-        var address: PeerAddress?
         /// Set on a gateway that chooses its own address.
         var gatewayAddress: GatewayAddress?
         /// What the directory was told last.
@@ -95,27 +93,29 @@ package final class ClusterNode: CallRouting, Service {
 
     /// Sets the address at which others reach this agent; with `choice` it follows the site's workers from then on.
     package func isReached(at address: PeerAddress, choice: GatewayAddress? = nil) {
-        view.withLock { ($0.address, $0.gatewayAddress) = (address, choice) }
+        view.withLock { $0.gatewayAddress = choice }
+        directory.ownAddress = address
         gossip.isReached(at: address)
+    }
+
+    /// Advertises another address from now on.
+    package func changeAddress(to address: PeerAddress) {
+        guard address != advertised else { return }
+        directory.ownAddress = address
+        gossip.isReached(at: address)
+        logger.notice("cluster.address.changed", metadata: ["address": "\(address.text())"])
     }
 
     /// Changes the address of a gateway if its workers are on another of its interfaces.
     private func reviewAddress() async {
         let records = await replica.state.members
-        let changed: PeerAddress? = view.withLock { view in
-            guard let current = view.address,
-                let better = view.gatewayAddress?.replacement(for: current, at: facts.site, among: records)
-            else { return nil }
-            view.address = better
-            return better
-        }
-        guard let changed else { return }
-        gossip.isReached(at: changed)
-        logger.notice("cluster.address.changed", metadata: ["address": "\(changed.text())"])
+        guard let current = advertised else { return }
+        let better = view.withLock { $0.gatewayAddress?.replacement(for: current, at: facts.site, among: records) }
+        if let better { changeAddress(to: better) }
     }
 
     /// That address; nil until the agent listens.
-    package var advertised: PeerAddress? { view.withLock(\.address) }
+    package var advertised: PeerAddress? { directory.ownAddress }
     private var address: String { advertised?.text() ?? "" }
 
     /// Becomes a member, or finds the cluster again, and catches up; gives up waiting after a while, since what runs
@@ -125,7 +125,8 @@ package final class ClusterNode: CallRouting, Service {
     package func enter(within limit: Duration) async throws {
         let isNewcomer = await replica.state.node(facts.node)?.member != replica.member.rawValue
         try await join()
-        view.withLock { $0.obstacle = Self.notCaughtUp }
+        let reason = await addressProblem()?.message ?? Self.notCaughtUp
+        view.withLock { $0.obstacle = reason }
         defer { view.withLock { $0.obstacle = nil } }
         var deadline = replica.clock() + limit
         var end: LogIndex?
@@ -179,7 +180,7 @@ package final class ClusterNode: CallRouting, Service {
     /// cancelled.
     func join() async throws {
         guard follower == nil, await replica.status.membership.isEmpty else { return }
-        guard let address = view.withLock(\.address) else { preconditionFailure("an agent joins after it listens") }
+        guard let address = advertised else { preconditionFailure("an agent joins after it listens") }
         var pause: Duration = .milliseconds(200)
         while true {
             for seed in seeds {
@@ -219,6 +220,9 @@ package final class ClusterNode: CallRouting, Service {
     /// Takes in what others send; runs from before the join on.
     package func takeIn() async {
         if let follower { return await follower.follow(into: replica) { await self.learn() } }
+        let announcer = AddressAnnouncer(seeds: seeds, replica: replica, directory: directory, peers: peers)
+        let announcing = Task(name: "cluster.announce") { await announcer.run() }
+        defer { announcing.cancel() }
         for await messages in inbox {
             guard let sender = messages.first?.from else { continue }
             if await !replica.receive(messages, isVouchedFor: witnesses.vouch(for: sender)) {
@@ -317,8 +321,8 @@ package final class ClusterNode: CallRouting, Service {
     /// Tells the directory which member is which node; first before the port opens, or any node could be any member.
     package func learn() async {
         let voters = await replica.status.membership
-        // Until there is a log, what was said at the join counts.
-        if let lineage = await replica.lineage { directory.lineage = lineage }
+        // A member keeps the lineage of its start or its join: its state has none until the first snapshot is applied.
+        if follower != nil, let lineage = await replica.lineage { directory.lineage = lineage }
         // Until a node that leaves is out of the group, its vote is needed.
         let known = await replica.state.nodes
         // After every change, and mostly nothing is new; the same list as before is found to be so at once.
@@ -370,9 +374,9 @@ package final class ClusterNode: CallRouting, Service {
     ///
     /// - Parameter expected: where it is going to listen; a port that the kernel chooses is registered later.
     package func registerAlone(at expected: PeerAddress) async {
-        view.withLock { $0.address = expected }
+        directory.ownAddress = expected
         await register()
-        view.withLock { $0.address = nil }
+        directory.ownAddress = nil
     }
 
     /// What this node has, when the cluster does not know it so: after a join, a move, or having been declared lost.
@@ -451,10 +455,19 @@ package final class ClusterNode: CallRouting, Service {
         if leader == replica.member { return .here }
         if let node = leader.flatMap(directory.node(of:)) { return .at(node) }
         let (voters, heard) = (await replica.status.membership.voters, await gossip.heard())
+        let state = await replica.state
         let silent = voters.count { voter in
-            voter != replica.member && !heard.isEmpty && !(directory.node(of: voter).map(heard.contains) ?? false)
+            let node = state.node(withMember: voter.rawValue)?.node
+            return voter != replica.member && !heard.isEmpty && node.map(heard.contains) != true
         }
         return .unknown(votersAnswering: voters.count - silent, voterCount: voters.count)
+    }
+
+    package func leaderlessTime() async -> Duration? {
+        guard await replica.leader != replica.member else { return nil }
+        let status = await replica.status
+        guard !status.isAlone, !status.hearsLeader(at: replica.clock()) else { return nil }
+        return (status.lastLeaderContact ?? facts.startedAt).duration(to: replica.clock())
     }
 
     package func isUpToDate() async -> Bool { await replica.isUpToDate() }

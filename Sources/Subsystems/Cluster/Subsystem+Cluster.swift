@@ -21,7 +21,7 @@ extension Subsystem {
                 VoterController(cluster: node.facts.cluster, plan: voters, keys: keys, raft: node.replica.raft),
             ],
             services: [node, departure],
-            problems: { refusals.problems }
+            problems: { await refusals.problems + [node.addressProblem()].compactMap(\.self) }
         )
     }
 }

@@ -119,6 +119,8 @@ struct VoterController: LeaderController {
         let silence = peer.heardUntil.duration(to: moment)
         guard silence < answerLimit else {
             seen[member] = nil
+            // Its node has joined again with an empty state, so this member never answers again.
+            if record == nil { return .left }
             // Who has been heard well after a revocation has a new certificate; connections end within seconds of one.
             let revoked = record.flatMap { view.state.revocation(of: .identity(identity(of: $0).uri))?.time }
             let isRevoked = revoked.map { silence + .seconds(5) >= view.now - $0 } ?? false

@@ -4,6 +4,7 @@ import ArgumentParser
 import ControlMessages
 import Methods
 import SwiftProtobuf
+import Transport
 
 /// Asks ArgumentParser to complete names of jobs by asking the agent.
 let jobCompletion = CompletionKind.shellCommand("godwit completions jobs 2>/dev/null")
@@ -54,7 +55,8 @@ extension ClusterOptions {
         case .json: try context.output.send(jsonText(message, isIndented: context.output.isTerminal))
         case .table:
             let style = outputOptions.presentation(on: context.output, in: context)
-            let lines = style.ageNote(of: message) + table(style)
+            // The connection has warned of a marked reply; agents of 0.5.0 mark none.
+            let lines = (message.staleSeconds == nil ? style.ageNote(of: message) : []) + table(style)
             if !lines.isEmpty { try context.output.send(lines.joined(separator: "\n") + "\n") }
         }
     }
@@ -182,7 +184,8 @@ extension Presentation {
             case let reply as WireCheckpointShowReply: reply.ageSeconds
             case let reply as WireClusterMembersReply: reply.ageSeconds
             case let reply as WireClusterVotersReply: reply.ageSeconds
-            default: 0
+            case is WireStatusReply: 0
+            default: message.staleSeconds ?? 0
             }
         guard age > 2 else { return [] }
         return [

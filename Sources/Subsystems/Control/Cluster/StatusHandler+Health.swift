@@ -26,7 +26,7 @@ extension StatusHandler {
         ///
         /// One that answers us may all the same be shut out by the others.
         func isSilent(_ node: NodeID) -> Bool? {
-            words[node].map { $0.silence != nil || unheard.contains(node.rawValue) }
+            words[node].map { $0.silence != nil || $0.isOutsideGroup || unheard.contains(node.rawValue) }
         }
 
         /// Nodes that nobody lets in because their certificates have expired, by name.
@@ -70,7 +70,8 @@ extension StatusHandler {
             guard voter != group.member else { return false }
             // Only a leader hears from all.
             if group.isLeader, unheard.contains(voter) { return true }
-            guard let record = state.node(withMember: voter.rawValue) else { return false }
+            // Without a record, its node has joined again as another member.
+            guard let record = state.members.first(where: { $0.member == voter.rawValue }) else { return true }
             if record.state == .lost { return true }
             // Who was not asked has gossip's word, unless a leader is heard: then a majority answers it.
             return survey.isSilent(record.node) ?? (group.leader == nil && doubted.contains(record.node))
@@ -92,7 +93,9 @@ extension StatusHandler {
         health.joiningNodes = nodes.filter { $0.state == .joining }.map(\.node.rawValue)
         health.drainingNodes = there.filter(\.isDraining).map(\.node.rawValue)
         health.cordonedNodes = there.filter { $0.isCordoned && !$0.isDraining }.map(\.node.rawValue)
-        health.futureVoters = Self.futureVoters(there.filter { state.access.mayVote($0.node) }, group.membership)
+        let candidates = (there + nodes.filter { $0.state == .joining }).filter { state.access.mayVote($0.node) }
+        let named = group.membership.voters.filter { state.node(withMember: $0.rawValue) != nil }
+        health.futureVoters = Self.futureVoters(candidates, Raft.Membership(voters: named))
         let away = Set(health.suspectNodes + health.lostNodes)
         health.revokedNodes = nodes.filter { record in
             let identity = PeerIdentity.node(

@@ -1,0 +1,75 @@
+import AgentConfiguration
+import ClusterModel
+import ClusterState
+import Peers
+import Raft
+import Replication
+import SubsystemCore
+
+/// Tells the voters this agent's address while it hears no leader, since the address in the log may be out of date.
+///
+/// An agent that is told answers with the addresses that it knows of the voters. So if all addresses have changed, it
+/// is enough that the agents have one voter as a common seed.
+struct AddressAnnouncer: Sendable {
+    let seeds: [PeerAddress]
+    let replica: Replica
+    let directory: PeerDirectory
+    let peers: any PeerLink
+
+    private static let timeout = Duration.seconds(3)
+    private static let longestPause = Duration.seconds(5)
+    /// Addresses from answers that are tried in one round.
+    private static let hintLimit = 16
+
+    /// Runs until it is cancelled.
+    func run() async {
+        var pause = Duration.zero
+        while (try? await replica.idleBackoff.wait(.seconds(1), minding: .cluster)) != nil {
+            if await replica.status.hearsLeader(at: replica.clock()) {
+                pause = .zero
+                continue
+            }
+            await announce()
+            try? await Task.sleep(for: pause)
+            pause = min(pause + .milliseconds(500), Self.longestPause)
+        }
+    }
+
+    /// Tells the voters, the seeds, and then the addresses that they have answered with.
+    func announce() async {
+        let membership = await replica.status.membership
+        guard let own = directory.ownAddress, !membership.isEmpty else { return }
+        let voters = membership.voters.filter { $0 != replica.member }.compactMap(directory.node(of:))
+        let hints = await announce(own, to: voters, at: seeds)
+        let tried = seeds + voters.flatMap(directory.addresses(of:))
+        _ = await announce(own, to: [], at: Array(hints.subtracting(tried).prefix(Self.hintLimit)))
+    }
+
+    private func announce(_ own: PeerAddress, to nodes: [NodeID], at addresses: [PeerAddress]) async -> Set<PeerAddress>
+    {
+        await withTaskGroup(of: [PeerAddress]?.self) { group in
+            for node in nodes {
+                group.addTask { try? await peers.announce(own, to: node, timeout: Self.timeout) }
+            }
+            for address in addresses where address != own {
+                group.addTask { try? await peers.announce(own, at: address, timeout: Self.timeout) }
+            }
+            return await group.reduce(into: []) { $0.formUnion($1 ?? []) }
+        }
+    }
+}
+
+extension ClusterNode {
+    /// Reports that this node has a new address and no leader, which announcing may not be enough to mend.
+    func addressProblem() async -> Problem? {
+        guard let current = advertised?.text(), let record = await replica.state.node(facts.node), record.owner == nil,
+            record.address != current, await leaderlessTime() != nil
+        else { return nil }
+        return Problem(
+            Reason(.networkProblem, node: facts.node),
+            message: "The address of node \(facts.node) has changed from \(record.address) to \(current), and it hears "
+                + "no leader. If the voters' addresses have changed too, put the new ones into cluster.join on every "
+                + "node, and restart the agents."
+        )
+    }
+}
