@@ -87,7 +87,10 @@ package struct MigrationPlan: Sendable {
         }
         if let view = views.first(where: { $0.record.node.rawValue == wish }) {
             guard let obstacle = UnschedulableReason.first(to: candidate, on: view) else {
-                return Choice(to: view.record.node, reason: "Node \(wish) was asked for.")
+                return Choice(
+                    to: view.record.node,
+                    reason: "Node \(wish) was asked for." + Self.warning(for: candidate, on: view)
+                )
             }
             return Choice(reason: "Node \(wish) cannot take it: it \(obstacle.text).")
         }
@@ -102,10 +105,7 @@ package struct MigrationPlan: Sendable {
         let fresh = there.filter { !declined.contains($0.record.node) }
         // Members share a node only if no other one can take them.
         let apart = job.isMember ? fresh.filter { !$0.gangs.contains(job.parent ?? job.id) } : []
-        for views in [apart, fresh, there] where !views.isEmpty {
-            let choice = Placement.choose(candidate, among: views)
-            if let node = choice.node { return Choice(to: node, reason: choice.reason) }
-        }
+        if let choice = Self.best(for: candidate, among: [apart, fresh, there]) { return choice }
         let others = there.compactMap { view in
             UnschedulableReason.first(to: candidate, on: view).map { "\(view.record.node) \($0.text)" }
         }
@@ -114,6 +114,26 @@ package struct MigrationPlan: Sendable {
             reason:
                 "No \(place) can take it\(others.isEmpty ? ": there is none" : ": " + others.joined(separator: "; "))."
         )
+    }
+
+    /// Tries groups of nodes in turn; a member is overcommitted only if no node has its vCPUs free.
+    private static func best(for job: PlacementCandidate, among groups: [[NodeView]]) -> Choice? {
+        let free = job.specification.gang == nil ? [] : groups.map { $0.filter { !overcommits(job, $0) } }
+        for views in free + groups where !views.isEmpty {
+            let choice = Placement.choose(job, among: views)
+            guard let view = views.first(where: { $0.record.node == choice.node }) else { continue }
+            return Choice(to: choice.node, reason: choice.reason + warning(for: job, on: view))
+        }
+        return nil
+    }
+
+    private static func overcommits(_ job: PlacementCandidate, _ node: NodeView) -> Bool {
+        job.specification.gang != nil && node.promised.rawValue + job.rate > node.record.vcpus.rawValue + 1e-9
+    }
+
+    private static func warning(for job: PlacementCandidate, on node: NodeView) -> String {
+        overcommits(job, node)
+            ? " Warning: too few vCPUs are free there, which slows all members and that node's jobs." : ""
     }
 
     /// Whether a node takes part in as many moves as it may.

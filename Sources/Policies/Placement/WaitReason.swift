@@ -25,6 +25,8 @@ package indirect enum WaitReason: Sendable {
     case machine(classes: [String], status: [ClassStatus])
     /// A lack of capacity, and why no machine is started to end it.
     case scalingBlocked(WaitReason, status: [ClassStatus])
+    /// A lack of capacity that the end of other jobs does not remove.
+    case services(WaitReason, BlockingServices)
     /// The problem names the disk and the remedy.
     case fullDisk(NodeID, problem: String)
     case obstacles(NodeObstacles)
@@ -42,6 +44,7 @@ package indirect enum WaitReason: Sendable {
         case .members(let shortage) where !shortage.isPossible: "There are too few nodes for it\(explanation)"
         case .machine: "No node can run it now\(explanation)"
         case .scalingBlocked(let shortage, let status): shortage.refusal + status.sentences
+        case .services(let shortage, let services): "\(shortage.refusal) \(services.explanation)"
         default: message
         }
     }
@@ -57,6 +60,7 @@ package indirect enum WaitReason: Sendable {
         switch self {
         case .vcpus, .guaranteedVCPUs, .jobLimit, .members, .emptyNode, .exclusiveJob: true
         case .obstacles(let nodes): nodes.shortage != nil
+        case .services(let shortage, _): shortage.lacksCapacity
         default: false
         }
     }
@@ -74,7 +78,7 @@ package indirect enum WaitReason: Sendable {
         case .emptyNode: "an empty node"
         case .priority: "a job ahead of it"
         case .machineForDeadline: "a machine to meet its deadline"
-        case .scalingBlocked(let shortage, _): shortage.subject
+        case .scalingBlocked(let shortage, _), .services(let shortage, _): shortage.subject
         case .fullDisk: "disk space"
         case .obstacles(let nodes): nodes.shortage?.resource.rawValue ?? "a node"
         case .incompatibleNodes(let nodes): "a node that can go on from checkpoint \(nodes.generation)"
@@ -104,6 +108,7 @@ package indirect enum WaitReason: Sendable {
         case .machine(let classes, let status):
             ": it needs a machine of class \(classes.joined(separator: " or ")).\(status.sentences)"
         case .scalingBlocked(let shortage, let status): shortage.explanation + status.sentences
+        case .services(let shortage, let services): "\(shortage.explanation) \(services.explanation)"
         case .fullDisk(_, let problem): ". \(problem)"
         case .obstacles(let nodes): ": \(nodes.explanation)"
         case .incompatibleNodes(let nodes): ": \(nodes.explanation)"
@@ -142,6 +147,11 @@ package indirect enum WaitReason: Sendable {
         case .scalingBlocked(let shortage, let status):
             var reason = shortage.reason
             reason.names.merge(Reason(reason.code, lists: status.details).names) { $1 }
+            return reason
+        case .services(let shortage, let services):
+            var reason = shortage.reason
+            reason.numbers["blockingServices"] = Double(services.count)
+            if !services.names.isEmpty { reason.names["services"] = services.names.joined(separator: ",") }
             return reason
         case .fullDisk(let node, _): return Reason(.diskFull, node: node)
         case .obstacles(let nodes): return nodes.reason

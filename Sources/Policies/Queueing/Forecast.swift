@@ -85,9 +85,14 @@ package struct Forecast: Sendable {
         func work(_ index: Int) -> Usage {
             Usage(jobs[index].ticket.load, for: line.expected(of: jobs[index].ticket) * Double(jobs[index].times))
         }
+        // An answer can cost a look at every node.
+        var answers: [Lane.Key: [Room: Bool]] = [:]
         var turns = jobs.indices.map { index in
             let key = Lane.Key(jobs[index].ticket)
-            let priority = line.isPossible(jobs[index].ticket.size, key) ? key.priority : .min
+            let size = jobs[index].ticket.size
+            let isPossible = answers[key]?[size] ?? line.isPossible(size, key)
+            answers[key, default: [:]][size] = isPossible
+            let priority = isPossible ? key.priority : .min
             return (priority: priority, share: 0.0, rank: jobs[index].ticket.rank, index: index)
         }
         turns.sort { $0.priority != $1.priority ? $0.priority > $1.priority : $0.rank < $1.rank }
@@ -173,7 +178,7 @@ extension Line {
             if lane.account == key.account { own += work }
         }
         let wait = max(ahead.seconds(of: pool.capacity), own.seconds(of: accounts[key.account].quota.capacity))
-        let start = earliest(for: ticket, now: now).map {
+        let start = (isPossible(ticket.size, key) ? earliest(for: ticket, now: now) : nil).map {
             ($0.start - now < Ticket.unknownLength / 2 ? $0.start : now) + wait
         }
         return Estimate(position: Int(count.rounded()) + 1, start: start, isRough: true)

@@ -37,6 +37,7 @@ extension Line {
         }
         let free = slots(for: need, among: set, density: density) { slot in
             now + query.length <= nodes[slot.node].window(for: room(need, upTo: slot), now: now)
+                && sparesServices(need, upTo: slot)
                 && hasGPUs(query, on: slot.node, members: slot.level, now: now)
         }
         return domains(of: free, gang).map { $0.map(\.node) }
@@ -49,7 +50,7 @@ extension Line {
         guard let density = density(of: gang, need, pool: ticket.pool) else { return nil }
         var best = (nodes: [Int](), start: Double.infinity)
         for domain in domains(
-            of: slots(for: need, among: pools[ticket.pool].nodes, density: density) { _ in true },
+            of: slots(for: need, among: pools[ticket.pool].nodes, density: density) { sparesServices(need, upTo: $0) },
             gang
         ) {
             var moment = from
@@ -85,7 +86,7 @@ extension Line {
         let found = slots(for: need, among: set, density: density ?? (gang.sharesNodes ? gang.count : 1)) { slot in
             let (node, room) = (nodes[slot.node], room(need, upTo: slot))
             guard density != nil else { return room.fits(node.capacity) }
-            return now + ticket.length <= node.window(for: room, now: now)
+            return now + ticket.length <= node.window(for: room, now: now) && sparesServices(need, upTo: slot)
                 && hasGPUs(ticket.gpuQuery, on: slot.node, members: slot.level, now: now)
         }
         let most = Dictionary(grouping: found) { gang.spansSites ? 0 : sites[$0.node] }.values.map(\.count).max() ?? 0
@@ -93,9 +94,25 @@ extension Line {
         return density == nil && most == 0 ? .nodes : .members(most, isPossible: density != nil)
     }
 
+    /// Whether a gang fits into its pool if only services run there.
+    func hasSlotsBesideServices(for gang: Ticket.Gang, _ size: Room, _ key: Lane.Key) -> Bool {
+        guard let density = density(of: gang, key.need(size), pool: key.pool) else { return false }
+        let found = slots(for: key.need(size), among: pools[key.pool].nodes, density: density) {
+            fitsBesideServices(size, key, on: $0.node, members: $0.level)
+        }
+        return !domains(of: found, gang).isEmpty
+    }
+
+    private func sparesServices(_ need: Room, upTo slot: Slot) -> Bool {
+        guard let held = services.nodes[slot.node] else { return true }
+        return room(need, upTo: slot).fits(nodes[slot.node].capacity - held.againstGangs)
+    }
+
     private func room(_ need: Room, upTo slot: Slot) -> Room { nodes[slot.node].clamped(need) * slot.level }
 
     /// Different nodes come first, and among them those without GPUs unless the job needs some.
+    ///
+    /// A node that was opened later comes later, so that no machine is started in place of one that is on.
     private func slots(for need: Room, among set: NodeSet, density: Int, where isUsable: (Slot) -> Bool) -> [Slot] {
         var (found, last) = ([Slot](), -1)
         while let node = set.next(after: last) {
@@ -105,8 +122,8 @@ extension Line {
                 found.append(Slot(node: node, level: level))
             }
         }
-        func rank(_ slot: Slot) -> Int {
-            2 * slot.level + (need.gpus == 0 && nodes[slot.node].capacity.gpus > 0 ? 1 : 0)
+        func rank(_ slot: Slot) -> (Int, Int, Int) {
+            (slot.level, openingOrder[slot.node] ?? 0, need.gpus == 0 && nodes[slot.node].capacity.gpus > 0 ? 1 : 0)
         }
         return found.sorted { rank($0) < rank($1) }
     }

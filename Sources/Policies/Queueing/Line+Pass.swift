@@ -182,11 +182,9 @@ extension Line {
         return isOpen
     }
 
-    /// Whether some node and the quota would do if nothing else ran.
-    func isPossible(_ size: Room, _ key: Lane.Key) -> Bool {
-        guard Ticket.total(size, gang: key.gang).fits(accounts[key.account].quota.capacity) else { return false }
-        if let gang = key.gang { return density(of: gang, key.need(size), pool: key.pool) != nil }
-        return pools[key.pool].kinds.contains { size.fits($0) }
+    /// Whether a gang waits that can start once other jobs have ended.
+    package var hasPossibleGang: Bool {
+        lanes.indices.contains { lanes[$0].count > 0 && lanes[$0].key.gang != nil && head(of: $0) != nil }
     }
 
     private func head(of lane: Int) -> (shelf: Int, rank: Rank)? {

@@ -64,6 +64,9 @@ package struct Line: Sendable {
     var gpuMachines: [Int: Int] = [:]
     /// By pool.
     var gpuRequests: [Int: GPURequest] = [:]
+    private(set) var services = ServiceHoldings()
+    /// By node: a number that rises with each ``open(_:to:)``.
+    private(set) var openingOrder: [Int: Int] = [:]
     private(set) var pools: [Pool] = []
     private(set) var lanes: [Lane] = []
     /// The waiting jobs with admitted deadlines, by rank; they are in lanes as well.
@@ -109,6 +112,8 @@ package struct Line: Sendable {
 
     /// Lets the jobs of these pools start on a node, without a look at their other nodes.
     package mutating func open(_ node: Int, to numbers: [Int]) {
+        serial += 1
+        openingOrder[node] = serial
         var kind = nodes[node].capacity
         kind.millis = Room.unlimited.millis
         for number in numbers where !pools[number].nodes[node] {
@@ -216,7 +221,8 @@ package struct Line: Sendable {
     package mutating func run(_ ticket: Ticket, on numbers: [Int], gpus: [[String]]? = nil, since: Double) {
         var ticket = ticket
         remove(ticket.id)
-        let end = min(since + ticket.length, ticket.deadline > since + ticket.expected ? ticket.deadline : .infinity)
+        let length = ticket.neverEnds ? 100 * Ticket.unknownLength : ticket.length
+        let end = min(since + length, ticket.deadline > since + ticket.expected ? ticket.deadline : .infinity)
         if ticket.size.gpus > 0 {
             let ids = gpus ?? self.gpus(for: ticket, on: numbers, start: since, now: since)
             ticket.size.gpus = hold(
@@ -236,6 +242,7 @@ package struct Line: Sendable {
         for (node, room) in run.places { nodes[node].take(room, until: end) }
         accounts[ticket.account].held += ticket.total
         if accounts[ticket.account].hasQuota { accounts[ticket.account].quota.take(ticket.total, until: end) }
+        if ticket.neverEnds { services.add(run) }
         runs[ticket.id] = run
     }
 
@@ -250,6 +257,7 @@ package struct Line: Sendable {
         } else if let run = runs.remove(id) {
             let (account, size) = (run.ticket.account, run.ticket.total)
             accounts[account].held -= size
+            if run.ticket.neverEnds { services.remove(run) }
             if accounts[account].hasQuota { accounts[account].quota.giveBack(size, takenUntil: run.end) }
             for (node, room) in run.places {
                 nodes[node].giveBack(room, takenUntil: run.end)

@@ -42,7 +42,7 @@ package struct Rehearsal: Sendable {
 
     package init(_ line: Line, now: Double) {
         (self.line, self.now) = (line, now)
-        let ends = line.runs.values.map { run in
+        let ends = line.runs.values.filter { !$0.ticket.neverEnds }.map { run in
             // What outlasts a guess is taken to be half done.
             let end = run.since + line.expected(of: run.ticket)
             let rest = run.ticket.isGuessed ? now - run.since : 0
@@ -91,7 +91,7 @@ package struct Rehearsal: Sendable {
         while let offer = line.next(in: &pass) {
             let (ticket, nodes) = (offer.ticket, line.preferredNodes(of: offer))
             line.run(ticket, on: nodes, since: now)
-            events.push(Event(time: now + line.expected(of: ticket), job: ticket.id))
+            if !ticket.neverEnds { events.push(Event(time: now + line.expected(of: ticket), job: ticket.id)) }
             for (member, node) in nodes.enumerated() {
                 starts.append(Start(ticket: ticket, node: node, time: now, member: member))
             }

@@ -46,8 +46,10 @@ package struct Ticket: Sendable {
     package var makesWay = false
     /// Whether it needs nodes without other jobs.
     package var isExclusive = false
-    /// Whether it is an instance of a service, whose GPU nobody should wait for.
+    /// Whether it is an instance of a service, whose end nobody should wait for.
     package var neverEnds = false
+    /// The thousandths of a vCPU that a gang must leave to an instance, also while other jobs share them.
+    package var guaranteedMillis: Int64 = 0
     /// False for all running members of a gang but the first, since a quota counts them as one job.
     package var countsAsJob = true
     /// Nil for a job on one node.

@@ -82,6 +82,13 @@ extension Scheduler {
         }
     }
 
+    /// The node of a stopped or booting machine does not count: autoscaling says whether and when it comes.
+    private func mayTakeLater(_ job: PlacementCandidate, _ view: NodeView) -> Bool {
+        guard let obstacle = UnschedulableReason.first(to: job, on: view) else { return true }
+        if case .absent = obstacle, let machine = state.machines[view.record.node] { return machine.power == .on }
+        return obstacle.isPassing
+    }
+
     /// Tries a job on a copy; its estimate is rehearsed unless more than `limit` jobs are before it.
     package mutating func prospect(of specification: JobSpecification, by user: UserID, limit: Int) -> DryRun {
         let admission = specification.objective.map { _ in AdmissionSummary(verdict: .feasible, reason: "") }
@@ -95,7 +102,7 @@ extension Scheduler {
         var copy = self
         copy.probe = record
         copy.read(id, record)
-        if copy.promisesHoldCPUs != promisesHoldCPUs { copy.readRunningPromises() }
+        copy.updateHeldCPUs()
         var unpassed = copy
         let (starts, booked) = copy.pass(limit: 512)
         var prospect = DryRun(start: starts.first { $0.job == id }, needsPass: isCounted(record))
@@ -104,10 +111,7 @@ extension Scheduler {
             prospect.reason = copy.reason(for: record, booked)
             prospect.later =
                 booked.first { $0.job == id }.map { roster.node($0.node) }
-                ?? roster.present.first { UnschedulableReason.first(to: job, on: roster.views[$0])?.isPassing ?? true }
-                .map {
-                    roster.views[$0].record.node
-                }
+                ?? roster.present.first { mayTakeLater(job, roster.views[$0]) }.map { roster.views[$0].record.node }
             if case .members(_, isPossible: false) = copy.line.hindrance(to: ticket, now: now.seconds) {
                 prospect.later = nil
             }

@@ -199,7 +199,13 @@ extension Scheduler {
     }
 
     mutating func reason(for record: JobRecord, _ booked: [Pass.Booked]) -> WaitReason {
-        let wait = directReason(for: record, booked)
+        var wait = directReason(for: record, booked)
+        if wait.lacksCapacity || wait.reason.code == .quotaReached {
+            let ticket = ticket(for: record)
+            if let services = BlockingServices(line.instancesBlocking(ticket), blocking: record, in: state) {
+                wait = .services(wait, services)
+            }
+        }
         // No machine is started for a job with a reservation.
         guard wait.lacksCapacity, !state.machines.classes.isEmpty, record.specification.terms.reservation == nil else {
             return wait

@@ -30,6 +30,8 @@ package struct Scheduler: Sendable {
     var unjudgedArrays: Set<JobID> = []
     /// The gangs and GPU jobs with run times that lack only capacity, and whether their deadlines were admitted.
     private(set) var waitingGangs: [JobID: Bool] = [:]
+    /// Whether the line counts the vCPUs that deadlines and services need, since arrays and gangs plan with the rest.
+    private var promisesHoldCPUs = false
     private(set) var explained: Set<JobID> = []
     /// Those of them whose reason may be news.
     var untold: Set<JobID> = []
@@ -88,7 +90,6 @@ package struct Scheduler: Sendable {
         if !changed.isEmpty, now - lastTold > .seconds(10) { (untold, lastTold) = (explained, now) }
         if new.machines.revision != old.machines.revision { untold = explained }
         absentMachines = nil
-        let heldBefore = promisesHoldCPUs
         var promises: [JobRecord] = []
         for id in changed {
             let record = new.job(id)
@@ -97,15 +98,18 @@ package struct Scheduler: Sendable {
         }
         // Their order depends on who was there first.
         for record in promises.sorted(by: { $0.mark < $1.mark }) { read(record.id, record) }
-        if heldBefore != promisesHoldCPUs { readRunningPromises() }
+        updateHeldCPUs()
         line.halfLife = new.usage.halfLife.inSeconds
         if accounts.count > 1 { for (account, number) in accounts { readUsage(of: account, number) } }
     }
 
-    /// Whether the line counts the vCPUs that deadlines and services need, since arrays and gangs plan with the rest.
-    var promisesHoldCPUs: Bool { !promisedArrays.isEmpty || !waitingGangs.isEmpty }
-
-    mutating func readRunningPromises() {
+    /// Reads the running deadlines and services again if `promisesHoldCPUs` has to change.
+    mutating func updateHeldCPUs() {
+        let holds =
+            !promisedArrays.isEmpty
+            || !waitingGangs.isEmpty && (line.hasPossibleGang || waitingGangs.values.contains(true))
+        guard holds != promisesHoldCPUs else { return }
+        promisesHoldCPUs = holds
         for record in state.jobs(in: .active)
         where record.hasPromise || record.pinnedAllocation != nil || record.instance != nil {
             if line.isRunning(record.id) { read(record.id, record) }
@@ -235,15 +239,17 @@ package struct Scheduler: Sendable {
 
     /// Lets a job hold the vCPUs that it must have while an array or a gang counts on the rest.
     func holdingPromisedCPUs(_ ticket: Ticket, of record: JobRecord) -> Ticket {
-        guard promisesHoldCPUs, !ticket.holdsCPU,
-            ticket.isPromised || record.pinnedAllocation != nil || record.instance != nil
+        guard !ticket.holdsCPU,
+            record.instance != nil || promisesHoldCPUs && (ticket.isPromised || record.pinnedAllocation != nil)
         else {
             return ticket
         }
         var held = ticket
         let millis = Room(Amounts(vcpus: PlacementCandidate(record, in: state, now: now).rate)).millis
         // A quota counts all that it asks for.
-        held.size.millis = isCounted(record) ? max(ticket.size.millis, millis) : millis
+        held.guaranteedMillis = isCounted(record) ? max(ticket.size.millis, millis) : millis
+        guard promisesHoldCPUs else { return held }
+        held.size.millis = held.guaranteedMillis
         (held.holdsCPU, held.expected) = (true, ticket.length)
         return held
     }
