@@ -61,6 +61,17 @@ extension QoSController {
         )
     }
 
+    /// What services leave of a capacity: they keep their guarantees, except against deadlines that are admitted.
+    static func capacity(
+        _ capacity: Double,
+        besideServicesAmong jobs: [JobView],
+        keeping promised: [FluidDemand],
+        total: Double
+    ) -> Double {
+        let spare = capacity - promised.reduce(0.05 * total) { $0 + $1.work / $1.deadline }
+        return capacity - max(0, min(spare, jobs.reduce(0) { $0 + ($1.guarantee?.rawValue ?? 0) }))
+    }
+
     private func sentence(
         _ work: RemainingWork,
         _ demand: FluidDemand,
@@ -123,9 +134,7 @@ private struct Room {
             capacity: capacity
         )
         promised = zip(demands, kept).filter(\.1).map(\.0.demand)
-        // Services keep their guarantees against a new deadline, but not against those admitted before.
-        let spare = capacity - promised.reduce(0.05 * total) { $0 + $1.work / $1.deadline }
-        self.capacity = capacity - max(0, min(spare, jobs.reduce(0) { $0 + ($1.guarantee?.rawValue ?? 0) }))
+        self.capacity = QoSController.capacity(capacity, besideServicesAmong: jobs, keeping: promised, total: total)
         leftNow = max(0, self.capacity - FluidSchedule.latest(promised, capacity: self.capacity).rates.reduce(0, +))
     }
 

@@ -256,6 +256,12 @@ extension QoSController {
             if let work = outcomes[index].work { all.append((index, work, false)) }
         }
         all.sort { ($0.work.due, jobs[$0.index].id) < ($1.work.due, jobs[$1.index].id) }
+        let left = Self.capacity(
+            min(capacity, max(0.01, situation.reach)),
+            besideServicesAmong: jobs.filter(\.isRunning),
+            keeping: all.filter(\.isKept).map { $0.work.demand(0.5) },
+            total: situation.capacity
+        )
         let ends = FluidSchedule.ends(
             all.map { one in
                 var demand = one.work.demand(0.5)
@@ -263,7 +269,7 @@ extension QoSController {
                 return demand
             },
             last: all.map { !$0.isKept },
-            capacity: min(capacity, max(0.01, situation.reach))
+            capacity: left
         )
         for (one, end) in zip(all, ends) {
             memories[jobs[one.index].id]?.predictedEnd = end.isFinite ? situation.now + .seconds(saturating: end) : nil

@@ -46,8 +46,8 @@ extension JobRecord {
         if let deadline {
             summary.deadlineUnixSeconds = deadline.seconds
             summary.desiredCpuSeconds = (status?.desired ?? .zero).inSeconds
-            // Nobody knows when one that waits begins.
-            let predictedEnd = ended ?? (state == .queued ? nil : status?.predictedEnd)
+            // Nobody knows when one that waits, or is suspended or paused, goes on.
+            let predictedEnd = ended ?? (isUnderWay ? status?.predictedEnd : nil)
             summary.predictedEndUnixSeconds = predictedEnd?.seconds ?? 0
             if let predictedEnd { summary.slackSeconds = (deadline - predictedEnd).inSeconds }
             summary.condition = condition(status: status, deadline: deadline, now: now)
@@ -58,6 +58,8 @@ extension JobRecord {
         addRunTime(to: &summary, now: now)
         return summary
     }
+
+    private var isUnderWay: Bool { state.mayHaveContainer && !isPaused }
 
     private func progress(consumed: Duration) -> Double {
         if state == .completed { return 1 }
@@ -76,7 +78,7 @@ extension JobRecord {
         if ended != nil { return "missed" }
         let condition = status?.condition ?? ""
         // Of one that waits only bad news is known.
-        return state == .queued && condition != "atrisk" ? "" : condition
+        return !isUnderWay && condition != "atrisk" ? "" : condition
     }
 }
 

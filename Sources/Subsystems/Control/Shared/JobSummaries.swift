@@ -116,7 +116,7 @@ package struct JobSummaries: Sendable {
         return elsewhere.reduce(into: own) { $0[$1.id] = told[$1.id.rawValue].map(JobRuntimeStatus.init) }
     }
 
-    /// Adds the estimates of queued jobs, and the wait reasons of the first arrays that have not started.
+    /// Adds the estimates of queued jobs, and the wait reasons of the first arrays of which no task runs.
     func addEstimates(to rows: inout [JobRow]) async {
         let waiting = rows.indices.filter { rows[$0].standsInLine }
         guard !waiting.isEmpty else { return }
@@ -139,7 +139,10 @@ package struct JobSummaries: Sendable {
             }
             rows[index].summary.estimate = wire
         }
-        let arrays = waiting.filter { rows[$0].isUnstartedArray }.prefix(Self.explainedArrayLimit)
+        let arrays = waiting.filter { index in
+            rows[index].isArray
+                && !state.jobs(in: .children(of: rows[index].mark.id)).contains(where: \.state.mayHaveContainer)
+        }.prefix(Self.explainedArrayLimit)
         guard !arrays.isEmpty else { return }
         for case (let index, let wait?) in zip(
             arrays,
@@ -155,7 +158,7 @@ struct JobRow {
     let mark: JobMark
     var summary: WireJobSummary
     var standsInLine = false
-    var isUnstartedArray = false
+    var isArray = false
 }
 
 extension JobRow {
@@ -165,7 +168,7 @@ extension JobRow {
         guard record.state == .queued else { return }
         if record.shownState == .queued { summary.waitsFor = record.haltSentence ?? record.message }
         if let reason = record.waitReason { summary.waitReason = reason.wire }
-        isUnstartedArray = record.tasks != nil && record.shownState == .queued
+        isArray = record.tasks != nil
         standsInLine = record.assignment == nil && !record.isOnHold
     }
 }
