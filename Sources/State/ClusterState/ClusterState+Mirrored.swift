@@ -11,6 +11,16 @@ extension ClusterState {
         }
     }
 
+    /// The core hours that the running mirrored jobs of a login node have used; they are charged only at their end.
+    package func unchargedCoreHours(onMirrorNode name: NodeID, at now: Timestamp) -> Double {
+        activeJobs(on: name).reduce(0) { sum, job in
+            guard job.state == .running, let cpus = job.mirror?.cpus, let start = job.incarnationStarted else {
+                return sum
+            }
+            return sum + Double(cpus) * max(0, (now - start).inSeconds) / 3600
+        }
+    }
+
     /// Charges the core hours of an allocation whose end the command has reported.
     mutating func chargeMirroredJob(after command: Command, _ acceptance: Acceptance) {
         guard !acceptance.usage.isEmpty else { return }

@@ -105,7 +105,9 @@ extension NodeController {
         }
         if record.specification.isMirrored, let settings = state.budgetedClass(ofMirrorNode: node),
             let spent = state.spendings(at: now())[settings.name],
-            spent.day >= settings.dayBudget ?? .infinity || spent.month >= settings.monthBudget ?? .infinity
+            case let running = state.unchargedCoreHours(onMirrorNode: node, at: now()),
+            spent.day + running >= settings.dayBudget ?? .infinity
+                || spent.month + running >= settings.monthBudget ?? .infinity
         {
             let message = "Waits: the budget of class \(settings.name) is spent. Raise it with `godwit scale set`."
             return (Reason(.budgetSpent, node: node, names: ["class": settings.name]), message)

@@ -151,9 +151,10 @@ struct ScaleService: Sendable {
             // One that is spent is told below.
             if let line = shortfalls[name], budgets.allSatisfy({ $0.2 ?? 0 < $0.1 ?? .infinity }) { lines.append(line) }
             for case (let period, let budget?, let amount?) in budgets where amount >= 0.8 * budget {
+                let excess = amount > 1.01 * budget ? " It is exceeded by \(settings.money(amount - budget))." : ""
                 lines.append(
                     "Class \(name) has spent \(amount < budget ? "most" : "all") of its \(settings.money(budget)) for the \(period), "
-                        + "and runs only its minimum once that is spent. Raise the budget with `godwit scale set \(name)`."
+                        + "and runs only its minimum once that is spent.\(excess) Raise the budget with `godwit scale set \(name)`."
                 )
             }
         }
