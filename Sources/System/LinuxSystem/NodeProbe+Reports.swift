@@ -1,5 +1,5 @@
 internal import CLinux
-internal package import ClusterModel
+package import ClusterModel
 internal import Glibc
 internal import ResourceSamples
 
