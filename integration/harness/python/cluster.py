@@ -93,6 +93,14 @@ class Node:
             ).pid
         eventually(f"the start of {self.name}", lambda: is_running(self.process), pause=0.01)
 
+    def join_through(self, seed: "Node | None") -> None:
+        """Replaces `--join` from the next start on."""
+        while "--join" in self._command:
+            place = self._command.index("--join")
+            del self._command[place : place + 2]
+        if seed:
+            self._command += ["--join", seed.address]
+
     def proxy_processes(self) -> list[int]:
         """HAProxy's master, then its workers."""
         master = int((self.folder / "run/ingress/pid").read_text().split()[0])

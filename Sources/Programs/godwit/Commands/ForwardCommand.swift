@@ -73,6 +73,9 @@ struct ForwardCommand: GodwitCommand {
                     ? "\"\(bound)\"\n"
                     : oneLine("Forwarding \(bound) to \(target) through node \(pass.node). Ctrl-C ends it.") + "\n"
             )
+            if let host = listener.channel.localAddress?.ipAddress, !host.hasPrefix("127."), host != "::1" {
+                context.diagnostics.write("godwit: warning: every machine that reaches \(bound) uses your access\n")
+            }
             try await withThrowingTaskGroup(of: Void.self) { group in
                 var count = 0
                 for try await socket in sockets {

@@ -120,7 +120,12 @@ struct NetworkDisable: GodwitCommand {
     @OptionGroup(title: "Global options") var options: ClusterOptions
 
     func run(in context: CommandContext) async throws -> ExitStatus {
-        try await options.setNetwork(in: context) { $0.enabled = false }
+        let status = try await options.setNetwork(in: context) { $0.enabled = false }
+        context.diagnostics.write(
+            "godwit: warning: nodes on which Godwit switched IP forwarding on switch it off again; restart Docker or "
+                + "other programs there that need it\n"
+        )
+        return status
     }
 }
 

@@ -46,6 +46,12 @@ struct SiteRuleAdd: GodwitCommand {
         }
         let rule = try await options.withConnection(in: context) { try await $0.call(.siteRuleAdd, request) }
         try options.print(rule, in: context) { $0.ruleTable([rule]) }
+        if deny, port.isEmpty {
+            context.diagnostics.write(
+                "godwit: warning: open TCP connections continue while the opposite direction is allowed; to end them, "
+                    + "deny that too, or name their --port\n"
+            )
+        }
         return .success
     }
 }

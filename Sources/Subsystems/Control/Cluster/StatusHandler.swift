@@ -69,6 +69,8 @@ struct StatusHandler: Sendable {
         reply.report(state.problems(Self.merge(problems, survey), for: state.visibility(for: .present)), now: now())
         reply.warnings = Self.warnings(state, voters: reply.voters)
         reply.warnings += Self.checkpointWarnings(state) + Self.upgradeWarnings(state)
+        reply.warnings += Self.surveyWarnings(liveNodes: live.count)
+        reply.warnings += Self.residencyWarnings(state, voters: reply.voters, for: state.visibility(for: .present))
         if case .user(_, let user, _) = call.peer { reply.warnings += state.datasets.notices(for: user, at: now()) }
         reply.uptimeSeconds = node.startedAt.duration(to: .now).inSeconds
         return reply

@@ -1,0 +1,27 @@
+import ClusterState
+import JobModel
+import Peers
+
+// Warnings about nodes that a status does not cover, and sites that the voters do not.
+extension StatusHandler {
+    /// Says that the cluster has more nodes than a status asks.
+    static func surveyWarnings(liveNodes: Int) -> [String] {
+        guard liveNodes > OtherNodes.limit + 1 else { return [] }
+        return [
+            "This status has the local problems of only \(OtherNodes.limit + 1) of \(liveNodes) nodes. Monitor the "
+                + "health endpoint of each agent."
+        ]
+    }
+
+    /// Names the sites of the caller's restricted jobs where no voter can gather and keep their output.
+    static func residencyWarnings(_ state: ClusterState, voters: [String], for viewer: Visibility) -> [String] {
+        let voting = Set(voters.compactMap { state.node(NodeID(rawValue: $0))?.site })
+        let restrictions = state.activeJobs.filter(viewer.includes).compactMap(\.specification.allowedSites)
+        let uncovered = Set(restrictions.filter { voting.isDisjoint(with: $0) }.joined()).sorted()
+        guard !uncovered.isEmpty else { return [] }
+        return [
+            "Jobs are restricted to \(uncovered.siteNames), where no node votes. Their logs and results are lost when "
+                + "an autoscaled machine stops. An administrator can name a voter there with `godwit access voters`."
+        ]
+    }
+}
