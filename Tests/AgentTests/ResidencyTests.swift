@@ -8,6 +8,7 @@ import Testing
 import Transport
 
 @testable import AgentTestSupport
+@testable import Control
 @testable import Jobs
 @testable import Peers
 
@@ -31,6 +32,11 @@ struct ResidencyTests {
                 for agent in agents {
                     try await ClusterBench.until { await agent.replica.state.job(id)?.state == state }
                 }
+                let cluster = await outside.replica.state
+                let viewer = cluster.visibility(for: .agent)
+                let warnings = StatusHandler.residencyWarnings(cluster, voters: ["a"], for: viewer)
+                #expect(warnings.count == (state == .running ? 1 : 0))
+                #expect(StatusHandler.residencyWarnings(cluster, voters: ["b-at-west"], for: viewer).isEmpty)
                 let replies = try await inside.listen(.jobLogs, request)
                 #expect(replies.flatMap(\.lines).count == 1)
                 let failure = await #expect(throws: RPCFailure.self) { try await outside.listen(.jobLogs, request) }
