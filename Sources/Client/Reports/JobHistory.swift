@@ -19,8 +19,8 @@ package struct JobHistory {
             includesAll
             ? reply.decisions.map { HistoryStep(decisions: [$0], sentence: $0.sentence) }
             : HistoryStep.steps(reply.decisions.filter { $0.matters(to: reply.job) }, style: style)
-        // The record of a service has no container that could consume anything.
-        closing = job.isService && job.hasCounts ? [] : [style.balance(reply)]
+        // The record of a service or function has no container that could consume anything.
+        closing = job.isServiceOrFunction && job.hasCounts ? [] : [style.balance(reply)]
         if includesAll, !reply.checkpointRule.isEmpty { closing.append(oneLine(reply.checkpointRule)) }
         // The last step usually says why the job ended.
         if steps.last.map({ oneLine($0.sentence) }) == oneLine(job.message) { job.message = "" }
@@ -143,8 +143,9 @@ extension Presentation {
 
     fileprivate func opening(_ job: WireJobSummary) -> String {
         let who = job.user.isEmpty ? "" : " by \(printable(job.user))"
-        if job.isService {
-            let what = !job.hasCounts ? "Instance" : job.parentID.isEmpty ? "Service" : "Version"
+        if job.isServiceOrFunction {
+            let whole = job.kind == "function" ? "Function" : "Service"
+            let what = !job.hasCounts ? "Instance" : job.parentID.isEmpty ? whole : "Version"
             let name = "\(what) \(printable(job.name)) (\(printable(job.id)))"
             return "\(name) was created\(job.hasCounts ? who : "") at \(moment(job.submittedUnixSeconds))."
         }
@@ -245,9 +246,4 @@ extension HistoryStep {
         default: .plain
         }
     }
-}
-
-extension WireJobSummary {
-    /// Whether it is a service, or a version or an instance of one.
-    fileprivate var isService: Bool { kind == "service" }
 }

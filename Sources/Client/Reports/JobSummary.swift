@@ -5,6 +5,9 @@ extension WireJobSummary {
     /// Whether a batch system runs the job, so that Godwit neither allocates nor measures its CPU time.
     package var isMirrored: Bool { stateReason.code == "mirrored" }
 
+    /// Whether it is a function, or belongs to a service or work space; selections of jobs leave those out.
+    package var isServiceOrFunction: Bool { kind == "service" || kind == "function" }
+
     /// Whether the job has ended for ever.
     package var hasEnded: Bool { JobState(rawValue: state)?.isFinal ?? (endedUnixSeconds > 0) }
     /// Whether the job has a deadline.
@@ -26,6 +29,7 @@ extension WireJobSummary {
     /// What the state means to a reader.
     package var stateTone: Presentation.Tone {
         switch JobState(rawValue: state) {
+        case .running where stateText == kind: .plain
         case .running, .completed: halt.isEmpty && !nodeSuspect && allWarnings.isEmpty ? .good : .warning
         case .failed: .bad
         case .checkpointing, .migrating, .restoring, .starting, .stopping: .notice
@@ -63,11 +67,14 @@ extension WireJobSummary {
     package var iterationText: String { totalIterations > 0 ? "\(completedIterations) of \(totalIterations)" : "" }
 
     /// The state, or `held` or `paused`; with a remark while the job's node does not answer.
+    ///
+    /// A service or function shows its kind, since its record counts as running even if no container does.
     package var stateText: String {
-        (halt.isEmpty || state == "unknown" ? state : halt) + (nodeSuspect ? " (node suspect)" : "")
+        if isServiceOrFunction, hasCounts, state == "running", halt.isEmpty { return kind }
+        return (halt.isEmpty || state == "unknown" ? state : halt) + (nodeSuspect ? " (node suspect)" : "")
     }
 
-    /// Why it is in its state; for an array that has not started, first what its tasks wait for.
+    /// Why it is in its state; for an array of which no task runs, first what its tasks wait for.
     package var explanation: String {
         hasCounts && hasWaitReason && !waitsFor.isEmpty && waitsFor != message && halt.isEmpty
             ? "\(waitsFor) \(message)" : message

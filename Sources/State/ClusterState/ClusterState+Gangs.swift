@@ -11,9 +11,12 @@ extension ClusterState {
     /// The checkpoints of a job as users see them; the holders of a gang's are all nodes that have a part.
     package func listedCheckpoints(of job: JobRecord) -> [CatalogEntry] { jobTable.listedCheckpoints(of: job) }
 
-    /// The record whose container stands for a job: member 0 of a gang that is placed, or else the job's own.
+    /// The record whose container stands for a job: member 0 of a placed gang, an instance of a service, or its own.
     package func container(of job: JobRecord) -> JobRecord {
-        job.isGang && job.state.mayHaveContainer ? self.job(job.id.child(0)) ?? job : job
+        if let instances = service(job.id)?.instances {
+            return instances.first(where: \.isServing) ?? instances.first { $0.state == .running } ?? job
+        }
+        return job.isGang && job.state.mayHaveContainer ? self.job(job.id.child(0)) ?? job : job
     }
 
     /// What a leader proposes for the gangs whose start timeout has passed.

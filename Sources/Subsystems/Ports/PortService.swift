@@ -88,6 +88,12 @@ final class PortService: Sendable {
             let remedy = "try `srun --overlap --jobid \(job.mirror?.id ?? "ID") --pty bash` on the login node"
             throw RPCFailure(.conflict, "job '\(name)' is a mirrored job, and has no container; \(remedy)")
         }
+        guard job.service == nil else {
+            throw RPCFailure(.conflict, "no instance of service '\(name)' runs; see `godwit service show \(name)`")
+        }
+        guard job.function == nil else {
+            throw RPCFailure(.conflict, "'\(name)' is a function; name one of its running calls, as '\(name)[N]'")
+        }
         guard job.state.mayHaveContainer, let holder = job.node else {
             throw RPCFailure(.conflict, "job '\(name)' does not run; `godwit job explain \(name)` says why")
         }

@@ -17,7 +17,8 @@ struct JobCancel: GodwitCommand {
             later, use 'job checkpoint --stop' instead. If one job cannot be cancelled, it is reported and the others \
             are still cancelled.
 
-            --all and --label select among your own jobs, or those of --user, and ask for confirmation. JSON: \
+            --all and --label select among your own jobs, or those of --user, and ask for confirmation. They \
+            leave out services, work spaces, functions and their calls. JSON: \
             JobCancelReply; for several or selected jobs one on each line, with the field name.
 
               godwit job cancel train 'sweep[17]' 'sweep[50-99]'
@@ -91,7 +92,11 @@ struct JobCancel: GodwitCommand {
         }
         // An array or a workflow takes its jobs along.
         let ids = Set(found.map(\.id))
-        let chosen = found.filter { !ids.contains($0.parentID) }
+        let chosen = found.filter { !ids.contains($0.parentID) && !$0.isServiceOrFunction }
+        let kept = found.filter { $0.isServiceOrFunction && $0.parentID.isEmpty }.map(\.name)
+        if !kept.isEmpty {
+            context.diagnostics.write("godwit: services and functions are not cancelled: \(someOf(kept))\n")
+        }
         let what = "\(chosen.count) \(chosen.count == 1 ? "job" : "jobs") of \(user) (\(someOf(chosen.map(\.name))))"
         if chosen.isEmpty {
             context.diagnostics.write("godwit: \(user) has no such jobs; nothing was cancelled\n")

@@ -37,8 +37,9 @@ struct JobEdit: GodwitCommand {
         let (shown, user) = try await options.withConnection(in: context) {
             (try await $0.call(.jobShow, .with { $0.job = job.reference }), $0.user)
         }
-        guard shown.job.kind != "service" else {
-            throw CommandFailure(.failure, "\(shown.job.name) belongs to a service; use 'godwit service apply'")
+        guard !shown.job.isServiceOrFunction else {
+            let kind = shown.job.kind
+            throw CommandFailure(.failure, "\(shown.job.name) belongs to a \(kind); use 'godwit \(kind) apply'")
         }
         let now = Timestamp(seconds: context.now())
         guard shown.job.parentID.isEmpty, let old = Self.parse(Array(shown.specificationJson.utf8), in: "/", now: now),

@@ -137,7 +137,10 @@ struct JobList: GodwitCommand {
         _ style: Presentation,
         _ layout: inout Table.Layout
     ) -> [String] {
-        if format == .name { return jobs.map { printable($0.name) } }
+        // Names are often piped to `job cancel`.
+        if format == .name {
+            return jobs.filter { !($0.isServiceOrFunction && $0.hasCounts) }.map { printable($0.name) }
+        }
         if jobs.isEmpty { return none }
         var (table, style) = (style.table(of: jobs), style)
         if format == .wide {

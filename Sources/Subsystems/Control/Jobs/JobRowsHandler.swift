@@ -32,7 +32,7 @@ struct JobRowsHandler: Sendable {
         func wants(_ job: JobRecord) -> Bool {
             (request.users.isEmpty || request.users.contains(job.submitter.rawValue))
                 && job.specification.name.hasPrefix(request.namePrefix) && viewer.includes(job) && !job.isMember
-                && (!job.isParent || job.tasks != nil)
+                && (!job.isParent || job.tasks != nil) && (job.isBatchWork || !request.jobs.isEmpty)
                 && job.ended.map { end in since.map { $0 <= end } ?? false } ?? true
         }
     }

@@ -34,6 +34,9 @@ extension JobRecord {
             ? .running : state
     }
 
+    /// False for services, work spaces, functions and their parts, which a selection of jobs leaves out.
+    var isBatchWork: Bool { specification.service == nil && function == nil && call == nil }
+
     /// Whether it only holds a version of a service, which `service history` lists.
     var isServiceVersion: Bool { flow?.isTemplate == true && specification.service != nil }
 
