@@ -8,7 +8,11 @@ extension NodeController {
     package nonisolated func sizeWarning(_ job: JobSpecification, _ state: ClusterState) -> String? {
         let network = job.hasOnlyLoopback ? "\(job.name) gets \(JobEvent.onlyLoopbackText)" : nil
         let checkpoints = job.checkpointObstacle.map { "\(job.name) cannot be checkpointed or migrated: \($0)" }
-        let warnings = [cpuWarning(job, state), network, job.needsHostAccess ? checkpoints : nil].compactMap(\.self)
+        let savesSeveralGPUs = job.resources.gpus > 1 && !job.resources.hasUnsavableGPUs
+        let gpus = savesSeveralGPUs ? "\(job.name) has several GPUs, and may not survive a restore; try one early" : nil
+        let warnings = [cpuWarning(job, state), network, gpus, job.needsHostAccess ? checkpoints : nil].compactMap(
+            \.self
+        )
         return warnings.isEmpty ? nil : warnings.joined(separator: "; ")
     }
 
