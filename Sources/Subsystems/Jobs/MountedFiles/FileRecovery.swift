@@ -105,8 +105,9 @@ import LinuxSystem
             unusedIncarnation: record.lastIncarnation?.rawValue
         )
         let neighbours = await runner.newestState.neighbours(of: record, since: time)
+        let members = await runner.newestState.otherMembers(of: record)
         return try await tryOnThread {
-            try mounts.map { try MountRollback($0, to: point, neighbours: neighbours) }
+            try mounts.map { try MountRollback($0, to: point, neighbours: neighbours, members: members) }
         }
     }
 

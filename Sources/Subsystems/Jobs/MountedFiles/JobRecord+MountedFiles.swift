@@ -53,6 +53,12 @@ extension ClusterState {
         record.isMember ? record.parent.flatMap { job($0) } ?? record : record
     }
 
+    /// The IDs of the other members of a job's gang; none if they are too many to read their journals.
+    func otherMembers(of record: JobRecord) -> [String] {
+        guard record.isMember, record.specification.memberCount <= Self.neighbourLimit else { return [] }
+        return attemptOwner(of: record).memberIDs.filter { $0 != record.id }.map(\.rawValue)
+    }
+
     /// The other jobs that could write this one's mounts or volumes after a time.
     func neighbours(of record: JobRecord, since time: Timestamp) -> Neighbours {
         // Their siblings may be in the archive already.

@@ -13,6 +13,8 @@ struct Survey: Sendable {
     var databases: Set<FileID> = []
     /// The files that other jobs have written; nil unless the journals of all of them could be read.
     var writtenByNeighbours: Set<FileID>?
+    /// The files that the other members of the job's gang have written, which those put back or report themselves.
+    var writtenByMembers: Set<FileID> = []
     /// How far the file system's clock may be from the node's, in nanoseconds.
     var clockSlack: Int64 = 0
 }

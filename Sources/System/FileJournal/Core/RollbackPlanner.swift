@@ -14,6 +14,8 @@ struct RollbackPlanner {
     static func plan(_ history: FileHistory, now: Survey, hasNeighbours: Bool) -> RollbackPlan {
         var planner = Self(history: history, now: now, hasNeighbours: hasNeighbours)
         if history.hasRun { planner.planRollback() } else { planner.findChangesWhileStopped() }
+        let doubts = planner.plan.doubts.filter { !planner.isLeftToOtherMember($0) }
+        planner.plan.doubts = doubts
         return planner.plan
     }
 
@@ -54,6 +56,15 @@ struct RollbackPlanner {
     }
 
     // MARK: Who wrote a file
+
+    private func isLeftToOtherMember(_ path: MountPath) -> Bool {
+        let files = [history.before[path], now.entries[path]].compactMap { $0?.id }
+        return !files.isEmpty
+            && files.allSatisfy { id in
+                let isOwn = history.writes[id] != nil || history.owned[id] != nil || history.created.contains(id)
+                return now.writtenByMembers.contains(id) && !isOwn
+            }
+    }
 
     private func isKnownShared(_ entry: FileEntry) -> Bool {
         history.shared.contains(entry.id) || history.closedSizes[entry.id] ?? entry.size != entry.size

@@ -47,8 +47,8 @@ package struct MountRollback: Sendable {
     private var comparison: (history: FileHistory, survey: Survey)?
     private var plan = RollbackPlan()
 
-    /// Changes no file of the mount.
-    package init(_ mount: TrackedMount, to point: ResumePoint, neighbours: Neighbours) throws {
+    /// Changes no file of the mount; `members` are the other jobs that go back to the same point.
+    package init(_ mount: TrackedMount, to point: ResumePoint, neighbours: Neighbours, members: [String] = []) throws {
         self.mount = mount
         incarnation = point.incarnation
         // Also an attempt that ends before it has a container leaves a segment, or the journal would seem to lack one.
@@ -56,6 +56,7 @@ package struct MountRollback: Sendable {
         if !mount.isExempt, let history = Self.history(in: mount.journal, from: point) {
             var survey = try mount.tree.survey(for: history)
             survey.writtenByNeighbours = neighbours.writtenFiles(journaledIn: mount.sharedFolder)
+            survey.writtenByMembers = Neighbours.jobs(members).writtenFiles(journaledIn: mount.sharedFolder) ?? []
             comparison = (history, survey)
             plan = RollbackPlanner.plan(history, now: survey, hasNeighbours: neighbours != .jobs([]))
         } else if Self.mayHaveRun(since: point) {
