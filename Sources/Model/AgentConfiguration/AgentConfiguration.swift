@@ -265,6 +265,10 @@ package struct LimitConfiguration: Sendable, Equatable {
     package var containers = 1000
     /// What of the memory jobs may be promised; zero is all that the machine has.
     package var memory = ByteCount.zero
+    /// The memory limit of a job that names none; zero gives it none.
+    package var defaultMemory = ByteCount.zero
+    /// The largest `resources.processes` that is admitted.
+    package var processes = 4_194_304
     /// What of the disk jobs may be promised; zero is what is free when the agent starts.
     package var disk = ByteCount.zero
     /// Fetched and uploaded files that are kept although no job needs them.

@@ -288,6 +288,21 @@ extension ConfigurationField {
         ),
         .bytes(
             .limits,
+            "defaultMemory",
+            \.limits.defaultMemory,
+            .zero ... .bytes(1 << 50),
+            "The `resources.memory` of a job that is submitted without one; 0 gives it no limit. Set it on all voters."
+        ),
+        .integer(
+            .limits,
+            "processes",
+            \.limits.processes,
+            4096...4_194_304,
+            "processes",
+            "The largest `resources.processes` that a job may ask for. Set it on all voters."
+        ),
+        .bytes(
+            .limits,
             "disk",
             \.limits.disk,
             disk,

@@ -94,6 +94,8 @@ extension Reason.Code {
     package static let deadlineAtRisk = Self(rawValue: "deadlineAtRisk")
     /// A job's restore has failed several times.
     package static let restoreStuck = Self(rawValue: "restoreStuck")
+    /// A node lacks a path or volume of a job, which other nodes may have.
+    package static let mountMissing = Self(rawValue: "mountMissing")
     /// A disk of the agent is full, missing or failing.
     package static let storageFailed = Self(rawValue: "storageFailed")
     /// The agent's replica has stopped applying the log.

@@ -41,10 +41,10 @@ package struct ExitDiagnosis: Sendable, Equatable {
         case .exited(let code):
             sentence = "\(program) ended with exit code \(code)\(Self.meaning(ofExitCode: code, logs))."
         case .signalled(let number, true):
-            let limit = memoryLimit.map { "its memory limit of \($0)" } ?? "the memory of the node"
+            let limit = memoryLimit.map { "its memory limit of \($0)" } ?? "the memory of the node that is not reserved"
             let remedy =
                 memoryLimit == nil
-                ? "Run fewer jobs beside it, or give them limits with `resources.memory`."
+                ? "Reserve what it needs with `resources.memory`."
                 : "Raise `resources.memory`, or make the program use less."
             sentence =
                 "The kernel killed it with \(Self.name(ofSignal: number)) (OOM) because it needed more than \(limit). \(remedy)"

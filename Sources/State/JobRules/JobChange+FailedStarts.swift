@@ -1,7 +1,53 @@
-import JobModel
+package import JobModel
+import StateCore
 
-// A job that has run before and cannot be started again.
+// Starts and restores that fail for a cause outside the program.
 extension JobChange {
+    /// Long enough for the node to report its fault, so that the job is not placed there again.
+    private static let declinePause = Duration.seconds(5)
+    /// About a day of attempts.
+    private static let restoreAttemptLimit = 1440
+
+    /// Requeues the job with its retries and its checkpoint.
+    mutating func startDeclined(_ incarnation: Incarnation, because reason: String, _ code: Reason.Code) throws(Refusal)
+    {
+        try require(incarnation)
+        guard record.state == .starting || record.state == .restoring, !record.isGang, let node = record.node else {
+            throw Refusal(.stale, "Job \(record.id) is \(record.state.rawValue); its start is known or past.")
+        }
+        let cause = Reason(code, node: node)
+        let sentence =
+            "Node \(node) could not start it: \(Self.clause(String(reason.prefix(1000)))). This uses no retry."
+        let event = JobEvent.reported(.warned, sentence, reason: cause)
+        guard record.isMember else {
+            requeue(event, notBefore: time + Self.declinePause)
+            return report(wait: cause)
+        }
+        // A member that has stopped without a failure has its gang placed again.
+        let end = record.member?.end ?? MemberEnd(exit: .lost, time: time, wasStopped: true)
+        record.flow?.member?.end = end
+        record.notBefore = time + Self.declinePause
+        enter(.suspended, event)
+    }
+
+    /// Stops trying to restore the job after about a day; false before that.
+    ///
+    /// The job is suspended with its checkpoints. A run of a schedule fails instead, since it blocks the later runs.
+    mutating func abandonRestore(after obstacle: RestoreObstacle) -> Bool {
+        guard usesVersion11Rules, record.resumption != nil, record.instance == nil,
+            obstacle.tries.isMultiple(of: Self.restoreAttemptLimit)
+        else { return false }
+        let why = "Its restore has failed \(obstacle.tries) times: \(Self.clause(obstacle.reason))."
+        record.resumption = nil
+        record.incarnationStarted = nil
+        if (record.flow?.variables ?? []).contains(where: { $0.name == "GODWIT_TURN" }) {
+            finish(.reported(.failed, why))
+        } else {
+            enter(.suspended, .restoreAbandoned(record, because: why))
+        }
+        return true
+    }
+
     /// Tries again for a while, since the cause may pass, as when a mount is absent after a reboot; then fails the job.
     mutating func waitToStartAgain(_ reason: String) {
         // Only the pauses count, not the time that the job was held or had no node.
@@ -13,6 +59,11 @@ extension JobChange {
         }
         waitOut(reason, .startFailed(record, reason, timeout: usesVersion10Rules ? limit : nil))
     }
+}
+
+extension Reason.Code {
+    /// A file system of a node does not answer, or a volume storage is not mounted there.
+    package static let mountUnavailable = Self(rawValue: "mountUnavailable")
 }
 
 extension JobRecord {

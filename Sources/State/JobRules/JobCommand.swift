@@ -41,6 +41,10 @@ package enum JobCommand: SubsystemCommand {
         time: Timestamp,
         vcpus: VCPUCount? = nil
     )
+    /// The node cannot start or restore the job through a fault of its own, so the job is placed again; version 11.
+    case startDeclined(job: JobID, incarnation: Incarnation, reason: String, code: Reason.Code, time: Timestamp)
+    /// Holds a job on which a node's agent has crashed repeatedly; its container there is gone; version 11.
+    case quarantine(job: JobID, node: NodeID, time: Timestamp)
     /// Readings of CPU time counters.
     case ledger(readings: [LedgerReading], time: Timestamp)
     case allocate(changes: [AllocationChange], time: Timestamp)
@@ -55,7 +59,7 @@ package enum JobCommand: SubsystemCommand {
     /// The names in the stored form.
     package enum CodingKeys: String, CodingKey, CaseIterable {
         case configure, submit, requestResize, requestCancel, waiting, assign, unassign, begin, started, adopted
-        case exited, ledger, allocate, note, prune, archive, reportGPUs
+        case exited, ledger, allocate, note, prune, archive, reportGPUs, startDeclined, quarantine
     }
 
     package var requiredVersion: Int {
@@ -69,6 +73,7 @@ package enum JobCommand: SubsystemCommand {
         case .begin(_, _, _, .some): 5
         case .configure(let limits) where limits.liveJobs > 100_000: 9
         case .archive: 9
+        case .startDeclined, .quarantine: 11
         case .assign(_, _, _, _, .some), .reportGPUs: 10
         case .configure, .requestResize, .requestCancel, .waiting, .assign, .unassign, .begin, .started,
             .adopted, .exited, .ledger, .allocate, .note, .prune:
@@ -84,7 +89,7 @@ package enum JobCommand: SubsystemCommand {
     package var time: Timestamp? {
         switch self {
         case .requestCancel(_, _, _, let time), .waiting(_, _, let time, _), .assign(_, _, _, let time, _),
-            .reportGPUs(_, _, let time),
+            .reportGPUs(_, _, let time), .startDeclined(_, _, _, _, let time), .quarantine(_, _, let time),
             .unassign(_, _, let time, _), .begin(_, _, let time, _), .started(_, _, let time), .adopted(_, _, let time),
             .exited(_, _, _, _, let time, _), .ledger(_, let time), .allocate(_, let time), .prune(let time):
             time
@@ -127,6 +132,11 @@ extension JobTable {
             try change(job, at: time, in: cluster) { (change) throws(Refusal) in
                 try change.exited(incarnation, exit: exit, consumed: consumed, vcpus: vcpus)
             }
+        case .startDeclined(let job, let incarnation, let reason, let code, let time):
+            try change(job, at: time, in: cluster) { (change) throws(Refusal) in
+                try change.startDeclined(incarnation, because: reason, code)
+            }
+        case .quarantine(let job, let node, let time): try quarantine(job, by: node, at: time, in: cluster)
         case .ledger(let readings, let time): record(readings, at: time, in: cluster)
         case .allocate(let changes, let time): try allocate(changes, at: time, in: cluster)
         case .note(let decisions): note(decisions, in: cluster)

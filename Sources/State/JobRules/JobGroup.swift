@@ -16,6 +16,8 @@ package enum JobGroup: Sendable, Comparable {
     case promisedArray
     /// Active ones that wait for a node again.
     case interrupted
+    /// Live ones that are held because an agent crashed on them.
+    case quarantined
     /// Live ones that a node runs, ran last, is to begin, or takes part in the move of.
     case on(NodeID)
     /// Those with checkpoint files, ended or not; a gang's belong to its members.
@@ -114,6 +116,7 @@ extension JobRecord {
         groups += flowGroups
         if onlyWaits, !isGated, specification.objective != nil { groups.append(.waitingDeadline) }
         if tasks != nil, hasPromise { groups.append(.promisedArray) }
+        if isQuarantined { groups.append(.quarantined) }
         if latestStart != nil { groups.append(.expiring) }
         if needsFiles { groups.append(.needingFiles) }
         if specification.usesDatasets { groups.append(.usingDatasets) }

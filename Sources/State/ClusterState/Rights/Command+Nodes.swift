@@ -68,6 +68,8 @@ extension JobCommand {
         // The node carries it out, and takes back what its kernel refuses.
         case .requestResize(let resize): .job(resize.job)
         case .reportGPUs(let job, _, _): .job(job)
+        case .startDeclined(let job, _, _, _, _): .job(job)
+        case .quarantine(let job, let node, _): .jobOn(job, node)
         case .ledger, .allocate, .note: .list
         default: nil
         }

@@ -151,7 +151,7 @@ extension JobChange {
         // On the node where its files are.
         let assignment = nodes.isDraining(record.node) ? nil : record.assignment
         waitOut(failure.reason, .restorePostponed(record, resumption, failure.code ?? .restoreBlocked, failure.reason))
-        record.assignment = assignment
+        if record.state == .queued { record.assignment = assignment }
     }
 
     /// Starts the job from the beginning, without using a retry, because its files no longer fit its checkpoints.
@@ -178,6 +178,7 @@ extension JobChange {
             code: usesVersion10Rules ? code : nil
         )
         record.restoreObstacle = obstacle
+        if abandonRestore(after: obstacle) { return }
         requeue(event.sentence, notBefore: time + obstacle.pause)
         if isNews { decide(event) }
     }

@@ -8,7 +8,8 @@ extension JobChange {
         try requireUnended(else: "nothing is left to \(steering.verb).")
         let name = record.specification.name
         try record.requireNoMember(steering.verb.past.lowercased())
-        if steering.verb != .update { try record.requireNoService(steering.verb.past.lowercased()) }
+        let endsQuarantine = steering.verb == .release && record.isQuarantined
+        if steering.verb != .update, !endsQuarantine { try record.requireNoService(steering.verb.past.lowercased()) }
         if steering.longestRun != nil { try record.requireNoService("given a time limit") }
         switch steering.verb {
         case .hold:
@@ -64,7 +65,11 @@ extension JobChange {
     private mutating func lift(_ kind: WritableKeyPath<JobRecord, JobHalt?>, _ steering: JobControl) throws(Refusal) {
         guard let known = record[keyPath: kind] else { return }
         guard steering.isAdministrator || !known.isAdministrator else {
-            throw refuse("the administrator \(known.by) has halted it", "Ask an administrator to \(steering.verb) it.")
+            let cause = known.crashedNode.map { "the agent of node \($0) has crashed on it" }
+            throw refuse(
+                cause ?? "the administrator \(known.by) has halted it",
+                "Ask an administrator to \(steering.verb) it."
+            )
         }
         record[keyPath: kind] = nil
         tell(.released(steering))

@@ -69,6 +69,8 @@ package struct JobHalt: Sendable, Codable, Equatable {
     package var by: UserID
     /// Then only an administrator ends it.
     package var isAdministrator: Bool
+    /// Set if the job is held because this node's agent crashed on it; version 11.
+    package var crashedNode: NodeID?
 }
 
 extension JobRecord {
@@ -139,7 +141,7 @@ extension JobTable {
     }
 
     /// Those that have no record yet will be copies of their parent.
-    private mutating func steerChildren(
+    mutating func steerChildren(
         of parent: JobID,
         _ steering: JobControl,
         shares: ShareTable,

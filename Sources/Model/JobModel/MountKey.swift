@@ -1,0 +1,59 @@
+package import ClusterModel
+
+/// A path or volume that jobs need on their node, in the form in which a node reports that it is unavailable.
+///
+/// It is a hash, because a label is short and all users can read it.
+package struct MountKey: Sendable, Hashable {
+    /// How many keys fit into the label.
+    package static let limit = 75
+    private static let labelKey = "godwit-mount-faults"
+
+    private let digits: String
+
+    private init(digits: String) { self.digits = digits }
+    private init(hashing text: String) { digits = hexDigits(stableHash(text), count: 12) }
+
+    /// A path, with everything below it.
+    package static func path(_ path: String) -> Self { Self(names: path.split(separator: "/")[...]) }
+
+    /// A user's volume.
+    package static func volume(_ name: String, of user: UserID) -> Self { Self(hashing: "volume \(user)/\(name)") }
+
+    /// The folders that a user's scripts get without naming them.
+    package static func openFolders(of user: UserID) -> Self { Self(hashing: "folders \(user)") }
+
+    fileprivate init(names: ArraySlice<Substring>) { self.init(hashing: "/" + names.joined(separator: "/")) }
+
+    /// The labels of a node on which these are unavailable.
+    package static func labels(for keys: [Self]) -> [Label] {
+        keys.isEmpty ? [] : [Label(key: labelKey, value: keys.map(\.digits).sorted().joined(separator: ","))]
+    }
+
+    /// What is unavailable on a node with these labels.
+    package static func unavailable(by labels: [Label]) -> Set<Self> {
+        guard let label = labels.first(where: { $0.key == labelKey }) else { return [] }
+        return Set(label.value.split(separator: ",").map { Self(digits: String($0)) })
+    }
+}
+
+extension JobSpecification {
+    /// The paths of its node that are read or written for it.
+    package var usedNodePaths: [String] {
+        pathsOnNode + files.stagedNodePaths.map(\.path) + [outputFolder, files.trigger?.folder].compactMap(\.self)
+    }
+
+    /// Those of the keys that it needs, each with its name for messages.
+    package func mounts(among keys: Set<MountKey>, of user: UserID?) -> [(key: MountKey, name: String)] {
+        guard !keys.isEmpty, hasContainer else { return [] }
+        var needed: [(key: MountKey, name: String)] = []
+        for path in usedNodePaths {
+            let names = path.split(separator: "/")
+            needed += names.indices.prefix(16).map { (MountKey(names: names[...$0]), path) } + [(.path(path), path)]
+        }
+        if let user {
+            needed += volumes.map { (.volume($0.name, of: user), "volume '\($0.name)'") }
+            if runsOnNodeFiles { needed.append((.openFolders(of: user), "a folder that is open to \(user)")) }
+        }
+        return needed.filter { keys.contains($0.key) }
+    }
+}

@@ -1,0 +1,55 @@
+package import JobModel
+import ShareRules
+import StateCore
+
+extension JobTable {
+    /// Holds a job for an administrator, so that it does not crash the next agent.
+    ///
+    /// The hold covers its whole gang or array, whose other jobs are copies of it.
+    mutating func quarantine(
+        _ id: JobID,
+        by node: NodeID,
+        at time: Timestamp,
+        in cluster: JobContext
+    ) throws(Refusal) -> Acceptance {
+        guard let job = records[id], job.mayBeQuarantined(by: node) else {
+            throw Refusal(.stale, "Job \(id) has ended, or runs on another node than \(node).")
+        }
+        let hold = JobHalt(by: UserID(rawValue: node.rawValue), isAdministrator: true, crashedNode: node)
+        let cause = "The agent of node \(node) crashed repeatedly while it worked on this job."
+        let held = job.isMember || job.isTask ? job.parent ?? id : id
+        var acceptance = try change(held, at: time, in: cluster) { (change) throws(Refusal) in
+            change.record.hold = hold
+            if change.record.state == .queued { change.record.assignment = nil }
+            change.decide(.reported(.warned, "\(cause) The job is held.", reason: Reason(.agentCrashed, node: node)))
+        }
+        if let record = records[id], record.state.mayHaveContainer || record.isMember {
+            var change = JobChange(record, at: time, in: cluster)
+            if record.state.mayHaveContainer {
+                change.ended(.lost, cause: cause)
+            } else {
+                change.stopMember(grace: .zero)
+            }
+            take(change, into: &acceptance)
+        }
+        let control = JobControl(.hold, by: hold.by, isAdministrator: true, time: time)
+        steerChildren(of: held, control, shares: ShareTable(), in: cluster, into: &acceptance)
+        acceptance.changed = Set(acceptance.changed).sorted()
+        return acceptance
+    }
+}
+
+extension JobRecord {
+    /// Whether it is held because an agent crashed on it.
+    package var isQuarantined: Bool { hold?.crashedNode != nil }
+
+    /// False if it has a container that this node cannot end.
+    package func mayBeQuarantined(by node: NodeID) -> Bool {
+        !state.isFinal && (!state.mayHaveContainer || self.node == node && !isGang)
+    }
+}
+
+extension Reason.Code {
+    /// A job is held because an agent crashed on it.
+    package static let agentCrashed = Self(rawValue: "agentCrashed")
+}
