@@ -2,6 +2,11 @@ import Reports
 import ClusterModel
 import ControlMessages
 
+extension WireService {
+    /// A service that never ran has no update to pause: its instances keep restarting.
+    fileprivate var stateText: String { state == "paused" && stableVersion == 0 ? "failing" : state }
+}
+
 extension Presentation {
     /// What `service apply` has done, or would do.
     func serviceApplied(_ reply: WireServiceApplyReply, isPlan: Bool) -> [String] {
@@ -25,7 +30,9 @@ extension Presentation {
         case "canary" where service.isSettled: return printable("\(name): \(service.message)")
         default:
             let facts = "version \(service.targetVersion), \(ready)"
-            return printable("\(name) is \(service.state == "canary" ? "testing canaries" : service.state): \(facts)")
+            return printable(
+                "\(name) is \(service.state == "canary" ? "testing canaries" : service.stateText): \(facts)"
+            )
         }
     }
 
@@ -39,7 +46,7 @@ extension Presentation {
         ])
         table.rows = services.map { service in
             [
-                .init(service.name, .strong), .init(service.state, tone(of: service)),
+                .init(service.name, .strong), .init(service.stateText, tone(of: service)),
                 .init("\(service.ready)/\(service.desired)"), .init(bounds(service)), .init(version(service)),
                 .init(service.user), .init(service.routes.joined(separator: ", ")),
             ]
@@ -50,7 +57,7 @@ extension Presentation {
     /// What `service show` prints.
     func serviceDetails(_ service: WireService) -> [String] {
         var fields = FieldList()
-        fields.add("state", service.state, tone(of: service))
+        fields.add("state", service.stateText, tone(of: service))
         fields.add("note", service.message)
         fields.add("version", version(service))
         fields.add("instances", "\(service.ready) ready, \(service.desired) wanted; set to \(bounds(service))")

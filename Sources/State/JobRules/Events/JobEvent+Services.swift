@@ -56,6 +56,16 @@ extension JobEvent {
         )
     }
 
+    static func failedWithoutFallback(_ version: Int, of name: String, _ failure: UpdateFailure) -> Self {
+        Self(
+            .warned,
+            code: "updateFailed",
+            "Version \(version) failed. \(failure.message) Its instances keep trying; see "
+                + "`godwit service logs \(name)`, and apply a corrected file.",
+            ["version": Double(version)]
+        )
+    }
+
     static func bounded(to bounds: ServiceSettings.Instances, by user: UserID) -> Self {
         let count =
             switch bounds {

@@ -68,7 +68,11 @@ extension JobChange {
         guard rollsBack, let stable, let fallback = status.stable, fallback != version else {
             record.flow?.service?.update?.phase = .paused
             record.flow?.service?.update?.progressed = time
-            return announce(.updateFailed(version, of: record.specification.name, failure, rollsBackTo: nil))
+            let name = record.specification.name
+            if usesVersion11Rules, (try? status.rollbackTarget(nil, of: name)) == nil {
+                return announce(.failedWithoutFallback(version, of: name, failure))
+            }
+            return announce(.updateFailed(version, of: name, failure, rollsBackTo: nil))
         }
         setTarget(fallback, stable, isRollback: true)
         announce(.updateFailed(version, of: record.specification.name, failure, rollsBackTo: fallback))

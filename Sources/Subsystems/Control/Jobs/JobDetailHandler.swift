@@ -103,7 +103,9 @@ struct JobDetailHandler: Sendable {
         var reply = WireJobExplainReply()
         reply.ageSeconds = age
         reply.job = await summaries.summary(record)
-        reply.decisions = try await replica.decisions(of: record.id, after: 0, limit: limit).map {
+        var decisions = try await replica.decisions(of: record.id, after: 0, limit: limit)
+        decisions += try await replica.instanceHistory(of: record)
+        reply.decisions = decisions.sorted { $0.sequence < $1.sequence }.suffix(limit).map {
             $0.wire(jobName: record.specification.name)
         }
         if record.isGang, record.state.mayHaveContainer {

@@ -98,8 +98,8 @@ extension ServiceView {
     private var shownMessage: String {
         if shownState == "waiting" { return record.message }
         if status.update?.phase == .paused, let version = status.versions.first(where: { $0.number == status.target }) {
-            return
-                "The update to version \(version.number) has failed: \(version.failure?.message ?? "see its history")"
+            let subject = status.stable == nil ? "Version" : "The update to version"
+            return "\(subject) \(version.number) has failed: \(version.failure?.message ?? "see its history")"
         }
         if isSettled, status.update != nil {
             return "The canaries are ready; run `godwit service promote \(record.specification.name)` to go on."

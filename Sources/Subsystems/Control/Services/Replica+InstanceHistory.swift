@@ -1,0 +1,32 @@
+import ClusterState
+import JobModel
+import Replication
+
+extension Replica {
+    /// How many of a service's oldest live instances are read, and how many of its newest ones.
+    private static let instanceLimit = 32
+    /// So that a crash loop does not hide the rest.
+    private static let eventLimit = 4
+
+    /// The last restarts, migrations, warnings and ends of a service's instances; empty for any other job.
+    nonisolated func instanceHistory(of service: JobRecord) async throws -> [NumberedDecision] {
+        guard let last = service.service?.lastInstance, last > 0 else { return [] }
+        let live = await state.jobs(in: .children(of: service.id)).prefix(Self.instanceLimit).compactMap(\.index)
+        var history: [NumberedDecision] = []
+        for index in Set(live).union((1...last).suffix(Self.instanceLimit)) {
+            let events = try await decisions(of: service.id.child(index), limit: 200).filter(\.decision.concernsService)
+            for event in events.suffix(Self.eventLimit) {
+                var decision = event.decision
+                decision.sentence = "\(service.specification.name)[\(index)]: \(decision.sentence)"
+                history.append(NumberedDecision(sequence: event.sequence, decision: decision))
+            }
+        }
+        return history
+    }
+}
+
+extension Decision {
+    fileprivate var concernsService: Bool {
+        [.restarted, .migrated, .warned, .completed, .failed, .cancelled].contains(kind)
+    }
+}
