@@ -59,6 +59,8 @@ def node_loss(cluster: Cluster) -> None:
     """After a lost node, all files are identical on a volume; in a mount, a warning names those that are not."""
     finished.extend(trials := inflict(cluster, lost_node, plans("lost node")))
     expect_all(trials, is_acceptable)
+    gangs = [trial for trial in trials if trial.plan.case.members > 1 and trial.plan.place == "volume"]
+    expect_all(gangs, lambda trial: not trial.warnings())
 
 
 def transmitted(node: Node) -> int:
