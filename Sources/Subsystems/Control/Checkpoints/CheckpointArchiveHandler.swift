@@ -204,6 +204,11 @@ struct CheckpointArchiveHandler: Sendable {
         (reply.jobID, reply.generation) = (job.rawValue, generation.rawValue)
         reply.jobName = await replica.state.job(job)?.specification.name ?? specification.name
         reply.message = await replica.state.job(job)?.message ?? ""
+        if submission != nil, !specification.files.uploads.isEmpty {
+            reply.message +=
+                " Its restore needs uploaded files, which the checkpoint does not contain. Unless you have uploaded "
+                + "them to this cluster, let their owner submit the job with `hold: true`, and import with --into."
+        }
     }
 
     /// A restore needs the files that the checkpoint was taken with, and creates no volume.
