@@ -32,6 +32,14 @@ package struct Problem: Sendable, Hashable {
         return reportedBy.isEmpty ? reason.node.map { [$0] } ?? [] : reportedBy
     }
 
+    /// Whether it is a matter of one user's work, and so does not count for the cluster's health.
+    package var isOfWorkload: Bool { Self.workloadCodes.contains(reason.code.rawValue) }
+
+    /// By name, since higher layers declare some of them.
+    private static let workloadCodes: Set<String> = [
+        "deadlineAtRisk", "restoreStuck", "serviceNotReady", "serviceUpdatePaused", "functionStalled", "triggerFailing",
+    ]
+
     private static let criticalCodes: Set<Reason.Code> = [
         .noQuorum, .noLeader, .leaderUnreachable, .nodeCertificateExpired, .storageFailed, .replicaStopped,
         .prerequisiteMissing,
@@ -44,7 +52,9 @@ package enum Health: String, Sendable {
 
     /// The health of a cluster that has these problems.
     package init(of problems: [Problem]) {
-        self = problems.isEmpty ? .healthy : problems.contains { $0.severity == .critical } ? .critical : .degraded
+        // A list that is cut off has its worst problems first.
+        let counted = problems.filter { !$0.isOfWorkload && $0.reason.code != .moreProblems }
+        self = counted.isEmpty ? .healthy : counted.contains { $0.severity == .critical } ? .critical : .degraded
     }
 
     /// 0, 1 or 2, as monitoring plug-ins number OK, WARNING and CRITICAL.

@@ -40,7 +40,7 @@ extension StatusHandler {
             }
         }
         let all = own + relayed
-        let sorted = all.filter { $0.severity == .critical } + all.filter { $0.severity != .critical }
+        let sorted = all.sorted { Health(of: [$0]).level > Health(of: [$1]).level }
         guard sorted.count > problemLimit else { return sorted }
         let rest = Reason(.moreProblems, numbers: ["problems": Double(sorted.count - problemLimit)])
         return sorted.prefix(problemLimit) + [Problem(rest)]
