@@ -54,7 +54,8 @@ package struct NodeView: Sendable {
             deviceLimit: record.deviceCount,
             isOpen: record.acceptsAssignments && !isSuspect && record.vcpus > .zero,
             takesJobs: record.takesJobs,
-            hasAllFeatures: record.missingFeatures.isEmpty && record.owner == nil,
+            hasAllFeatures: record.missingFeatures.isEmpty && record.owner == nil
+                && MountKey.unavailable(by: record.labels).isEmpty,
             machineRank: record.machineRank,
             seed: stableHash(record.node.rawValue)
         )
@@ -165,7 +166,7 @@ struct NodeMeans: Sendable {
     /// Whether it takes new jobs at all at the moment.
     let isOpen: Bool
     let takesJobs: Bool
-    /// False for an owned node too.
+    /// False for an owned node too, and for one with an unavailable mount.
     let hasAllFeatures: Bool
     let machineRank: Int?
     let seed: UInt64

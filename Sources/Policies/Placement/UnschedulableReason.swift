@@ -27,6 +27,8 @@ package enum UnschedulableReason: Sendable, Equatable {
     case hostAccess(String)
     /// It lacks the storage of a volume that the job mounts.
     case volume(String)
+    /// It has reported that a path or volume of the job hangs or is missing.
+    case mount(String)
     /// Its agent lacks something that the job needs.
     case lacks(NodeFeature)
     /// The node takes only jobs that name it or its role.
@@ -60,7 +62,7 @@ package enum UnschedulableReason: Sendable, Equatable {
     /// Whether it can pass by itself, when another job ends or the node comes back.
     package var isPassing: Bool {
         switch self {
-        case .absent, .suspect, .fullDisk, .addresses, .reserved, .exclusive: true
+        case .absent, .suspect, .fullDisk, .mount, .addresses, .reserved, .exclusive: true
         case .memory(_, let total, let wanted), .disk(_, let total, let wanted): wanted <= total
         case .devices(_, let total, let wanted): wanted <= total
         case .gpu(let obstacle): obstacle.isPassing
@@ -92,6 +94,7 @@ package enum UnschedulableReason: Sendable, Equatable {
         case .capability: "capability"
         case .hostAccess: "hostAccess"
         case .volume: "volume"
+        case .mount: "mount"
         case .lacks: "feature"
         case .takesNoJobs: "takesNoJobs"
         case .batchSystem: "batchSystem"
@@ -136,6 +139,7 @@ package enum UnschedulableReason: Sendable, Equatable {
         case .lacks(let feature): "cannot \(feature.ability)"
         case .takesNoJobs: "takes only jobs that name it or its role"
         case .batchSystem: "submits no mirrored jobs (`batch.mirror` on a login node)"
+        case .mount(let name): "cannot reach \(name)"
         case .fullDisk: "has a full or missing disk"
         case .checkpoint(let holders):
             "does not have the job's checkpoint, which is on \(holders.map { "node \($0)" }.joined(separator: " and "))"
@@ -178,6 +182,7 @@ package enum UnschedulableReason: Sendable, Equatable {
         case .lacks(let feature): "unable to \(feature.ability)"
         case .takesNoJobs: "taking only jobs that name them"
         case .batchSystem: "submitting no mirrored jobs (`batch.mirror` on a login node)"
+        case .mount(let name): "unable to reach \(name)"
         case .fullDisk: "with a full or missing disk"
         case .checkpoint: "without its checkpoint"
         case .platform(let obstacle): obstacle.summary
@@ -296,6 +301,10 @@ package enum UnschedulableReason: Sendable, Equatable {
         if let obstacle = constraint(of: job.specification, on: record) { return obstacle }
         // Also for a job that names the node.
         if isDiskFull(record) { return .fullDisk }
+        if let mount = job.specification.mounts(among: MountKey.unavailable(by: record.labels), of: job.submitter).first
+        {
+            return .mount(mount.name)
+        }
         if isRefused(job.specification, by: record) { return .takesNoJobs }
         if let checkpoint = job.checkpoint, !checkpoint.travels, !checkpoint.holders.contains(record.node) {
             return .checkpoint(checkpoint.holders)

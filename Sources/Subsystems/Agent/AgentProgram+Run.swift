@@ -78,6 +78,7 @@ extension AgentProgram {
         let monitor = await ResourceMonitor(inventory: inventory)
         let devices = await monitor.reading.devices.filter { $0.problem == nil }
         let settings = try assemblySettings(configuration, facts, devices: devices, platform: probed.facts.platform)
+        try settings.controller.crashes?.startRecording()
         let store = try await openStore(configuration, logger: logger)
         let base = try await AgentBase(
             settings,

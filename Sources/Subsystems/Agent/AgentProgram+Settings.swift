@@ -3,6 +3,7 @@ import SubsystemCore
 import Cluster
 import JobModel
 import ClusterState
+import Control
 import Copies
 import ImageStore
 import Jobs
@@ -46,6 +47,10 @@ extension AgentProgram {
         settings.gossip = configuration.gossip.profile
         (settings.notify, settings.sendmail) = (configuration.notify, configuration.programs.sendmail)
         settings.platform = platform
+        settings.resourceRules = ResourceRules(
+            defaultMemory: configuration.limits.defaultMemory,
+            processLimit: configuration.limits.processes
+        )
         settings.controller.missingFeatures = NodeFeature.missing(in: facts.capabilities)
         if facts.owner != nil { settings.controller.missingFeatures.insert(.checkpoints) }
         settings.issuerFolder = configuration.identity.issuer.isEmpty ? nil : configuration.identity.issuer
@@ -62,9 +67,11 @@ extension AgentProgram {
         guard wanted.rawValue >= 0.1 else {
             throw Failure("qos.reserve leaves \(wanted) of \(own) vCPUs for jobs; reserve less", exitCode: 78)
         }
+        let slice = Privileges.current.isRoot ? try? CgroupSlice(in: .detect(), path: configuration.cgroup.parent) : nil
+        let memory = min(try Machine.memory().total, slice?.memoryLimit ?? .bytes(.max))
         var settings = NodeControllerSettings(
             capacity: wanted,
-            memory: configuration.limits.memory > .zero ? configuration.limits.memory : try Machine.memory().total,
+            memory: configuration.limits.memory > .zero ? configuration.limits.memory : memory,
             devices: devices.map(\.index)
         )
         for device in devices {
@@ -82,6 +89,9 @@ extension AgentProgram {
         let disk = StateDisk(folder: configuration.folders.state)
         settings.disk = configuration.limits.disk > .zero ? configuration.limits.disk : disk.room
         settings.diskProblem = { disk.problem() }
+        settings.physicalMemory = slice == nil ? nil : memory
+        settings.mounts = MountMonitor { try await PathProbe.shared.state(of: $0) }
+        settings.crashes = CrashLog(path: configuration.folders.runtime + "/crashes")
         settings.processorTimes = { try? Machine.processors().all }
         settings.containerLimit = configuration.limits.containers
         settings.checkpointLimit = configuration.checkpoints.concurrency

@@ -32,8 +32,8 @@ extension JobEvent {
         return Self(.transferred, reason: reason, "Its output is stored: \(count) file\(count == 1 ? "" : "s").")
     }
 
-    static func diskFull(on node: NodeID, _ problem: String) -> Self {
-        Self(.warned, reason: Reason(.diskFull, node: node), "It could not be started on node \(node): \(problem)")
+    static func notStarted(on node: NodeID, _ code: Reason.Code, _ problem: String) -> Self {
+        Self(.warned, reason: Reason(code, node: node), "It could not be started on node \(node): \(problem)")
     }
 
     static func processesKilled(_ shortage: MemoryShortage) -> Self {

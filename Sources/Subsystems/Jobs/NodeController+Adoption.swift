@@ -13,7 +13,7 @@ extension NodeController {
 
     /// Finds what runs from before, takes over what belongs here, ends what does not, and reports what is gone.
     package func open() async throws {
-        let found = try await host.adopt()
+        let found = try await quarantineCrashingJobs(among: host.adopt())
         // In this order: the disk may come while this goes on.
         let absence = await images.absence()
         let stored = try await images.catalog()
@@ -23,8 +23,10 @@ extension NodeController {
         let (own, strays, gone) = claimRoom(of: found, state)
         let limit = Self.adoptionsAtOnce
         try await strays.mapAtOnce(limit: limit) { await self.endStray($0, state.job($0.key.job)) }
-        try await own.mapAtOnce(limit: limit) {
-            await self.runner(for: $0.record.id).adopt($0.container, $0.record, stored: stored)
+        try await own.mapAtOnce(limit: limit) { own in
+            await CurrentJob.$id.withValue(own.record.id) {
+                await self.runner(for: own.record.id).adopt(own.container, own.record, stored: stored)
+            }
         }
         try await gone.mapAtOnce(limit: limit) { await self.runner(for: $0.id).reportGone($0, stored: stored) }
         if let absence {
@@ -88,7 +90,7 @@ extension NodeController {
         return container.mayHaveRun || record.migrationTask(on: node) != .receive(incarnation)
     }
 
-    private func endStray(_ container: FoundContainer, _ record: JobRecord?) async {
+    func endStray(_ container: FoundContainer, _ record: JobRecord?) async {
         let key = container.key
         // A reused container lists all the tasks that it ran, most of which were reported long ago.
         logger.log(

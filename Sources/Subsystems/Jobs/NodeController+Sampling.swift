@@ -20,6 +20,8 @@ extension NodeController {
         for runner in runners.values { runner.reportMemoryKills(state) }
         deleteRemovedVolumes(state)
         let records = jobsOfConcern(state)
+        reviewMounts(among: records, state)
+        shareMemory(among: records)
         var changes: [AllocationChange] = []
         if isDue(lastControlPass, every: settings.controlPeriod) {
             lastControlPass = steady()
@@ -32,7 +34,9 @@ extension NodeController {
         var looked: [JobID] = []
         for record in records {
             let runner = runners[record.id]
-            guard runner?.operation == nil, runner?.checkpointIfDue(record, at: moment) != true else { continue }
+            guard runner?.operation == nil,
+                CurrentJob.$id.withValue(record.id, operation: { runner?.checkpointIfDue(record, at: moment) }) != true
+            else { continue }
             if record.state == .queued || (runner?.container == nil && record.node == node) || record.migration != nil {
                 looked.append(record.id)
             }
@@ -131,8 +135,10 @@ extension NodeController {
 
     /// The live jobs that this node looks at by the clock: its own, and the first of those that no node has.
     func jobsOfConcern(_ state: ClusterState) -> [JobRecord] {
-        let own = state.activeJobs(on: node)
-        let others = Self.unplacedGroups.flatMap { state.jobs(in: $0).prefix(Self.waitingLimit) }
+        let own = state.activeJobs(on: node).filter { !state.isQuarantined($0) }
+        let others = Self.unplacedGroups.flatMap { state.jobs(in: $0).prefix(Self.waitingLimit) }.filter {
+            !state.isQuarantined($0)
+        }
         // Each group is in order, and records are dear to move.
         guard !others.isEmpty else { return own }
         var seen: Set<JobID> = []
@@ -159,16 +165,18 @@ extension NodeController {
     private func decide(_ state: ClusterState, among concerned: [JobRecord]? = nil) -> [AllocationChange] {
         let began = ContinuousClock.now
         let records = jobsHere(among: concerned ?? jobsOfConcern(state))
-        let allocations = qos.decide(
-            jobs: records.map { view($0, in: state) },
-            capacity: settings.capacity,
-            outside: outside,
-            now: policyMoment()
-        )
+        let views = records.map { record in CurrentJob.$id.withValue(record.id) { view(record, in: state) } }
+        let moment = policyMoment()
+        tryPolicyAlone(on: views, at: moment)
+        let allocations = CurrentJob.$id.withValue(nil) {
+            qos.decide(jobs: views, capacity: settings.capacity, outside: outside, now: moment)
+        }
         metrics.controlPass.record(duration: began.duration(to: .now))
         var changes: [AllocationChange] = []
         for (record, allocation) in zip(records, allocations) {
-            runner(for: record.id).apply(allocation, to: record, decidedAt: began)
+            CurrentJob.$id.withValue(record.id) {
+                runner(for: record.id).apply(allocation, to: record, decidedAt: began)
+            }
             let isNew = abs(allocation.allocation.rawValue - record.allocation.rawValue) >= 0.05
             // That a deadline has passed is told once, whoever sees it first.
             let isOwn = speaks(of: record)

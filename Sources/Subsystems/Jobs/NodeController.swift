@@ -62,6 +62,10 @@ package import Telemetry
     let taskReporter: TaskReporter
     var blockSizes = BlockSizes()
     var volumeTasks = VolumeTasks()
+    /// Nil during a review.
+    var mountReviewDue: ContinuousClock.Instant?
+    /// Until when the job is searched that has caused a crash.
+    var crashSearchEnd: ContinuousClock.Instant?
     var lastHistoryWrite: ContinuousClock.Instant?
     /// When the policy's memory was kept; nil when it has told something since, which must not be told again.
     var policyKept: ContinuousClock.Instant?
@@ -138,6 +142,7 @@ package import Telemetry
         self.logger = logger
         self.now = now
         self.steady = steady
+        mountReviewDue = steady()
     }
 
     /// Carries out what the records say and samples what runs, until the task is cancelled.
@@ -186,7 +191,9 @@ package import Telemetry
 
     /// Whether nothing is here or waits, so that only a change of the state can give this node something to do.
     private func isIdle() async -> Bool {
-        guard !writer.hasBacklog, runners.values.allSatisfy({ $0.container == nil && $0.operation == nil }) else {
+        guard !writer.hasBacklog, !settings.mounts.hasFaults,
+            runners.values.allSatisfy({ $0.container == nil && $0.operation == nil })
+        else {
             return false
         }
         let state = await newestState
@@ -220,9 +227,10 @@ package import Telemetry
         guard !isStopping else { return }
         var hasFreedRoom = false
         for job in jobs {
+            if runners[job] == nil, state.job(job).map(state.isQuarantined) == true { continue }
             let runner = runner(for: job)
             let hadClaim = runner.claim != nil
-            runner.reconcile(state)
+            CurrentJob.$id.withValue(job) { runner.reconcile(state) }
             if hadClaim, runner.claim == nil { hasFreedRoom = true }
             if runner.isEmpty { runners[job] = nil }
         }

@@ -1,6 +1,7 @@
 import Checkpointing
 package import JobModel
 import ClusterState
+package import LinuxSystem
 package import ResourceSamples
 
 /// What the node can give to containers, and how often it looks.
@@ -9,6 +10,8 @@ package struct NodeControllerSettings: Sendable {
     package var capacity: VCPUCount
     /// Memory that the limits of all containers together may promise.
     package var memory: ByteCount
+    /// Memory that all containers together can get; nil sets no bound for jobs without a limit.
+    package var physicalMemory: ByteCount?
     /// What of the disk all containers together may be promised; nil is no bound.
     package var disk: ByteCount?
     /// Indexes of the GPU devices of this node.
@@ -37,6 +40,10 @@ package struct NodeControllerSettings: Sendable {
     ///
     /// ``StateDisk`` knows.
     package var diskProblem: @Sendable () -> String? = { nil }
+    /// Knows which mounts hang or are missing.
+    package var mounts = MountMonitor()
+    /// The crashes of earlier agents.
+    package var crashes: CrashLog?
     /// Where the time of all processors went, for what programs outside take; nil where nobody knows.
     package var processorTimes: @Sendable () -> ProcessorTimes? = { nil }
     /// Jobs that may have a container at once.

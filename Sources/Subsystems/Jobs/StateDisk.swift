@@ -9,6 +9,7 @@ import Synchronization
 package final class StateDisk: Sendable {
     private let folder: String
     private let available: @Sendable (String) -> ByteCount?
+    private let freeInodes: @Sendable (String) -> Int64?
     private let isFull = Mutex(false)
 
     /// Below this there is no room; as much again must be free before there is room once more, so that it does not
@@ -20,12 +21,12 @@ package final class StateDisk: Sendable {
     /// `available` says how much is free there; nil when nobody can tell, which counts as room.
     package init(
         folder: String,
-        available: @escaping @Sendable (String) -> ByteCount? = { folder in
-            // Space is of no use without inodes.
-            (try? FileSystem.space(at: folder)).map { $0.freeFiles < 512 ? .zero : $0.available }
-        }
+        available: @escaping @Sendable (String) -> ByteCount? = { try? FileSystem.space(at: $0).available },
+        freeInodes: @escaping @Sendable (String) -> Int64? = { try? FileSystem.space(at: $0).freeFiles }
     ) {
-        (self.folder, self.available) = (folder, available)
+        self.folder = folder
+        self.available = available
+        self.freeInodes = freeInodes
     }
 
     /// What is free now, in whole GiB where it is more than one; nil when nobody can tell.
@@ -35,8 +36,13 @@ package final class StateDisk: Sendable {
 
     /// What is wrong, with the remedy; nil when there is room.
     ///
-    /// Looks anew each time; that is one call of the kernel.
+    /// Looks anew each time.
     package func problem() -> String? {
+        if let inodes = freeInodes(folder), inodes < 512 {
+            return
+                "The disk of \(folder) is out of inodes (\(inodes) free, see `df -i`): no container is started on this "
+                + "node. Delete files there, or move folders.state."
+        }
         guard let free = available(folder) else { return nil }
         let isFull = isFull.withLock { isFull in
             isFull = free < (isFull ? Self.minimumFree + Self.minimumFree : Self.minimumFree)

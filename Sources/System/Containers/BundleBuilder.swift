@@ -256,7 +256,8 @@ struct BundleBuilder {
                 quota: request.cpuLimit.map { Int64(max(1000, ($0.rawValue * Double(period)).rounded())) },
                 period: request.cpuLimit.map { _ in period }
             ),
-            pids: .init(limit: Int64(processLimit))
+            // The kernel refuses more than PID_MAX_LIMIT.
+            pids: .init(limit: min(Int64(processLimit), 4_194_304))
         )
     }
 

@@ -4,14 +4,14 @@ package import FileJournal
 package import JobModel
 package import LinuxSystem
 
-/// Whom the kernel ends first when the node runs out of memory: jobs before the machine's own programs, and those that
-/// have a deadline last of them.
+/// Whom the kernel ends first when the node runs out of memory: jobs without a memory limit, then those without a
+/// deadline, then the other jobs, and the machine's own programs last.
 package enum MemoryKillOrder: Sendable, Equatable, CaseIterable {
-    case withDeadline, withoutDeadline
+    case withDeadline, withoutDeadline, withoutLimit
 
     /// As the job says.
-    package init(_ specification: JobSpecification) {
-        self = specification.objective == nil ? .withoutDeadline : .withDeadline
+    package init(_ specification: JobSpecification, memoryLimit: ByteCount?) {
+        self = memoryLimit == nil ? .withoutLimit : specification.objective == nil ? .withoutDeadline : .withDeadline
     }
 
     /// `oom_score_adj` (proc(5)): so many thousandths of the machine's memory are added to what a process uses.
@@ -19,7 +19,7 @@ package enum MemoryKillOrder: Sendable, Equatable, CaseIterable {
     /// Never less than the agent's own, which only a process with CAP_SYS_RESOURCE could go below.
     var score: Int {
         let own = (try? FileSystem.readLine("/proc/self/oom_score_adj")).flatMap { Int($0) } ?? 0
-        return max(own, self == .withDeadline ? 100 : 500)
+        return max(own, self == .withDeadline ? 100 : self == .withoutDeadline ? 500 : 1000)
     }
 }
 
@@ -115,7 +115,7 @@ package struct StartRequest: Sendable {
         memoryLimit = specification.resources.memory
         processLimit = specification.resources.processLimit
         cpuLimit = specification.resources.cpuLimit
-        killOrder = MemoryKillOrder(specification)
+        killOrder = MemoryKillOrder(specification, memoryLimit: memoryLimit)
         (setup, extraKeys) = (specification.container, specification.extraKeys)
         self.devices = devices
     }

@@ -184,6 +184,9 @@ package struct CgroupSlice: Sendable, Equatable {
         try Cgroup(hierarchy: hierarchy, path: path).setCPUWeight(capacity)
     }
 
+    /// The limit that an administrator has set for all containers together.
+    package var memoryLimit: ByteCount? { try? Cgroup(hierarchy: hierarchy, path: path).memoryLimit() }
+
     /// Whether a memory limit can forbid swap too; without the kernel's accounting of swap it cannot.
     package var limitsSwap: Bool {
         let own = Cgroup(hierarchy: hierarchy, path: path)

@@ -29,6 +29,8 @@ struct Roster: Sendable {
         /// The owners whose nodes may have it.
         var owners: [UserID]
         var avoided: [NodeID]
+        /// Its mounts that are unavailable on some node.
+        var mounts: [MountKey]
         var isMirrored: Bool
         var stay: Stay?
     }
@@ -66,6 +68,8 @@ struct Roster: Sendable {
     private var shares = ShareTable()
     /// Those of the owned nodes, by name.
     private(set) var owners: [NodeOwner] = []
+    /// The mounts that are unavailable on some node.
+    private(set) var faultyMounts: Set<MountKey> = []
 
     /// Behind a reference, because a candidate is large.
     private final class Guest: Sendable {
@@ -83,6 +87,7 @@ struct Roster: Sendable {
         (records, self.suspects, self.shares) = (nodes, suspects, shares)
         self.shares.prune(at: now)
         owners = Self.owners(among: nodes)
+        faultyMounts = Self.faultyMounts(among: nodes)
         mostGPUMemory = Self.mostGPUMemory(among: nodes)
         (present, line.capacity) = ([], Room())
         mostVCPUs = max(0.01, nodes.map(\.vcpus.rawValue).max() ?? 1)
@@ -146,6 +151,10 @@ struct Roster: Sendable {
         nodes.compactMap(\.gpuDevices).joined().map(\.memory).max() ?? .zero
     }
 
+    static func faultyMounts(among nodes: [NodeRecord]) -> Set<MountKey> {
+        Set(nodes.flatMap { MountKey.unavailable(by: $0.labels) })
+    }
+
     /// Those of some nodes, by name.
     static func owners(among nodes: [NodeRecord]) -> [NodeOwner] {
         Set(nodes.compactMap(\.owner)).sorted { $0.user < $1.user }
@@ -177,6 +186,7 @@ struct Roster: Sendable {
             checkpoint: entry.map { ["\(record.id) \($0.generation)"] + $0.holders.map(\.rawValue) },
             owners: owners.filter { $0.admits(record.specification, of: record.submitter) }.map(\.user),
             avoided: nodes,
+            mounts: record.specification.mounts(among: faultyMounts, of: record.submitter).map(\.key),
             isMirrored: record.specification.isMirrored,
             stay: mindsPilots && waits
                 ? Stay(

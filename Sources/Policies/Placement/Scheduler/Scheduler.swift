@@ -60,10 +60,13 @@ package struct Scheduler: Sendable {
         let hasNewOwners = new.nodes != roster.records && Roster.owners(among: new.nodes) != roster.owners
         // The tickets of waiting shares are fractions of the largest GPU.
         let hasOtherGPUs = new.nodes != roster.records && Roster.mostGPUMemory(among: new.nodes) != roster.mostGPUMemory
+        // Jobs that have shared a pool may differ in a mount that has just failed.
+        let hasNewFaults =
+            new.nodes != roster.records && !Roster.faultyMounts(among: new.nodes).isSubset(of: roster.faultyMounts)
         let mindsPilots = new.machines.classes.contains { $0.timeLimit != nil }
         let isAnew =
             hasNewOwners || mindsPilots != roster.mindsPilots || new.shares != state.shares || moment >= validUntil
-            || line.isCluttered || hasOtherGPUs
+            || line.isCluttered || hasOtherGPUs || hasNewFaults
         if isAnew {
             self = Scheduler()
             roster.mindsPilots = mindsPilots
@@ -117,6 +120,10 @@ package struct Scheduler: Sendable {
     }
 
     mutating func read(_ id: JobID, _ record: JobRecord?) {
+        CurrentJob.$id.withValue(id) { update(id, record) }
+    }
+
+    private mutating func update(_ id: JobID, _ record: JobRecord?) {
         let nodes = record.map(occupiedNodes) ?? []
         let before = line.waiting(id)
         line.remove(id)

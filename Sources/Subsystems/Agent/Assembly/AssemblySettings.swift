@@ -2,6 +2,7 @@ import AgentConfiguration
 import SubsystemCore
 import JobModel
 import ClusterState
+import Control
 import Copies
 import Jobs
 import Placement
@@ -36,6 +37,7 @@ struct AssemblySettings: Sendable {
     var rates = (copies: ByteCount.zero, migrations: ByteCount.zero)
     var gossip = GossipConfiguration.Profile.lan
     var notify = NotifyRules()
+    var resourceRules = ResourceRules()
     var sendmail = AgentConfiguration(role: .worker).programs.sendmail
     var platform: NodePlatform?
     /// The folder of the authority with which this agent renews certificates; nil on most agents.

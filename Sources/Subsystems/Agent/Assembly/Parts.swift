@@ -171,7 +171,7 @@ struct Parts: Sendable {
                 keeper.labels + machineLabels + allowed
                     + (dependencies.proxy?.isEnabled == true ? [NodeRecord.ingressLabel] : [])
                     + (dependencies.host.mirroring?.isEnabled == true ? [NodeRecord.mirrorLabel] : [])
-                    + missing
+                    + missing + node.mounts.labels
                     + [NodeRecord.label(containerLimit: node.containerLimit)]
                     + (node.disk.map { [NodeRecord.label(disk: $0)] } ?? [])
                     + (dependencies.systemHost?.keptOutputProblem == nil ? [] : [NodeRecord.keptOutputLabel])
@@ -389,6 +389,7 @@ struct Parts: Sendable {
             replica: replica,
             secrets: secrets,
             notifyRules: settings.notify,
+            resourceRules: settings.resourceRules,
             callers: CallerCredentials(replica: replica, signer: dependencies.signer, tls: dependencies.tls?.context),
             now: now
         )

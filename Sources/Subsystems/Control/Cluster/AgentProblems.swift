@@ -38,6 +38,7 @@ package struct AgentProblems: Sendable {
             problems.append(Problem(Reason(.snapshotTooLarge), message: message))
         }
         problems += await reported()
+        problems += controller.settings.mounts.problems(on: node.node)
         for missing in node.currentCapabilities where !missing.isPresent && missing.isRequired {
             let restart = node.probeAgain().contains { $0.name == missing.name } ? "" : " Then restart the agent."
             add(.prerequisiteMissing, "\(missing.cost) \(missing.remedy)\(restart)")

@@ -64,7 +64,7 @@ struct StatusHandler: Sendable {
         // An agent that asks finds these itself.
         if call.peer.node == nil {
             problems += [Self.tooFewVoters(state, reply, site: node.site)].compactMap(\.self) + drainProblems(state)
-            problems += state.gpuProblems
+            problems += state.gpuProblems + state.crashProblems
         }
         reply.report(state.problems(Self.merge(problems, survey), for: state.visibility(for: .present)), now: now())
         reply.warnings = Self.warnings(state, voters: reply.voters)

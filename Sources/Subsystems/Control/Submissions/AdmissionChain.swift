@@ -10,7 +10,7 @@ import Transport
 package struct AdmissionChain: Sendable {
     /// One check; `admit` has its rule.
     enum Check: CaseIterable {
-        /// The account, queue, priority, time limit and reservation; fills in their defaults.
+        /// The account, queue, priority, time limit, reservation and resources; fills in their defaults.
         case shares
         case attachments, secrets, capabilities, notifications, image
         /// The node's paths that the job uses; chooses its Unix user.
@@ -49,6 +49,7 @@ package struct AdmissionChain: Sendable {
     let replica: Replica
     let secrets: JobSecrets
     let notifyRules: NotifyRules
+    let resourceRules: ResourceRules
     /// Nil where requests have no signatures; jobs get no tokens then.
     let callers: CallerCredentials?
     let now: @Sendable () -> Timestamp
@@ -57,12 +58,14 @@ package struct AdmissionChain: Sendable {
         replica: Replica,
         secrets: JobSecrets,
         notifyRules: NotifyRules,
+        resourceRules: ResourceRules = ResourceRules(),
         callers: CallerCredentials? = nil,
         now: @escaping @Sendable () -> Timestamp
     ) {
         self.replica = replica
         self.secrets = secrets
         self.notifyRules = notifyRules
+        self.resourceRules = resourceRules
         self.callers = callers
         self.now = now
     }
@@ -84,6 +87,7 @@ package struct AdmissionChain: Sendable {
         for check in entry.checks {
             switch check {
             case .shares:
+                job = try resourceRules.admit(job)
                 job = try await replica.state.shares.admit(
                     job,
                     of: owner,

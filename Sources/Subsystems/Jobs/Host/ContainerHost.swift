@@ -33,6 +33,8 @@ package struct ContainerPlan: Sendable {
     var cpuLimit: VCPUCount?
     /// The memory limit that holds now.
     var memoryLimit: ByteCount?
+    /// What a new container without a limit may use.
+    var memoryShare: ByteCount?
     /// Indexes of the GPU devices that it may use.
     var devices: [Int]
     /// The network of its own; nil means the node's.
@@ -210,6 +212,8 @@ package protocol ContainerHost: Sendable {
     func setCPULimit(_ limit: VCPUCount?, of key: ContainerKey) throws
     /// Sets or lifts it. Throws ``MemoryLimitRefused`` when the container needs more than that.
     func setMemoryLimit(_ limit: ByteCount?, of key: ContainerKey) throws
+    /// Bounds a container without a limit; throws if it uses more already.
+    func setMemoryShare(_ share: ByteCount, of key: ContainerKey) async throws
 
     /// Has it warned and killed at a moment, also when no agent runs then; nil is never.
     func setAlarm(_ alarm: ContainerAlarm?, of key: ContainerKey) throws
@@ -233,6 +237,10 @@ extension ContainerHost {
     package var migration: (any MigrationHost)? { self as? any MigrationHost }
     /// The host itself, if it conforms.
     package var network: (any NetworkHost)? { self as? any NetworkHost }
+    /// Sets it as a limit.
+    package func setMemoryShare(_ share: ByteCount, of key: ContainerKey) async throws {
+        try setMemoryLimit(share, of: key)
+    }
 }
 
 /// The refusal of a request that needs an ability which the node's host lacks.

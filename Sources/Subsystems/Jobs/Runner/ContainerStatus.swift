@@ -12,6 +12,10 @@ struct ContainerStatus {
     var allocation: VCPUCount
     var cpuLimit: VCPUCount?
     var memoryLimit: ByteCount?
+    /// What it was last allowed of the unreserved memory, if it has no limit.
+    var memoryShare: ByteCount?
+    /// Whether that is being written.
+    var isSharingMemory = false
     /// vCPU seconds that it could have used since its start: what the speed-up model relates its time to.
     var availableSeconds = 0.0
     var watchedSeconds = 0.0

@@ -13,6 +13,7 @@ extension JobRunner {
         else { return false }
         let failure: String
         do {
+            try await checkMounts(of: record)
             try await copies.obtain(source, entry.generation)
             let shell = RestoreShell(
                 RestoreRequest(job: source, candidates: [CheckpointRecord(entry, of: source)], startsOver: false),

@@ -76,7 +76,9 @@ extension JobRunner {
                 if let denied = settings.hostAccess.denial(of: plan.specification) {
                     throw RPCFailure(.forbidden, "node \(node) does not allow \(denied)")
                 }
+                try await checkMounts(of: record)
                 for hook in controller.hooks { try await hook.prestart(&plan, of: record, in: self) }
+                if record.sharesMemory { plan.memoryShare = controller.memoryShare }
                 try await host.start(plan)
             }
             await offerGivingUp { _ in making.cancel() }
@@ -86,12 +88,14 @@ extension JobRunner {
                 // That no leader gave the environment is not the job's fault: the next look at it asks again.
                 logger.warning("job.start.postponed", metadata: ["job": "\(key.job)", "reason": "\(failure)"])
                 return await cleanUp(key)
+            } catch let fault as MountFault {
+                return await startFailed(key, throughNode: fault.code, "\(fault)")
             } catch is StartFenced {
                 await startFailed(key, .fenced)
                 return
             } catch {
                 if let problem = settings.diskProblem() {
-                    await startWithoutRoom(key, "\(problem) (\(error))")
+                    await startFailed(key, throughNode: .diskFull, "\(problem) (\(error))")
                 } else {
                     await startFailed(key, error is CancellationError ? "it was being stopped" : "\(error)")
                 }
@@ -108,9 +112,10 @@ extension JobRunner {
         await startFailed(key, await gpuCause(of: exit) ?? exit)
     }
 
-    /// The disk became full while a container was made: that is the node's fault, and another may take the job.
-    private func startWithoutRoom(_ key: ContainerKey, _ reason: String) async {
-        await note(.diskFull(on: node, reason))
+    /// A fault of the node uses no retry, and another node may take the job.
+    private func startFailed(_ key: ContainerKey, throughNode code: Reason.Code, _ reason: String) async {
+        if await declineStart(key, code, because: reason) { return await cleanUp(key) }
+        await note(.notStarted(on: node, code, reason))
         await startFailed(key, .lost)
     }
 

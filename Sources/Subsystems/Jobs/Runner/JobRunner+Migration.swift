@@ -247,6 +247,9 @@ extension JobRunner {
             let preparing = Task(name: "migration.prepare") {
                 let facts = try await factsOfSource(migration, host)
                 width = facts.width
+                // The host names a missing folder itself.
+                do { try await checkMounts(of: record) } catch let fault as MountFault where fault.code == .mountMissing
+                {}
                 try await host.prepareArrival(
                     record.specification,
                     of: job,

@@ -27,6 +27,9 @@ extension JobRunner {
                 switch outcome {
                 case .failed(let reason, _) where code == .checkpointOutdated:
                     return await restartFromBeginning(key, insteadOf: generation, because: reason)
+                case .failed(let reason, _) where code == .mountUnavailable || code == .mountMissing:
+                    if await declineStart(key, code, because: reason) { return }
+                    return await restoreFailed(key, generation, Self.sentence(reason), outside: .restoreBlocked)
                 case .startOver(let passedOver) where await isStillGood(key, generation, passedOver, tries: otherCopies):
                     otherCopies -= 1
                 case .failed(_, let passedOver) where await isStillGood(key, generation, passedOver, tries: otherCopies):
@@ -91,6 +94,11 @@ extension JobRunner {
         guard let host = host.checkpoints, plan.network == nil || host.network != nil else {
             let missing: MissingAbility = self.host.checkpoints == nil ? .checkpoints : .network
             return (.failed(reason: "\(missing)", passedOver: []), nil, nil, .restoreUnsupported)
+        }
+        do { try await checkMounts(of: record) } catch {
+            return (
+                .failed(reason: "\(error)", passedOver: []), nil, nil, (error as? MountFault)?.code ?? .restoreBlocked
+            )
         }
         do { try await copies.obtain(candidate.job, candidate.generation) } catch let problem as RestoreProblem {
             if case .unavailable(let reason) = problem {

@@ -191,7 +191,7 @@ import Telemetry
     func operate(_ kind: Operation.Kind, _ body: @escaping @NodeActor () async -> Void) {
         operation = Operation(kind: kind)
         Task(name: "job.\(kind.rawValue)") {
-            await body()
+            await CurrentJob.$id.withValue(job) { await body() }
             operation = nil
             await controller.reconcile([job] + (kind == .checkpoint ? controller.takeWaitingCheckpoints() : []))
         }

@@ -13,6 +13,8 @@ extension SystemContainerHost: CheckpointHost {
         _ key: ContainerKey,
         specification: JobSpecification
     ) async throws -> CheckpointFolders {
+        // CRIU would wait for the file server while the job is frozen.
+        try await requireResponsive(specification.mounts.map(\.source))
         try await supplier.requireRoom(for: key.job, keeping: nil)
         let folders = try makeFolders(key, "checkpoint")
         do {

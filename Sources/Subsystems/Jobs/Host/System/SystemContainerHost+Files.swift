@@ -4,6 +4,7 @@ package import Containers
 import ControlMessages
 import FoundationEssentials
 import LinuxSystem
+import Logging
 import SwiftProtobuf
 import Synchronization
 
@@ -20,8 +21,12 @@ extension SystemContainerHost {
         guard plan.specification.runsOnNodeFiles, let securityContext = plan.securityContext else { return own }
         // One that this node lacks, or that the account cannot reach, is not the job's fault.
         return own
-            + securityContext.openFolders(beside: own).filter {
-                FileSystem.exists($0.source) && (try? runtime.requireMounts([$0], under: securityContext)) != nil
+            + securityContext.openFolders(beside: own).filter { folder in
+                do { try runtime.requireMounts([folder], under: securityContext) } catch {
+                    logger.notice("job.folder.skipped", metadata: ["job": "\(plan.key.job)", "reason": "\(error)"])
+                    return false
+                }
+                return FileSystem.exists(folder.source)
             }
     }
 
@@ -66,6 +71,9 @@ extension SystemContainerHost {
             let reused = reusedLogs(of: key)?.folder
             let plan = reused == nil ? try await takeOut(files.outputPaths, of: key, for: job) : nil
             (report.missing, report.warnings) = (plan?.missing ?? [], plan?.warnings ?? [])
+            // Output that cannot be stored is kept, whereas a copy that hangs could not even be cancelled.
+            let staged = files.stagedNodePaths.filter(\.isWritten).map(\.path)
+            try await waitUntilResponsive(staged + [job.specification.outputFolder].compactMap(\.self), for: job)
             var links: [String] = []
             if let output = files.output {
                 if let mirrored = mirrorFolder(of: key, for: job) {
@@ -160,6 +168,7 @@ extension SystemContainerHost {
         if case .rootFolder = source { return nil }
         if let known = jobImages.image(of: job.id), let image = await images.image(known.key) { return image }
         guard mayFetch else { return nil }
+        try await requireResponsive(job.specification.imagePaths)
         var access = await supplier.imageAccess(of: job.id)
         access.borrow = nil
         let image = try await images.prepare(source, under: securityContext, access: access)
@@ -170,6 +179,7 @@ extension SystemContainerHost {
     /// Whether this node has a job's image or its file.
     package func hasImage(of job: JobRecord, under securityContext: SecurityContext?) async -> Bool {
         if (try? await lendImage(of: job, under: securityContext, mayFetch: false)) != nil { return true }
+        do { try await requireResponsive(job.specification.imagePaths) } catch { return false }
         return await images.has(job.specification.image, under: securityContext, supplier.imageAccess(of: job.id))
     }
 }

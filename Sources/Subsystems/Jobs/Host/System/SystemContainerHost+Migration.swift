@@ -132,8 +132,10 @@ extension SystemContainerHost: MigrationHost {
     ) async throws {
         try runtime.requireRestorable()
         try securityContext?.check(specification)
-        try runtime.requireMounts(specification.mounts, under: securityContext)
-        for mount in specification.mounts where !FileSystem.exists(mount.source) {
+        try await isolatingBlocks(of: specification) { [runtime] in
+            try runtime.requireMounts(specification.mounts, under: securityContext)
+        }
+        for mount in specification.mounts where try await PathProbe.shared.state(of: mount.source) == .missing {
             throw ContainerError(
                 .settingInvalid,
                 "The folder \(mount.source), which the job has mounted, is not on this node.",

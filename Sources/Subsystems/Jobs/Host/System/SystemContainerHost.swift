@@ -26,7 +26,6 @@ package final class SystemContainerHost: ContainerHost, LogSource {
     let scratch: String
     let cacheLimit: ByteCount
     package let gpus: GPUMonitor
-    private let pathSearch = PathSearch()
     let logger: Logger
     let open = Mutex<[ContainerKey: OpenContainer]>([:])
     let pool = Mutex(ContainerPool())
@@ -183,9 +182,13 @@ package final class SystemContainerHost: ContainerHost, LogSource {
         try runtime.openFolder(path, under: securityContext)
     }
 
-    package func missing(of paths: [String]) async -> String? { await pathSearch.missing(of: paths) }
+    package func missing(of paths: [String]) async -> String? { await PathProbe.shared.firstMissing(of: paths) }
 
     package func start(_ plan: ContainerPlan) async throws {
+        try await isolatingBlocks(of: plan.specification) { try await self.startContainer(plan) }
+    }
+
+    private func startContainer(_ plan: ContainerPlan) async throws {
         try plan.securityContext?.check(plan.specification)
         let image = if let image = plan.image { image } else { try await prepareImage(plan) }
         if try await startReusing(plan, image: image) { return }
@@ -210,7 +213,8 @@ package final class SystemContainerHost: ContainerHost, LogSource {
         )
         request.cpuAllocation = plan.allocation
         request.cpuLimit = plan.cpuLimit
-        request.memoryLimit = plan.memoryLimit
+        request.memoryLimit = plan.memoryLimit ?? plan.memoryShare
+        request.killOrder = MemoryKillOrder(plan.specification, memoryLimit: plan.memoryLimit)
         (request.network, request.isolation) = (try network(of: plan), plan.isolation)
         request.isFenced = plan.isFenced
         request.securityContext = plan.securityContext
@@ -229,7 +233,11 @@ package final class SystemContainerHost: ContainerHost, LogSource {
         layer: String?,
         pages: (any PageSource)?
     ) async throws {
-        try await restoringGPUs(plan, images: folder) { try await restoreProcesses($0, images: folder, pages: pages) }
+        try await isolatingBlocks(of: plan.specification) { [self] in
+            try await restoringGPUs(plan, images: folder) {
+                try await restoreProcesses($0, images: folder, pages: pages)
+            }
+        }
     }
 
     private func restoreProcesses(_ plan: ContainerPlan, images folder: String, pages: (any PageSource)?) async throws {
@@ -271,7 +279,7 @@ package final class SystemContainerHost: ContainerHost, LogSource {
         request.cpuAllocation = plan.allocation
         request.cpuLimit = plan.cpuLimit
         request.memoryLimit = plan.memoryLimit
-        request.killOrder = MemoryKillOrder(plan.specification)
+        request.killOrder = MemoryKillOrder(plan.specification, memoryLimit: plan.memoryLimit)
         request.stopSignal = plan.specification.container.stopSignal
         (request.network, request.isolation) = (try network(of: plan), plan.isolation)
         (request.staysLocked, request.devices) = (plan.staysLocked, containerDevices(of: plan))

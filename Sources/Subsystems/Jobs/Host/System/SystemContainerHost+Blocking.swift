@@ -1,0 +1,48 @@
+import ClusterState
+import Containers
+package import JobModel
+import LinuxSystem
+import Synchronization
+
+// Calls that can block for long, and must not hold up other jobs.
+extension SystemContainerHost {
+    /// Runs the body on threads of its own if the job has paths of the node: a mount can hang after it was checked.
+    func isolatingBlocks(of job: JobSpecification, _ body: @escaping @Sendable () async throws -> Void) async throws {
+        if job.touchesNodePaths { try await ThreadExecutor.run(body) } else { try await body() }
+    }
+
+    /// Throws if the file system of one of the paths does not answer.
+    func requireResponsive(_ paths: [String]) async throws {
+        for path in paths {
+            guard case .unresponsive = try await PathProbe.shared.state(of: path) else { continue }
+            throw ContainerError(
+                .timedOut,
+                "The file system of \(path) does not answer.",
+                remedy: "An administrator must check its server."
+            )
+        }
+    }
+
+    /// Gives a file server ten minutes to come back, unless the job is being stopped.
+    func waitUntilResponsive(_ paths: [String], for job: JobRecord) async throws {
+        let deadline = ContinuousClock.now + .seconds(job.state == .stopping ? 0 : 600)
+        while true {
+            do { return try await requireResponsive(paths) } catch is ContainerError
+                where ContinuousClock.now < deadline
+            {
+                try await Task.sleep(for: .seconds(2))
+            }
+        }
+    }
+
+    /// On a thread, because the kernel first reclaims what exceeds the share.
+    package func setMemoryShare(_ share: ByteCount, of key: ContainerKey) async throws {
+        guard let group = open.withLock({ $0[key] })?.group else { return }
+        try await tryOnThread { try group.setMemoryLimit(share) }
+    }
+}
+
+extension JobSpecification {
+    /// The file or folder of its image on the node, if it has one.
+    var imagePaths: [String] { pathsOnNode.dropLast(mounts.count) }
+}

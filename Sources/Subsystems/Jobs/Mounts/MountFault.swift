@@ -1,0 +1,122 @@
+import ClusterState
+import JobModel
+import Placement
+
+/// A path of the node that a job uses.
+struct MountNeed: Sendable, Hashable {
+    /// What it means if the path is missing.
+    enum Absence: Hashable {
+        /// It is made, or had from elsewhere.
+        case harmless
+        /// The node is at fault if another node may have it, and otherwise the job.
+        case ambiguous
+        /// The storage of this name is not mounted.
+        case storage(String)
+    }
+
+    var key: MountKey
+    var path: String
+    var absence: Absence
+    /// What the job's owner calls it.
+    var name: String
+}
+
+/// A need that this node cannot meet.
+struct MountFault: Error, Equatable, CustomStringConvertible {
+    var need: MountNeed
+    var state: PathState
+    /// The job that has the need, or its parent.
+    var job: JobID
+
+    /// A mount that hangs excludes all jobs with paths below it.
+    var key: MountKey {
+        guard case .unresponsive(let place) = state, need.key == .path(need.path),
+            NodePath(place).contains(NodePath(need.path))
+        else { return need.key }
+        return .path(place)
+    }
+
+    var code: Reason.Code { state == .missing && need.absence == .ambiguous ? .mountMissing : .mountUnavailable }
+
+    /// For the job's owner.
+    var description: String {
+        switch (state, need.absence) {
+        case (.unresponsive, _): "the file system of \(need.name) does not answer"
+        case (_, .storage(let storage)): "storage '\(storage)' of \(need.name) is not mounted"
+        default: "\(need.name) is missing"
+        }
+    }
+
+    func problem(on node: NodeID) -> Problem {
+        let (what, remedy) =
+            switch (state, need.absence) {
+            case (.unresponsive(let place), _):
+                ("The file system at \(place) does not answer", "Check its server, or mount it again.")
+            case (_, .storage(let storage)):
+                ("Storage '\(storage)' is not mounted (there is no \(need.path))", "Mount it there.")
+            default: ("There is no \(need.name)", "Mount or create it there.")
+            }
+        return Problem(
+            Reason(code, node: node, job: code == .mountMissing ? job : nil),
+            message: "\(what) on node \(node), so jobs that need it start elsewhere or wait. \(remedy)"
+        )
+    }
+}
+
+extension ClusterState {
+    /// The paths that a node touches for a job.
+    func mountNeeds(of job: JobRecord, on node: NodeID) -> [MountNeed] {
+        let specification = job.specification
+        guard specification.hasContainer else { return [] }
+        var needs = specification.usedNodePaths.map { path in
+            let isRequired =
+                specification.image == .rootFolder(path: path) || specification.mounts.contains { $0.source == path }
+            return MountNeed(key: .path(path), path: path, absence: isRequired ? .ambiguous : .harmless, name: path)
+        }
+        if specification.runsOnNodeFiles, let context = securityContext(of: job) {
+            needs += context.openFolders(beside: specification.mounts).map {
+                MountNeed(key: .openFolders(of: job.submitter), path: $0.source, absence: .harmless, name: $0.source)
+            }
+        }
+        // The start reports a volume that is refused.
+        for (mount, folder) in zip(specification.volumes, (try? volumeFolders(of: job, on: node).get()) ?? []) {
+            let key = MountKey.volume(mount.name, of: job.submitter)
+            let name = "volume '\(mount.name)'"
+            let storage = folder.storage
+            needs.append(MountNeed(key: key, path: proofOfMount(storage), absence: .storage(storage.name), name: name))
+            if folder.volume.measurement != nil {
+                needs.append(MountNeed(key: key, path: folder.path, absence: .ambiguous, name: name))
+            }
+        }
+        return needs
+    }
+
+    /// Whether what a node has found is its own fault, and still matters.
+    func blames(_ node: NodeID, for fault: MountFault) -> Bool {
+        guard fault.state == .missing else { return fault.state != .present }
+        switch fault.need.absence {
+        case .harmless: return false
+        case .storage(let name): return volumes.storage(name).map(proofOfMount) == fault.need.path
+        case .ambiguous:
+            guard let job = job(fault.job), !job.state.isFinal else { return false }
+            return nodes.contains { $0.node != node && $0.mayHaveMounts(of: job) }
+        }
+    }
+
+    /// An empty mount point looks like a storage, but lacks the folder that the first volume has made.
+    private func proofOfMount(_ storage: VolumeStorage) -> String {
+        volumes.all.contains { $0.storage == storage.name && $0.measurement != nil } ? storage.root : storage.path
+    }
+}
+
+extension NodeRecord {
+    /// Whether the job could run here, and the node has reported none of its mounts as unavailable.
+    fileprivate func mayHaveMounts(of job: JobRecord) -> Bool {
+        let specification = job.specification
+        return acceptsAssignments && admits(job) && memory >= job.memoryLimit ?? .zero
+            && deviceCount >= specification.resources.gpus
+            && UnschedulableReason.constraint(of: specification, on: self) == nil
+            && !UnschedulableReason.isRefused(specification, by: self)
+            && specification.mounts(among: MountKey.unavailable(by: labels), of: job.submitter).isEmpty
+    }
+}

@@ -1,0 +1,62 @@
+import ClusterState
+package import JobModel
+import Synchronization
+
+/// Checks the paths of jobs before the node touches them, and remembers the faults until they have healed.
+package final class MountMonitor: Sendable {
+    /// Between two reviews.
+    static let period = Duration.seconds(10)
+
+    private let look: @Sendable (String) async throws -> PathState
+    /// Oldest first.
+    private let faults = Mutex<[MountFault]>([])
+
+    /// `look` throws only if it is cancelled.
+    package init(look: @escaping @Sendable (String) async throws -> PathState = { _ in .present }) { self.look = look }
+
+    /// Keeps the affected jobs away from the node.
+    package var labels: [Label] { MountKey.labels(for: faults.withLock { $0.map(\.key) }) }
+
+    var hasFaults: Bool { faults.withLock { !$0.isEmpty } }
+
+    /// One for each mount, storage or path.
+    package func problems(on node: NodeID) -> [Problem] {
+        var seen: Set<Problem> = []
+        return faults.withLock { $0 }.map { $0.problem(on: node) }.filter { seen.insert($0).inserted }
+    }
+
+    /// Throws a ``MountFault`` if the node cannot run the job through its own fault.
+    func check(_ job: JobRecord, on node: NodeID, _ state: ClusterState) async throws {
+        for need in state.mountNeeds(of: job, on: node) {
+            let owner = job.isTask ? job.parent ?? job.id : job.id
+            let fault = MountFault(need: need, state: try await look(need.path), job: owner)
+            guard state.blames(node, for: fault) else { continue }
+            remember(fault)
+            throw fault
+        }
+    }
+
+    /// Forgets the faults that have healed, and finds the mounts that hang under running jobs.
+    func review(running jobs: [JobRecord], on node: NodeID, _ state: ClusterState) async throws {
+        for fault in faults.withLock({ $0 }) {
+            let isUnchanged = try await look(fault.need.path) == fault.state
+            if !isUnchanged || !state.blames(node, for: fault) { faults.withLock { $0.removeAll { $0 == fault } } }
+        }
+        var seen: Set<String> = []
+        for job in jobs {
+            for need in state.mountNeeds(of: job, on: node) where seen.insert(need.path).inserted {
+                let found = try await look(need.path)
+                if case .unresponsive = found { remember(MountFault(need: need, state: found, job: job.id)) }
+            }
+        }
+    }
+
+    private func remember(_ fault: MountFault) {
+        faults.withLock { faults in
+            faults.removeAll { $0.key == fault.key }
+            // Users' missing paths must not push out a fault of the node.
+            if faults.count >= MountKey.limit { faults.remove(at: faults.firstIndex { $0.code == .mountMissing } ?? 0) }
+            faults.append(fault)
+        }
+    }
+}

@@ -1,0 +1,137 @@
+import ClusterState
+import Glibc
+import LinuxSystem
+import ResourceSamples
+import Synchronization
+
+/// What a node finds at a path.
+package enum PathState: Sendable, Equatable {
+    case present, missing
+    /// The file system at `place` hangs or has lost its server.
+    case unresponsive(place: String)
+}
+
+/// Looks at paths on threads of their own, and waits only a limited time for them.
+///
+/// A blocked thread cannot be ended. While one is overdue, no further thread enters its mount.
+package final class PathProbe: Sendable {
+    /// That of this process.
+    package static let shared = PathProbe()
+
+    private struct Lookup {
+        /// The part of the path that is being looked at, without links.
+        var place = "/"
+        /// The mount of that place, once the lookup is overdue.
+        var hungMount: MountEntry?
+    }
+
+    /// Submissions are checked only while fewer lookups are under way.
+    private static let busyCount = 64
+    private static let serverErrors = [ENOTCONN, ECONNABORTED, ESTALE, EIO, EHOSTDOWN, ETIMEDOUT]
+
+    private let timeout: Duration
+    private let linkTarget: @Sendable (String) -> String?
+    private let lookups = Mutex<[UInt64: Lookup]>([:])
+
+    init(
+        timeout: Duration = .seconds(10),
+        linkTarget: @escaping @Sendable (String) -> String? = FileSystem.linkTarget
+    ) {
+        self.timeout = timeout
+        self.linkTarget = linkTarget
+    }
+
+    /// Returns within the timeout, and at once for a mount that is known to hang.
+    package func state(of path: String) async throws(CancellationError) -> PathState {
+        let id = UInt64.random(in: 0 ... .max)
+        lookups.withLock { $0[id] = Lookup() }
+        let (states, sink) = AsyncStream<PathState>.makeStream()
+        let timer = Task(name: "paths.timeout") {
+            try await Task.sleep(for: timeout)
+            if let place = markOverdue(id) { sink.yield(.unresponsive(place: place)) }
+        }
+        Task(executorPreference: ThreadExecutor.shared) { [self] in
+            let state = look(at: path, as: id)
+            lookups.withLock { $0[id] = nil }
+            timer.cancel()
+            sink.yield(state)
+        }
+        for await state in states { return state }
+        throw CancellationError()
+    }
+
+    /// The first of the paths that is not there; nil when all are, or when that takes too long to find out.
+    func firstMissing(of paths: [String], within limit: Duration = .seconds(2)) async -> String? {
+        guard !paths.isEmpty, lookups.withLock({ $0.values.count { $0.hungMount == nil } }) < Self.busyCount else {
+            return nil
+        }
+        let search = Task<String?, any Error>(name: "paths.search") {
+            for path in paths where try await state(of: path) == .missing { return path }
+            return nil
+        }
+        let timer = Task(name: "paths.search.timeout") {
+            try await Task.sleep(for: limit)
+            search.cancel()
+        }
+        defer { timer.cancel() }
+        return try? await search.value
+    }
+
+    /// Follows the path name by name, so that a link cannot put the blame on the wrong mount.
+    private func look(at path: String, as id: UInt64) -> PathState {
+        let hung = hungPlaces()
+        var rest = path.split(separator: "/")[...]
+        var resolved = "/"
+        var linksLeft = 40
+        while let name = rest.popFirst(), linksLeft > 0 {
+            guard name != "." else { continue }
+            let place = name == ".." ? FileSystem.parent(of: resolved) : NodePath("\(resolved)/\(name)").text
+            if hung.contains(place) { return .unresponsive(place: place) }
+            lookups.withLock { $0[id]?.place = place }
+            if let target = linkTarget(place) {
+                rest = target.split(separator: "/")[...] + rest
+                if target.hasPrefix("/") { resolved = "/" }
+                linksLeft -= 1
+            } else {
+                resolved = place
+            }
+        }
+        // Lookups may come from a cache, but statfs(2) asks the server.
+        do throws(SystemError) { _ = try FileSystem.space(at: path) } catch {
+            if error.code == ENOENT || error.code == ENOTDIR { return .missing }
+            if Self.serverErrors.contains(error.code) { return .unresponsive(place: resolved) }
+        }
+        return .present
+    }
+
+    private func markOverdue(_ id: UInt64) -> String? {
+        let mounts = (try? Machine.mounts()) ?? []
+        return lookups.withLock { lookups in
+            guard var lookup = lookups[id] else { return nil }
+            lookup.hungMount = Self.mount(of: lookup.place, in: mounts)
+            lookups[id] = lookup
+            return Self.blamedPlace(of: lookup)
+        }
+    }
+
+    /// A mount that was detached or covered does not count, although its thread stays blocked.
+    private func hungPlaces() -> [String] {
+        let overdue = lookups.withLock { $0.values.filter { $0.hungMount != nil } }
+        guard !overdue.isEmpty, let mounts = try? Machine.mounts() else { return [] }
+        return overdue.filter { Self.mount(of: $0.place, in: mounts)?.id == $0.hungMount?.id }.map(Self.blamedPlace)
+    }
+
+    /// The root and an automounter's folder also lead to other file systems, which may be well.
+    private static func blamedPlace(of lookup: Lookup) -> String {
+        guard let mount = lookup.hungMount, mount.mountPoint != "/", mount.fileSystem != "autofs" else {
+            return lookup.place
+        }
+        return mount.mountPoint
+    }
+
+    private static func mount(of place: String, in mounts: [MountEntry]) -> MountEntry? {
+        mounts.reversed().filter { NodePath($0.mountPoint).contains(NodePath(place)) }.max {
+            $0.mountPoint.utf8.count < $1.mountPoint.utf8.count
+        }
+    }
+}

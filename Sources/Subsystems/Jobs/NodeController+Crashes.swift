@@ -1,0 +1,65 @@
+package import ClusterState
+package import JobModel
+import LinuxSystem
+import Logging
+import QoS
+
+// Keeps a job that crashes this agent from doing so again, here or on the next node.
+extension NodeController {
+    /// How long after a crash the policy tries each job alone.
+    static let crashSearchTime = Duration.seconds(600)
+
+    /// Kills and holds the jobs on which earlier agents crashed repeatedly; returns the other containers.
+    func quarantineCrashingJobs(among found: [FoundContainer]) async throws -> [FoundContainer] {
+        guard let crashes = settings.crashes, !crashes.isEmpty else { return found }
+        crashSearchEnd = steady() + Self.crashSearchTime
+        var others = found
+        for job in crashes.repeatedJobs {
+            logger.error("agent.crashed", metadata: ["job": "\(job)"])
+            let state = await newestState
+            let command = Command.job(.quarantine(job: job, node: node, time: now()))
+            guard state.job(job)?.mayBeQuarantined(by: node) == true, state.objection(to: command) == nil else {
+                continue
+            }
+            // First, since the state then gives the job's volumes and address to others.
+            for container in found where container.key.job == job { await endStray(container, state.job(job)) }
+            others.removeAll { $0.key.job == job }
+            await writer.report([command])
+        }
+        try Task.checkCancellation()
+        if !crashes.repeatedJobs.isEmpty { try crashes.clear() }
+        return others
+    }
+
+    /// The policy decides for all jobs at once, so a crash in it names none; after a crash it tries each alone first.
+    func tryPolicyAlone(on views: [JobView], at moment: Timestamp) {
+        guard let end = crashSearchEnd, steady() < end else { return }
+        for view in views {
+            var policy = qos
+            _ = CurrentJob.$id.withValue(view.id) {
+                policy.decide(jobs: [view], capacity: settings.capacity, outside: outside, now: moment)
+            }
+        }
+    }
+}
+
+extension ClusterState {
+    /// Whether nodes must leave a job alone, because an agent has crashed on it or on a copy of it.
+    func isQuarantined(_ record: JobRecord) -> Bool {
+        record.hold != nil && record.state == .queued
+            && (record.isQuarantined || record.parent.flatMap(job)?.isQuarantined == true)
+    }
+
+    /// Names the jobs that are held because an agent crashed on them.
+    package var crashProblems: [Problem] {
+        jobs(in: .quarantined).prefix(20).map { job in
+            let node = job.hold?.crashedNode
+            return Problem(
+                Reason(.agentCrashed, node: node, job: job.id),
+                message: "Job '\(job.specification.name)' of \(job.submitter) is held, because the agent of node "
+                    + "\(node?.rawValue ?? "") crashed on it repeatedly. This is a bug in Godwit; please report it. Cancel "
+                    + "the job, or have an administrator run `godwit job release \(job.id)`."
+            )
+        }
+    }
+}
