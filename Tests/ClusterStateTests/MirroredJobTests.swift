@@ -30,6 +30,11 @@ struct MirroredJobTests {
         )
     }
 
+    @Test func itsHoursCountWhileItRuns() {
+        let hours = running().state.unchargedCoreHours(onMirrorNode: Bench.nodeID(1), at: Bench.at(1802))
+        #expect(abs(hours - 4) < 0.01)
+    }
+
     @Test func itStaysOnALostNodeUntilItIsCancelled() {
         var bench = running(retries: 3)
         bench.lose(1, at: 50)

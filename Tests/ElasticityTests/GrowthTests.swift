@@ -5,6 +5,15 @@ import Testing
 
 /// Which machines are started for jobs.
 struct GrowthTests {
+    @Test func gangCountsOnTheMachineThatIsOn() {
+        var yard = Yard(Yard.kind("a"))
+        yard.adopt("a-3")
+        var gang = yard.ticket(runs: 1000)
+        gang.gang = Ticket.Gang(count: 2)
+        yard.line.add(gang)
+        #expect(yard.look() == "start a-1")
+    }
+
     @Test func allStartAtOnceAndOnlyOnce() {
         var yard = Yard(Yard.kind("a") { $0.price = 0.5 })
         yard.submit(3)

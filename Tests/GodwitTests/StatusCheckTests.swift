@@ -18,7 +18,13 @@ struct StatusCheckTests {
         Scene.status { $0.report([Problem(Reason(code), message: message)], now: Timestamp(seconds: noon)) }
     }
 
-    @Test func anyProblemEndsHealth() {
+    @Test func problemOfOneUsersWorkIsListedButKeepsHealth() async {
+        let result = await check(reporting(.deadlineAtRisk, "It is late."))
+        #expect(result.status == 0)
+        #expect(result.lines.last == "It is late.")
+    }
+
+    @Test func anyProblemOfTheClusterEndsHealth() {
         let replies = [
             Scene.status { $0.health.futureVoters = ["n4", "n5"] }, reporting(.outputKept, "Output is kept."),
             Scene.status { $0.problems = ["Something that a 0.4.0 agent says."] },

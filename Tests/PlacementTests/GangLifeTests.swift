@@ -1,6 +1,7 @@
 import JobModel
 import ClusterState
 import Foundation
+import Placement
 import Testing
 
 /// A gang from its placement to its end.
@@ -14,6 +15,16 @@ struct GangLifeTests {
     private mutating func run(_ change: (inout JobSpecification) -> Void = { _ in }) {
         bench.gang(1, of: 2, change)
         bench.runGang(1)
+    }
+
+    @Test(arguments: [2, 3])
+    mutating func `A member that migrates to a full node is warned`(count: Int) {
+        bench.gang(1, of: count)
+        bench.runGang(1)
+        let nodes = NodeView.all(of: bench.state, suspects: [], now: Bench.at(3))
+        let choice = MigrationPlan().choose(bench.members(of: 1)[0], among: nodes, now: Bench.at(3))
+        #expect(choice.to != nil)
+        #expect(choice.reason.contains("too few vCPUs") == (count == 3))
     }
 
     @Test mutating func `One bad node refuses the whole assignment`() {

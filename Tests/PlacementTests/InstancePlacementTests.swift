@@ -1,6 +1,7 @@
 import ClusterState
 import JobModel
 import Placement
+import Queueing
 import Testing
 
 extension Bench {
@@ -42,6 +43,73 @@ extension Bench {
         apply(.job(.started(job: id, incarnation: incarnation, time: time)))
         apply(.service(.reportHealth(job: id, incarnation: incarnation, health: .ready, time: time)))
         return node
+    }
+}
+
+struct BlockingServiceTests {
+    /// Two nodes, each with an instance.
+    private var bench = Bench()
+
+    init() {
+        for number in 1...2 { bench.node(number) }
+        bench.createService()
+        for _ in 1...2 { bench.addInstance() }
+        bench.scale(guarantee: 0.1)
+    }
+
+    private func scheduler() -> Scheduler {
+        var scheduler = Scheduler()
+        scheduler.look(at: bench.state, now: Bench.at(3))
+        return scheduler
+    }
+
+    @Test(arguments: [false, true])
+    mutating func `A job that waits for a service names it, has no estimate and blocks nobody`(isExclusive: Bool) throws
+    {
+        if isExclusive { bench.job(1) { $0.container.isExclusive = true } } else { bench.gang(1, of: 2) }
+        bench.job(2, at: 1) {
+            $0.resources.cpus = 4
+            $0.container.requiresCPUs = true
+        }
+        bench.plan(at: 2)
+        #expect(bench.place(of: 2) != nil)
+        var scheduler = scheduler()
+        #expect(scheduler.reasons(for: [Bench.id(1)])[0]?.reason.names["services"] == "shop")
+        let forecast = Forecast(scheduler.rehearsal())
+        #expect(try #require(forecast[Bench.id(1)]).start == nil)
+    }
+
+    @Test mutating func `The gang behind a blocked one books capacity`() {
+        bench.job(1) { $0.container.requiresCPUs = true }
+        bench.plan()
+        bench.gang(2, of: 2)
+        bench.gang(3, of: 2, at: 1) { $0.resources.cpus = 3.5 }
+        bench.job(4, at: 2) { $0.container.requiresCPUs = true }
+        bench.run(1)
+        #expect(scheduler().reasons(for: [Bench.id(4)])[0]?.reason.job == Bench.id(3))
+    }
+
+    @Test mutating func `A gang starts when the guarantee is gone`() {
+        bench.gang(1, of: 2)
+        var scheduler = scheduler()
+        for command in scheduler.plan() { bench.apply(command) }
+        #expect(bench.nodes(ofGang: 1).isEmpty)
+        bench.scale(guarantee: .zero)
+        scheduler.look(at: bench.state, now: Bench.at(4))
+        for command in scheduler.plan() { bench.apply(command) }
+        #expect(bench.nodes(ofGang: 1).sorted() == [1, 2])
+    }
+
+    @Test mutating func `Privacy hides the names of other users' services`() throws {
+        bench.apply(.access(.setGates([.privacy], closed: true, by: Bench.user, time: Bench.start)))
+        var job = JobSpecification(name: "alone", kind: .batch, image: .rootFolder(path: "/r"))
+        job.container.isExclusive = true
+        var scheduler = scheduler()
+        let prospect = scheduler.prospect(of: job, by: UserID(rawValue: "bob"), limit: 10)
+        let wait = try #require(prospect.reason)
+        #expect(wait.message.contains("that it needs: 1 of other users."))
+        #expect(wait.reason.names["services"] == nil)
+        #expect(prospect.estimate?.start == nil)
     }
 }
 

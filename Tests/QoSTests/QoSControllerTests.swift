@@ -48,6 +48,17 @@ struct QoSControllerTests {
         #expect(allocations[0].decisions.first?.sentence.contains("its service is guaranteed 1.50 vCPUs") == true)
     }
 
+    @Test("A predicted end leaves a service its guarantee")
+    func predictionBesideService() throws {
+        var controller = QoSController()
+        var service = job("service")
+        service.guarantee = 1.5
+        let due = job("due", cpuTime(100, within: 1000))
+        let allocations = controller.decide(jobs: [service, due], capacity: 2, now: start)
+        let end = try #require(allocations[1].predictedEnd)
+        #expect((180...250).contains((end - start).inSeconds))
+    }
+
     @Test("An instance gets all that it can use while it starts")
     func startingInstance() {
         var (controller, service) = (QoSController(), job("service", cpus: 1.5))

@@ -2,6 +2,7 @@ import ClusterState
 import FunctionPlanning
 import JobModel
 import Placement
+import Queueing
 import ServicePlanning
 
 /// What a leader remembers during its term.
@@ -26,11 +27,20 @@ extension RandomCluster {
     func lead() throws {
         for planner in Planner.allCases {
             let commands = plan(planner)
+            if planner == .placement { try requireNoEstimatesBehindServices(commands) }
             // Other commands may enter the log between a plan and its proposals.
             if hasFaults, !commands.isEmpty, dice.oneIn(8) {
                 try proposeRandom(dice.pick([.job, .steer, .service, .node]))
             }
             for command in commands where try propose(command) { coverage.planners.insert(planner) }
+        }
+    }
+
+    private func requireNoEstimatesBehindServices(_ commands: [Command]) throws {
+        for case .job(.waiting(let job, _, _, let cause?)) in commands where cause.numbers["blockingServices"] != nil {
+            var scheduler = leader.scheduler
+            let start = Forecast(scheduler.rehearsal(), limit: 100)[job]?.start
+            try require(start == nil, "a job that waits for services has no estimate: \(job)")
         }
     }
 

@@ -168,6 +168,24 @@ import Testing
         #expect(doubts == (neighbour == "idle" ? ["first"] : ["log", "first"]))
     }
 
+    @Test("a file that only another member of the gang writes is left to that member")
+    func filesOfMembers() async throws {
+        let job = try await TrackedShell(isVolume: true, prepared: "touch both theirs unknown")
+        try await job.checkpoint()
+        try await job.run("echo 1 >>both")
+        try await job.crash(losingNode: true)
+        var records = ""
+        for name in ["both", "theirs"] {
+            let id = try OpenFile("\(job.data)/\(name)", 0).entry().id
+            records += JournalRecord.created(MountPath.top.appending(name.utf8), id).line
+        }
+        let journal = "../data.recovery/journal-member-0"
+        try await job.outside("mkdir \(journal); printf '\(records)' >\(journal)/1.0.records")
+        try await job.outside("echo 2 | tee -a both theirs unknown")
+        let rollback = try job.compare(neighbours: .jobs(["member"]), members: ["member"])
+        #expect(job.relative(rollback.doubts) == ["both", "unknown"])
+    }
+
     @Test("an open file that comes back as a copy is named")
     func renumbered() async throws {
         let job = try await TrackedShell()

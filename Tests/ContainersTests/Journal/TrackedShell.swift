@@ -104,7 +104,8 @@ final class TrackedShell {
     func compare(
         generation: Int? = nil,
         isStopped: Bool = false,
-        neighbours: Neighbours = .jobs([])
+        neighbours: Neighbours = .jobs([]),
+        members: [String] = []
     ) throws -> MountRollback {
         let generation = generation ?? checkpoints.count
         let kind: ResumePoint.Kind =
@@ -112,7 +113,12 @@ final class TrackedShell {
             ? .beginning(attempt: "first", wasInterrupted: true)
             : .checkpoint(checkpoints[generation - 1], isStopped: isStopped)
         let point = ResumePoint(kind, time: Timestamp(rawValue: 0), incarnation: incarnation)
-        return try MountRollback(mount(images: images("\(generation)")), to: point, neighbours: neighbours)
+        return try MountRollback(
+            mount(images: images("\(generation)")),
+            to: point,
+            neighbours: neighbours,
+            members: members
+        )
     }
 
     func relative(_ paths: [String]) -> [String] { paths.map { String($0.dropFirst(data.count + 1)) } }
