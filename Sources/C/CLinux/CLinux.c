@@ -479,6 +479,13 @@ int godwit_close_gate(int descriptor) {
     return fcntl(descriptor, F_SETLEASE, F_WRLCK);
 }
 
+int godwit_birth_time(int folder, const char *name, struct timespec *time) {
+    struct statx status;
+    if (statx(folder, name, AT_SYMLINK_NOFOLLOW, STATX_BTIME, &status) != 0) return -1;
+    *time = (struct timespec){.tv_sec = status.stx_btime.tv_sec, .tv_nsec = status.stx_btime.tv_nsec};
+    return status.stx_mask & STATX_BTIME ? 0 : -1;
+}
+
 int godwit_has_writer(int descriptor) {
     if (fcntl(descriptor, F_SETSIG, SIGURG) != 0) return -1;
     if (fcntl(descriptor, F_SETLEASE, F_RDLCK) != 0) return errno == EAGAIN ? 1 : -1;

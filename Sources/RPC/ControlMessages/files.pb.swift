@@ -426,6 +426,15 @@ package nonisolated struct WireFileFetchRequest: Sendable {
 
   package var lineage: UInt64 = 0
 
+  /// between voters, in place of `job`: whose upload it is
+  package var user: String = String()
+
+  /// METHOD_FILE_FIND with `user`: first copy it from the caller
+  package var replicate: Bool = false
+
+  /// with `replicate`: the copy counts against the user's share of the disk
+  package var isLimited: Bool = false
+
   package var unknownFields = SwiftProtobuf.UnknownStorage()
 
   package init() {}
@@ -1221,7 +1230,7 @@ nonisolated extension WireJobSecretsReply: SwiftProtobuf.Message, SwiftProtobuf.
 
 nonisolated extension WireFileFetchRequest: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
   package static let protoMessageName: String = _protobuf_package + ".FileFetchRequest"
-  package static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}job\0\u{1}sha256\0\u{3}offset_bytes\0\u{1}lineage\0")
+  package static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}job\0\u{1}sha256\0\u{3}offset_bytes\0\u{1}lineage\0\u{1}user\0\u{1}replicate\0\u{3}is_limited\0")
 
   package mutating func decodeMessage<D: SwiftProtobuf.Decoder>(decoder: inout D) throws {
     while let fieldNumber = try decoder.nextFieldNumber() {
@@ -1233,6 +1242,9 @@ nonisolated extension WireFileFetchRequest: SwiftProtobuf.Message, SwiftProtobuf
       case 2: try { try decoder.decodeSingularStringField(value: &self.sha256) }()
       case 3: try { try decoder.decodeSingularUInt64Field(value: &self.offsetBytes) }()
       case 4: try { try decoder.decodeSingularFixed64Field(value: &self.lineage) }()
+      case 5: try { try decoder.decodeSingularStringField(value: &self.user) }()
+      case 6: try { try decoder.decodeSingularBoolField(value: &self.replicate) }()
+      case 7: try { try decoder.decodeSingularBoolField(value: &self.isLimited) }()
       default: break
       }
     }
@@ -1251,6 +1263,15 @@ nonisolated extension WireFileFetchRequest: SwiftProtobuf.Message, SwiftProtobuf
     if self.lineage != 0 {
       try visitor.visitSingularFixed64Field(value: self.lineage, fieldNumber: 4)
     }
+    if !self.user.isEmpty {
+      try visitor.visitSingularStringField(value: self.user, fieldNumber: 5)
+    }
+    if self.replicate != false {
+      try visitor.visitSingularBoolField(value: self.replicate, fieldNumber: 6)
+    }
+    if self.isLimited != false {
+      try visitor.visitSingularBoolField(value: self.isLimited, fieldNumber: 7)
+    }
     try unknownFields.traverse(visitor: &visitor)
   }
 
@@ -1259,6 +1280,9 @@ nonisolated extension WireFileFetchRequest: SwiftProtobuf.Message, SwiftProtobuf
     if lhs.sha256 != rhs.sha256 {return false}
     if lhs.offsetBytes != rhs.offsetBytes {return false}
     if lhs.lineage != rhs.lineage {return false}
+    if lhs.user != rhs.user {return false}
+    if lhs.replicate != rhs.replicate {return false}
+    if lhs.isLimited != rhs.isLimited {return false}
     if lhs.unknownFields != rhs.unknownFields {return false}
     return true
   }

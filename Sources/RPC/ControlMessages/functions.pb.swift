@@ -22,6 +22,27 @@ fileprivate nonisolated struct _GeneratedWithProtocGenSwiftVersion: SwiftProtobu
   typealias Version = _2
 }
 
+/// The entries of a trigger's source that get no call for one cause.
+package nonisolated struct WireSkippedFiles: Sendable {
+  // SwiftProtobuf.Message conformance is added in an extension below. See the
+  // `Message` and `Message+*Additions` files in the SwiftProtobuf library for
+  // methods supported on all messages.
+
+  /// forgotten, suffixCase, name, unlistedFolder, sameVersion, existing, suffix, special, temporary
+  package var cause: String = String()
+
+  package var count: UInt64 = 0
+
+  /// the first 10
+  package var names: [String] = []
+
+  package var explanation: String = String()
+
+  package var unknownFields = SwiftProtobuf.UnknownStorage()
+
+  package init() {}
+}
+
 package nonisolated struct WireFunction: @unchecked Sendable {
   // SwiftProtobuf.Message conformance is added in an extension below. See the
   // `Message` and `Message+*Additions` files in the SwiftProtobuf library for
@@ -141,6 +162,12 @@ package nonisolated struct WireFunction: @unchecked Sendable {
   /// Clears the value of `counts`. Subsequent reads from it will return its default value.
   package mutating func clearCounts() {_uniqueStorage()._counts = nil}
 
+  /// the latest warning about a result
+  package var warning: String {
+    get {_storage._warning}
+    set {_uniqueStorage()._warning = newValue}
+  }
+
   package var unknownFields = SwiftProtobuf.UnknownStorage()
 
   package nonisolated struct Parameter: Sendable {
@@ -223,6 +250,9 @@ package nonisolated struct WireFunction: @unchecked Sendable {
     /// fingerprints of handled files in the replicated state
     package var remembered: UInt64 = 0
 
+    /// only from METHOD_FUNCTION_SHOW
+    package var skippedFiles: [WireSkippedFiles] = []
+
     package var unknownFields = SwiftProtobuf.UnknownStorage()
 
     package init() {}
@@ -293,6 +323,9 @@ package nonisolated struct WireFunctionCall: Sendable {
 
   /// where its results are stored; empty when they are kept for the caller
   package var output: String = String()
+
+  /// about its result
+  package var warning: String = String()
 
   package var unknownFields = SwiftProtobuf.UnknownStorage()
 
@@ -571,9 +604,54 @@ package nonisolated struct WireFunctionNotifyReply: Sendable {
 
 fileprivate nonisolated let _protobuf_package = "godwit.v1"
 
+nonisolated extension WireSkippedFiles: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
+  package static let protoMessageName: String = _protobuf_package + ".SkippedFiles"
+  package static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}cause\0\u{1}count\0\u{1}names\0\u{1}explanation\0")
+
+  package mutating func decodeMessage<D: SwiftProtobuf.Decoder>(decoder: inout D) throws {
+    while let fieldNumber = try decoder.nextFieldNumber() {
+      // The use of inline closures is to circumvent an issue where the compiler
+      // allocates stack space for every case branch when no optimizations are
+      // enabled. https://github.com/apple/swift-protobuf/issues/1034
+      switch fieldNumber {
+      case 1: try { try decoder.decodeSingularStringField(value: &self.cause) }()
+      case 2: try { try decoder.decodeSingularUInt64Field(value: &self.count) }()
+      case 3: try { try decoder.decodeRepeatedStringField(value: &self.names) }()
+      case 4: try { try decoder.decodeSingularStringField(value: &self.explanation) }()
+      default: break
+      }
+    }
+  }
+
+  package func traverse<V: SwiftProtobuf.Visitor>(visitor: inout V) throws {
+    if !self.cause.isEmpty {
+      try visitor.visitSingularStringField(value: self.cause, fieldNumber: 1)
+    }
+    if self.count != 0 {
+      try visitor.visitSingularUInt64Field(value: self.count, fieldNumber: 2)
+    }
+    if !self.names.isEmpty {
+      try visitor.visitRepeatedStringField(value: self.names, fieldNumber: 3)
+    }
+    if !self.explanation.isEmpty {
+      try visitor.visitSingularStringField(value: self.explanation, fieldNumber: 4)
+    }
+    try unknownFields.traverse(visitor: &visitor)
+  }
+
+  package static func ==(lhs: WireSkippedFiles, rhs: WireSkippedFiles) -> Bool {
+    if lhs.cause != rhs.cause {return false}
+    if lhs.count != rhs.count {return false}
+    if lhs.names != rhs.names {return false}
+    if lhs.explanation != rhs.explanation {return false}
+    if lhs.unknownFields != rhs.unknownFields {return false}
+    return true
+  }
+}
+
 nonisolated extension WireFunction: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
   package static let protoMessageName: String = _protobuf_package + ".Function"
-  package static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}id\0\u{1}name\0\u{1}user\0\u{1}state\0\u{1}title\0\u{1}description\0\u{1}input\0\u{1}parameters\0\u{1}samples\0\u{3}is_warm\0\u{3}may_call\0\u{3}may_manage\0\u{1}message\0\u{1}version\0\u{3}at_once\0\u{1}trigger\0\u{1}output\0\u{1}service\0\u{1}callers\0\u{1}counts\0")
+  package static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}id\0\u{1}name\0\u{1}user\0\u{1}state\0\u{1}title\0\u{1}description\0\u{1}input\0\u{1}parameters\0\u{1}samples\0\u{3}is_warm\0\u{3}may_call\0\u{3}may_manage\0\u{1}message\0\u{1}version\0\u{3}at_once\0\u{1}trigger\0\u{1}output\0\u{1}service\0\u{1}callers\0\u{1}counts\0\u{1}warning\0")
 
   fileprivate class _StorageClass {
     var _id: String = String()
@@ -596,6 +674,7 @@ nonisolated extension WireFunction: SwiftProtobuf.Message, SwiftProtobuf._Messag
     var _service: String = String()
     var _callers: [String] = []
     var _counts: WireFunction.Counts? = nil
+    var _warning: String = String()
 
       // This property is used as the initial default value for new instances of the type.
       // The type itself is protecting the reference to its storage via CoW semantics.
@@ -626,6 +705,7 @@ nonisolated extension WireFunction: SwiftProtobuf.Message, SwiftProtobuf._Messag
       _service = source._service
       _callers = source._callers
       _counts = source._counts
+      _warning = source._warning
     }
   }
 
@@ -664,6 +744,7 @@ nonisolated extension WireFunction: SwiftProtobuf.Message, SwiftProtobuf._Messag
         case 18: try { try decoder.decodeSingularStringField(value: &_storage._service) }()
         case 19: try { try decoder.decodeRepeatedStringField(value: &_storage._callers) }()
         case 20: try { try decoder.decodeSingularMessageField(value: &_storage._counts) }()
+        case 21: try { try decoder.decodeSingularStringField(value: &_storage._warning) }()
         default: break
         }
       }
@@ -736,6 +817,9 @@ nonisolated extension WireFunction: SwiftProtobuf.Message, SwiftProtobuf._Messag
       try { if let v = _storage._counts {
         try visitor.visitSingularMessageField(value: v, fieldNumber: 20)
       } }()
+      if !_storage._warning.isEmpty {
+        try visitor.visitSingularStringField(value: _storage._warning, fieldNumber: 21)
+      }
     }
     try unknownFields.traverse(visitor: &visitor)
   }
@@ -765,6 +849,7 @@ nonisolated extension WireFunction: SwiftProtobuf.Message, SwiftProtobuf._Messag
         if _storage._service != rhs_storage._service {return false}
         if _storage._callers != rhs_storage._callers {return false}
         if _storage._counts != rhs_storage._counts {return false}
+        if _storage._warning != rhs_storage._warning {return false}
         return true
       }
       if !storagesAreEqual {return false}
@@ -840,7 +925,7 @@ nonisolated extension WireFunction.Parameter: SwiftProtobuf.Message, SwiftProtob
 
 nonisolated extension WireFunction.Trigger: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
   package static let protoMessageName: String = WireFunction.protoMessageName + ".Trigger"
-  package static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}source\0\u{3}last_listing_unix_seconds\0\u{3}last_event_unix_seconds\0\u{1}error\0\u{1}backlog\0\u{1}unfinished\0\u{1}skipped\0\u{1}remembered\0")
+  package static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}source\0\u{3}last_listing_unix_seconds\0\u{3}last_event_unix_seconds\0\u{1}error\0\u{1}backlog\0\u{1}unfinished\0\u{1}skipped\0\u{1}remembered\0\u{3}skipped_files\0")
 
   package mutating func decodeMessage<D: SwiftProtobuf.Decoder>(decoder: inout D) throws {
     while let fieldNumber = try decoder.nextFieldNumber() {
@@ -856,6 +941,7 @@ nonisolated extension WireFunction.Trigger: SwiftProtobuf.Message, SwiftProtobuf
       case 6: try { try decoder.decodeSingularUInt64Field(value: &self.unfinished) }()
       case 7: try { try decoder.decodeSingularUInt64Field(value: &self.skipped) }()
       case 8: try { try decoder.decodeSingularUInt64Field(value: &self.remembered) }()
+      case 9: try { try decoder.decodeRepeatedMessageField(value: &self.skippedFiles) }()
       default: break
       }
     }
@@ -886,6 +972,9 @@ nonisolated extension WireFunction.Trigger: SwiftProtobuf.Message, SwiftProtobuf
     if self.remembered != 0 {
       try visitor.visitSingularUInt64Field(value: self.remembered, fieldNumber: 8)
     }
+    if !self.skippedFiles.isEmpty {
+      try visitor.visitRepeatedMessageField(value: self.skippedFiles, fieldNumber: 9)
+    }
     try unknownFields.traverse(visitor: &visitor)
   }
 
@@ -898,6 +987,7 @@ nonisolated extension WireFunction.Trigger: SwiftProtobuf.Message, SwiftProtobuf
     if lhs.unfinished != rhs.unfinished {return false}
     if lhs.skipped != rhs.skipped {return false}
     if lhs.remembered != rhs.remembered {return false}
+    if lhs.skippedFiles != rhs.skippedFiles {return false}
     if lhs.unknownFields != rhs.unknownFields {return false}
     return true
   }
@@ -950,7 +1040,7 @@ nonisolated extension WireFunction.Counts: SwiftProtobuf.Message, SwiftProtobuf.
 
 nonisolated extension WireFunctionCall: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
   package static let protoMessageName: String = _protobuf_package + ".FunctionCall"
-  package static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}id\0\u{1}name\0\u{1}function\0\u{1}caller\0\u{1}state\0\u{1}message\0\u{1}inputs\0\u{3}input_count\0\u{1}attempts\0\u{3}arrived_unix_seconds\0\u{3}started_unix_seconds\0\u{3}ended_unix_seconds\0\u{3}deadline_unix_seconds\0\u{1}node\0\u{1}output\0")
+  package static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}id\0\u{1}name\0\u{1}function\0\u{1}caller\0\u{1}state\0\u{1}message\0\u{1}inputs\0\u{3}input_count\0\u{1}attempts\0\u{3}arrived_unix_seconds\0\u{3}started_unix_seconds\0\u{3}ended_unix_seconds\0\u{3}deadline_unix_seconds\0\u{1}node\0\u{1}output\0\u{1}warning\0")
 
   package mutating func decodeMessage<D: SwiftProtobuf.Decoder>(decoder: inout D) throws {
     while let fieldNumber = try decoder.nextFieldNumber() {
@@ -973,6 +1063,7 @@ nonisolated extension WireFunctionCall: SwiftProtobuf.Message, SwiftProtobuf._Me
       case 13: try { try decoder.decodeSingularDoubleField(value: &self.deadlineUnixSeconds) }()
       case 14: try { try decoder.decodeSingularStringField(value: &self.node) }()
       case 15: try { try decoder.decodeSingularStringField(value: &self.output) }()
+      case 16: try { try decoder.decodeSingularStringField(value: &self.warning) }()
       default: break
       }
     }
@@ -1024,6 +1115,9 @@ nonisolated extension WireFunctionCall: SwiftProtobuf.Message, SwiftProtobuf._Me
     if !self.output.isEmpty {
       try visitor.visitSingularStringField(value: self.output, fieldNumber: 15)
     }
+    if !self.warning.isEmpty {
+      try visitor.visitSingularStringField(value: self.warning, fieldNumber: 16)
+    }
     try unknownFields.traverse(visitor: &visitor)
   }
 
@@ -1043,6 +1137,7 @@ nonisolated extension WireFunctionCall: SwiftProtobuf.Message, SwiftProtobuf._Me
     if lhs.deadlineUnixSeconds != rhs.deadlineUnixSeconds {return false}
     if lhs.node != rhs.node {return false}
     if lhs.output != rhs.output {return false}
+    if lhs.warning != rhs.warning {return false}
     if lhs.unknownFields != rhs.unknownFields {return false}
     return true
   }

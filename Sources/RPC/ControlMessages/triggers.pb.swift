@@ -67,6 +67,8 @@ package nonisolated struct WireTriggerListReply: Sendable {
   /// Clears the value of `settlesInSeconds`. Subsequent reads from it will return its default value.
   package mutating func clearSettlesInSeconds() {self._settlesInSeconds = nil}
 
+  package var skippedFiles: [WireSkippedFiles] = []
+
   package var unknownFields = SwiftProtobuf.UnknownStorage()
 
   package init() {}
@@ -86,6 +88,9 @@ package nonisolated struct WireTriggerObject: Sendable {
   package var sizeBytes: Int64 = 0
 
   package var arrivedUnixNanoseconds: Int64 = 0
+
+  /// 0: not known
+  package var createdUnixNanoseconds: Int64 = 0
 
   package var unknownFields = SwiftProtobuf.UnknownStorage()
 
@@ -138,7 +143,7 @@ nonisolated extension WireTriggerListRequest: SwiftProtobuf.Message, SwiftProtob
 
 nonisolated extension WireTriggerListReply: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
   package static let protoMessageName: String = _protobuf_package + ".TriggerListReply"
-  package static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}objects\0\u{1}unfinished\0\u{1}skipped\0\u{3}settles_in_seconds\0")
+  package static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}objects\0\u{1}unfinished\0\u{1}skipped\0\u{3}settles_in_seconds\0\u{3}skipped_files\0")
 
   package mutating func decodeMessage<D: SwiftProtobuf.Decoder>(decoder: inout D) throws {
     while let fieldNumber = try decoder.nextFieldNumber() {
@@ -150,6 +155,7 @@ nonisolated extension WireTriggerListReply: SwiftProtobuf.Message, SwiftProtobuf
       case 2: try { try decoder.decodeSingularUInt64Field(value: &self.unfinished) }()
       case 3: try { try decoder.decodeSingularUInt64Field(value: &self.skipped) }()
       case 4: try { try decoder.decodeSingularDoubleField(value: &self._settlesInSeconds) }()
+      case 5: try { try decoder.decodeRepeatedMessageField(value: &self.skippedFiles) }()
       default: break
       }
     }
@@ -172,6 +178,9 @@ nonisolated extension WireTriggerListReply: SwiftProtobuf.Message, SwiftProtobuf
     try { if let v = self._settlesInSeconds {
       try visitor.visitSingularDoubleField(value: v, fieldNumber: 4)
     } }()
+    if !self.skippedFiles.isEmpty {
+      try visitor.visitRepeatedMessageField(value: self.skippedFiles, fieldNumber: 5)
+    }
     try unknownFields.traverse(visitor: &visitor)
   }
 
@@ -180,6 +189,7 @@ nonisolated extension WireTriggerListReply: SwiftProtobuf.Message, SwiftProtobuf
     if lhs.unfinished != rhs.unfinished {return false}
     if lhs.skipped != rhs.skipped {return false}
     if lhs._settlesInSeconds != rhs._settlesInSeconds {return false}
+    if lhs.skippedFiles != rhs.skippedFiles {return false}
     if lhs.unknownFields != rhs.unknownFields {return false}
     return true
   }
@@ -187,7 +197,7 @@ nonisolated extension WireTriggerListReply: SwiftProtobuf.Message, SwiftProtobuf
 
 nonisolated extension WireTriggerObject: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
   package static let protoMessageName: String = _protobuf_package + ".TriggerObject"
-  package static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}name\0\u{1}version\0\u{3}size_bytes\0\u{3}arrived_unix_nanoseconds\0")
+  package static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}name\0\u{1}version\0\u{3}size_bytes\0\u{3}arrived_unix_nanoseconds\0\u{3}created_unix_nanoseconds\0")
 
   package mutating func decodeMessage<D: SwiftProtobuf.Decoder>(decoder: inout D) throws {
     while let fieldNumber = try decoder.nextFieldNumber() {
@@ -199,6 +209,7 @@ nonisolated extension WireTriggerObject: SwiftProtobuf.Message, SwiftProtobuf._M
       case 2: try { try decoder.decodeSingularStringField(value: &self.version) }()
       case 3: try { try decoder.decodeSingularInt64Field(value: &self.sizeBytes) }()
       case 4: try { try decoder.decodeSingularInt64Field(value: &self.arrivedUnixNanoseconds) }()
+      case 5: try { try decoder.decodeSingularInt64Field(value: &self.createdUnixNanoseconds) }()
       default: break
       }
     }
@@ -217,6 +228,9 @@ nonisolated extension WireTriggerObject: SwiftProtobuf.Message, SwiftProtobuf._M
     if self.arrivedUnixNanoseconds != 0 {
       try visitor.visitSingularInt64Field(value: self.arrivedUnixNanoseconds, fieldNumber: 4)
     }
+    if self.createdUnixNanoseconds != 0 {
+      try visitor.visitSingularInt64Field(value: self.createdUnixNanoseconds, fieldNumber: 5)
+    }
     try unknownFields.traverse(visitor: &visitor)
   }
 
@@ -225,6 +239,7 @@ nonisolated extension WireTriggerObject: SwiftProtobuf.Message, SwiftProtobuf._M
     if lhs.version != rhs.version {return false}
     if lhs.sizeBytes != rhs.sizeBytes {return false}
     if lhs.arrivedUnixNanoseconds != rhs.arrivedUnixNanoseconds {return false}
+    if lhs.createdUnixNanoseconds != rhs.createdUnixNanoseconds {return false}
     if lhs.unknownFields != rhs.unknownFields {return false}
     return true
   }

@@ -274,4 +274,15 @@ void godwit_open_gate(int descriptor);
 /// 1 if any program has a file open for writing, which is when a read lease is refused; 0 if none has; -1 if unknown.
 int godwit_has_writer(int descriptor);
 
+/// When an entry of a folder was created (statx(2)); -1 if its file system does not say.
+int godwit_birth_time(int folder, const char *_Nonnull name, struct timespec *_Nonnull time);
+
+// ---- landlock(7)
+
+/// The version of the kernel's interface; -1 if it has none.
+int godwit_landlock_version(void);
+
+/// Lets the calling thread and its future children write only below a folder and to /dev/null; needs version 2.
+int godwit_confine_writes(const char *_Nonnull folder);
+
 #endif

@@ -47,10 +47,16 @@ package struct FunctionTrigger: Sendable, Codable, Equatable {
     }
 
     /// Whether results that are stored at a destination could appear in this trigger's listing.
-    package func sees(_ destination: JobOutput.Destination) -> Bool {
+    package func sees(_ destination: JobOutput.Destination) -> Bool { destination.overlaps(source.description) }
+}
+
+extension JobOutput.Destination {
+    /// Whether a path or S3 URL is at, inside or above this destination.
+    package func overlaps(_ place: String) -> Bool {
         // Both are paths or both are S3 URLs, or else their first components differ.
         func components(_ text: String) -> [Substring] { text.split(separator: "/") }
-        let (own, other) = (components(source.description), components(destination.description))
+        let own = components(description)
+        let other = components(place)
         return own.starts(with: other) || other.starts(with: own)
     }
 }
@@ -65,6 +71,8 @@ package struct SourceObject: Sendable, Equatable {
     package var size: ByteCount
     /// When this version appeared, by the clock of the source.
     package var arrived: Timestamp
+    /// When its file was created, if that is known and its modification time may have been copied from another file.
+    package var created: Timestamp?
 
     package init(name: String, version: String, size: ByteCount, arrived: Timestamp) {
         (self.name, self.version, self.size, self.arrived) = (name, version, size, arrived)

@@ -2,8 +2,8 @@ package import JobModel
 
 /// The versions of objects that a function's trigger has made calls for, in bounded space.
 ///
-/// It holds a fingerprint of each of the newest, and a watermark that stands for all older ones. The watermark is safe
-/// because the leader makes calls in the order of ``Key``. Nothing is forgotten because a listing lacks it.
+/// It holds a fingerprint of each of the newest, and a watermark that stands for all older ones. The leader makes calls
+/// in the order of ``Key``, but an object can appear late, so listings report those that only the watermark covers.
 package struct HandledObjects: Sendable, Equatable {
     /// One version of one object, without its name.
     package struct Key: Sendable, Codable, Hashable, Comparable {
@@ -35,6 +35,31 @@ package struct HandledObjects: Sendable, Equatable {
     /// Whether a version has been handled.
     package func contains(_ key: Key) -> Bool {
         watermark.map { key <= $0 } == true || arrivals[key.fingerprint] != nil
+    }
+
+    /// What is known of an object in a listing.
+    package enum Verdict: Sendable, Equatable {
+        /// It needs a call, which records this key.
+        case new(Key)
+        case handled
+        /// Its version was handled, but it has been stored again or its attributes have changed.
+        case touched
+        /// It is older than the watermark, so it may or may not have been handled.
+        case forgotten
+    }
+
+    /// Looks an object up; a file that was created after its version had been handled is another file.
+    package func verdict(on object: SourceObject) -> Verdict {
+        var key = Key(object)
+        if let created = object.created {
+            var recreated = object
+            recreated.version += " \(created.rawValue)"
+            let other = Key(recreated)
+            let isRecreated = arrivals[key.fingerprint].map { $0 < created.rawValue / 1_000_000 } ?? false
+            if isRecreated || arrivals[other.fingerprint] != nil { key = other }
+        }
+        if let arrived = arrivals[key.fingerprint] { return arrived < key.arrived ? .touched : .handled }
+        return watermark.map { key <= $0 } == true ? .forgotten : .new(key)
     }
 
     /// Remembers a version; beyond `limit` fingerprints, the oldest tenth is folded into the watermark.
