@@ -12,7 +12,9 @@ package struct ClusterEndpoint: Sendable {
     /// Empty only while a first login asks for them; no agent is checked then.
     package let authorities: [Certificate]
     /// Tried in this order.
-    package let agents: [AgentAddress]
+    package var agents: [AgentAddress]
+    /// Which agents are known to be revoked; nil remembers none.
+    package var revocations: RevocationFile?
 
     /// Takes the values as they are.
     package init(cluster: ClusterID, authorities: [Certificate], agents: [AgentAddress]) {
@@ -34,7 +36,11 @@ package struct ClusterEndpoint: Sendable {
         let identity: PeerIdentity =
             token.user.map { .user(cluster: cluster, user: $0, right: .read) }
             ?? .invitee(cluster: cluster, invitation: InvitationID(keyHash: token.key.hash))
-        return Credentials(identity: try token.key.bundle(as: identity, trusting: authorities), agents: agents)
+        return Credentials(
+            identity: try token.key.bundle(as: identity, trusting: authorities),
+            agents: agents,
+            revocations: revocations
+        )
     }
 
     /// Uses a link up, and returns the session with the text of its token.

@@ -14,7 +14,11 @@ package struct Credentials: Sendable {
     /// For the identity, where that was made beforehand.
     private(set) var tls: TLSContext?
 
-    package init(identity: IdentityBundle, agents: [AgentAddress]) { (self.identity, self.agents) = (identity, agents) }
+    package init(identity: IdentityBundle, agents: [AgentAddress], revocations: RevocationFile? = nil) {
+        self.identity = identity
+        self.agents = agents
+        self.revocations = revocations
+    }
 
     /// Loads what the caller names, and what it does not name from the usual places.
     ///

@@ -1,6 +1,7 @@
 package import ClusterModel
 import ControlMessages
 import Glibc
+import Joining
 import TLS
 package import Transport
 
@@ -26,6 +27,18 @@ package struct RevocationFile: Sendable {
             return RevocationFile(path: path + ".revoked")
         }
         return folder.map { RevocationFile(path: "\($0)/\(cluster).revoked") }
+    }
+
+    /// That of a server without an identity: in its systemd state folder, else in the user's configuration.
+    package static func ofServer(in cluster: ClusterID) -> RevocationFile? {
+        let folder = environmentVariable("STATE_DIRECTORY") ?? Contexts(environment: environmentVariable)?.folder
+        return folder.map { RevocationFile(path: "\($0)/\(cluster).revoked") }
+    }
+
+    /// Those of these connections whose agents are known to be revoked.
+    package func revoked(among agents: [RPCClient]) -> [RPCClient] {
+        let heard = HeardRevocations(read())
+        return agents.filter { $0.certificate.map(heard.witnesses)?.isEmpty == false }
     }
 
     /// Why nothing is to be said to an agent; nil for one that is not known to be revoked, whose news is taken in.

@@ -105,6 +105,6 @@ extension ClusterEndpoint {
 
     fileprivate func visitor(_ key: TokenKey) throws -> Credentials {
         let identity = try key.bundle(as: .invitee(cluster: cluster, invitation: .login), trusting: authorities)
-        return Credentials(identity: identity, agents: agents)
+        return Credentials(identity: identity, agents: agents, revocations: revocations)
     }
 }

@@ -20,6 +20,7 @@ struct Rollout {
 
     /// The next commands, to be proposed in order; none if the service is as it should be.
     func steps() -> [ServiceCommand] {
+        if service.record.lock != nil, !service.isRemoving { return service.instances.compactMap(stepWhileLocked) }
         let roster = roster()
         // The roster is of no use once the target or the phase has changed.
         if !service.isRemoving, let verdict = verdict(roster) ?? restartForSecret() { return [verdict] }
@@ -29,6 +30,13 @@ struct Rollout {
             + additions(roster, retiring: retired)
             + retired.map { .retireInstance(job: $0.id, purpose: $0.id == sleeper ? .sleep : .stop, time: now) }
             + service.instances.filter { !roster.keeps($0) }.compactMap(disposal)
+    }
+
+    /// A locked service stays as it is, but its instances must not hold up a drain or a reservation.
+    private func stepWhileLocked(of job: JobRecord) -> ServiceCommand? {
+        guard let instance = job.instance, !instance.isStopping, job.state.mayHaveContainer else { return nil }
+        guard instance.retirement == nil else { return stop(job) }
+        return job.isReplaceable && isDisplaced(job) ? .retireInstance(job: job.id, purpose: .stop, time: now) : nil
     }
 
     /// Whether an instance counts towards the number that must be ready.

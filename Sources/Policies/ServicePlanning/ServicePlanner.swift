@@ -34,7 +34,7 @@ package struct ServicePlanner: Sendable {
                 service.status.scaledTo = .range(minimum: 1, maximum: maximum)
             }
             let isLoadKnown = !hasRoutes || !nodes.hasSilentIngress
-            if !service.isRemoving,
+            if !service.isRemoving, service.record.lock == nil,
                 let command = scaler.command(for: service, load: load, isLoadKnown: isLoadKnown, now: now)
             {
                 commands.append(command)

@@ -7,7 +7,7 @@ extension ServiceView {
 
     /// Says why the service lacks instances or its update is paused; nil if neither is so.
     package func problem(now: Timestamp) -> Problem? {
-        guard !isRemoving else { return nil }
+        guard !isRemoving, record.lock == nil else { return nil }
         let name = record.specification.name
         let active = instances.filter { $0.instance?.retirement == nil && !$0.isAsleep }
         let (ready, wanted) = (active.count(where: \.isServing), bounds == .everyNode ? active.count : status.desired)

@@ -127,17 +127,20 @@ struct GodwitWeb: AsyncParsableCommand {
         if let url, let ca {
             let agents = try (agent.isEmpty ? ["127.0.0.1"] : agent).flatMap { $0.split(separator: ",") }
                 .map { try AgentAddress($0, place: "--agent") }
-            let cluster = try ClusterEndpoint(
+            var cluster = try ClusterEndpoint(
                 authorities: readAuthorities(pem: FileSystem.read(ca), place: ca),
                 agents: agents
             )
+            cluster.revocations = .ofServer(in: cluster.cluster)
+            if cluster.revocations == nil { report("revoked agents are not noticed; set $STATE_DIRECTORY to a folder") }
             settings = WebSettings(audience: .everybody(at: try .init(url)), cluster: cluster, pages: try pageFolder())
         } else {
             let load: @Sendable () throws -> Credentials = { [identity, agent] in
                 try .load(identityPath: identity, agents: agent)
             }
             let own = try load()
-            let cluster = try ClusterEndpoint(authorities: own.identity.authorities, agents: own.agents)
+            var cluster = try ClusterEndpoint(authorities: own.identity.authorities, agents: own.agents)
+            cluster.revocations = own.revocations
             settings = WebSettings(audience: .owner(load), cluster: cluster, pages: try pageFolder())
         }
         settings.workspaceDomain = workspaceDomain

@@ -704,6 +704,7 @@ package nonisolated struct WireUserDisableRequest: Sendable {
 }
 
 /// Gives a user's data sets and volumes to another user, or removes a disabled user, or both.
+/// A removal that has to stop containers is repeated until the user's state is removed.
 package nonisolated struct WireUserTransferRequest: Sendable {
   // SwiftProtobuf.Message conformance is added in an extension below. See the
   // `Message` and `Message+*Additions` files in the SwiftProtobuf library for

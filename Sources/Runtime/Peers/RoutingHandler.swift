@@ -57,6 +57,7 @@ package struct RoutingHandler: RPCHandler {
     private let link: any PeerLink
     private let routing: any CallRouting
     private let authenticator: any Authenticating
+    private let auditor: (any CallAuditing)?
     private let leaderTimeout: Duration
     private let limiter = RequestLimiter()
     /// Requests per second of one owned node.
@@ -73,8 +74,10 @@ package struct RoutingHandler: RPCHandler {
         link: any PeerLink,
         routing: any CallRouting,
         authenticator: any Authenticating,
+        auditor: (any CallAuditing)? = nil,
         leaderTimeout: Duration = .seconds(2)
     ) {
+        self.auditor = auditor
         (self.node, self.routes, self.authenticator) = (node, routes, authenticator)
         (self.link, self.routing, self.leaderTimeout) = (link, routing, leaderTimeout)
     }
@@ -106,6 +109,15 @@ package struct RoutingHandler: RPCHandler {
     private func handleAdmitted(_ call: RPCCall) async throws {
         if call.method == .forward { return try await answerForwarded(call) }
         let method = try routes.route(of: call.method).method
+        try await audited(call.request, method) { try await handleDirect(call, method) }
+    }
+
+    private func audited(_ request: RPCRequest, _ method: MethodFacts, _ body: () async throws -> Void) async throws {
+        guard let auditor, case .user = request.peer else { return try await body() }
+        try await auditor.audit(request, method, body)
+    }
+
+    private func handleDirect(_ call: RPCCall, _ method: MethodFacts) async throws {
         // Before a stranger can make this agent ask another one.
         if method.right == .node { _ = try call.request.callingNode() }
         if method.right == .newcomer || call.peer.right == nil { try routes.admit(call.request, to: method) }
@@ -373,15 +385,13 @@ package struct RoutingHandler: RPCHandler {
         let address = (try? SocketAddress(ipAddress: forward.address, port: 0))?.ipAddress ?? ""
         let request = RPCRequest(method: number, payload: payload, peer: caller, address: address)
         let path: [NodeID] = forward.via.map(NodeID.init(rawValue:)) + [sender]
+        let inner = RPCCall(request: request, deadline: call.deadline, sink: call.sink, incoming: call.incoming)
+        let declared = DeclaredCall(rpc: inner, method: method, evidence: evidence)
+        let arrival = Arrival.passedOn(forward.target == .holder ? .holder : .leader)
         try await CallPath.$nodes.withValue(path) {
-            try await route(
-                DeclaredCall(
-                    rpc: RPCCall(request: request, deadline: call.deadline, sink: call.sink, incoming: call.incoming),
-                    method: method,
-                    evidence: evidence
-                ),
-                .passedOn(forward.target == .holder ? .holder : .leader)
-            )
+            // An owned node writes no audit entries.
+            guard call.peer.owner != nil else { return try await route(declared, arrival) }
+            try await audited(request, method) { try await route(declared, arrival) }
         }
     }
 }

@@ -14,6 +14,8 @@ package struct CallerCredentials: Sendable {
         package let limit: Timestamp?
         /// What ends those keys when it is revoked.
         package let origins: [UserKey.Origin]
+        /// See `UserKey.authenticated`.
+        package let authenticated: Timestamp?
         /// Whether it is the token of a job.
         package var isOfJob = false
     }
@@ -40,24 +42,35 @@ package struct CallerCredentials: Sendable {
     /// What the caller's credential passes on.
     package func grant(of call: RPCCall, at time: Timestamp) async throws -> Grant {
         let (own, authority) = try certificate(of: call)
+        // Older agents would store the key without this time.
+        let isStored = await replica.state.version >= 11
         guard own.isSelfIssued else {
             let issuer = authority.map { [UserKey.Origin.authority(fingerprint: $0.fingerprintDigits)] } ?? []
             return Grant(
                 expires: own.notAfter,
                 limit: own.notAfter,
-                origins: [UserKey.Origin(serial: own.serial)] + issuer
+                origins: [UserKey.Origin(serial: own.serial)] + issuer,
+                authenticated: isStored ? try own.summary.issued : nil
             )
         }
         let hash = own.keyHash
         if let key = await replica.users.key(hash: hash, at: time), key.user.rawValue == call.peer.commonName {
             let origins = key.origins + (key.kind == .token ? [.token(id: key.id)] : [])
-            return Grant(expires: key.expires, limit: key.grantLimit, origins: origins)
+            let since = isStored ? key.authenticated ?? key.created : nil
+            return Grant(expires: key.expires, limit: key.grantLimit, origins: origins, authenticated: since)
         }
         let tokens = await replica.activeTokens().values
         guard let key = tokens.first(where: { $0.hash == hash && $0.user.rawValue == call.peer.commonName }) else {
             throw RPCServer.keyEnded
         }
-        return Grant(expires: key.expires, limit: key.expires, origins: key.origins, isOfJob: true)
+        let since = isStored ? key.authenticated ?? key.created : nil
+        return Grant(
+            expires: key.expires,
+            limit: key.expires,
+            origins: key.origins,
+            authenticated: since,
+            isOfJob: true
+        )
     }
 
     /// The token of a job that the caller submits; it ends when one made by `godwit token create` would at the latest.
@@ -69,6 +82,7 @@ package struct CallerCredentials: Sendable {
         let expires = grant.limit ?? time + UserKey.lifetimeLimit
         var key = UserKey(hash: hash, kind: .token, user: user, role: .submit, created: time, expires: expires)
         key.origins = grant.origins
+        key.authenticated = grant.authenticated
         return key
     }
 }

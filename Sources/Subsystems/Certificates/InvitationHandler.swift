@@ -17,15 +17,18 @@ struct InvitationHandler: Sendable {
         let id = InvitationID(keyHash: request.keyHash)
         if !request.user.isEmpty || request.role != PeerIdentity.ownedUnit { try call.require(.admin) }
         let callers = CallerCredentials(replica: replica, signer: certifier.signer, tls: certifier.tls)
+        // Certificates have a serial number; an administrator who holds one need not sign.
+        let isExempt =
+            call.peer.right == .admin && SignedRequest(call.request) == nil && call.request.certificate?.serial != ""
+        let maker = certifier.tls == nil || isExempt ? nil : try await callers.grant(of: call, at: certifier.now())
         // The node's certificate would outlive the job.
-        if call.peer.right != .admin, certifier.tls != nil,
-            try await callers.grant(of: call, at: certifier.now()).isOfJob
-        {
+        if maker?.isOfJob == true {
             throw RPCFailure(.forbidden, "a job cannot invite nodes; use your own login")
         }
         // A repeated request finds its invitation, also on another leader.
         if await replica.state.invitations[id]?.keyHash != request.keyHash {
-            let invitation = try await checked(request, by: UserID(rawValue: call.peer.commonName))
+            var invitation = try await checked(request, by: UserID(rawValue: call.peer.commonName))
+            invitation.origins = await storedNames(of: maker?.origins ?? [])
             try await certifier.commitIfNew(.invitation(.createInvitation(invitation))) { $0.invitations[id] != nil }
         }
         let state = await replica.state
@@ -37,6 +40,49 @@ struct InvitationHandler: Sendable {
             (reply.cluster, reply.caFingerprint) = (invitation.cluster.rawValue, invitation.authority)
             reply.addresses = state.addresses(for: invitation.grant, home: certifier.facts.site)
             reply.isNewSite = invitation.grant.site.map { site in !state.nodes.contains { $0.site == site } } ?? false
+            if case .user(let name, _) = invitation.grant, !request.isExistingUser {
+                reply.warnings = state.shares.accounts.filter { $0.hasMember(name) }.prefix(10).map {
+                    "Whoever joins as \(name) is a member of account '\($0.name)', with its grants and shared work."
+                }
+            }
+            if invitation.origins == nil, maker?.origins.contains(where: \.isToken) == true {
+                reply.warnings.append(
+                    "Not all nodes are upgraded, so revoking your token will not end this invitation."
+                )
+            }
+        }
+    }
+
+    /// A single node raises its version only for a token, so that older agents can still be invited.
+    private func storedNames(of origins: [UserKey.Origin]) async -> [String]? {
+        let state = await replica.state
+        let mayRaise = origins.contains(where: \.isToken) && state.objection(toVersion: 11) == nil
+        return state.version >= 11 || mayRaise ? origins.map(\.name) : nil
+    }
+
+    private func requireNew(_ name: UserID, invitedBy user: UserID, in state: ClusterState) throws {
+        if name == user || state.knows(user: name, at: certifier.now()) {
+            throw RPCFailure(
+                .conflict,
+                "user \(name) exists or has an open invitation, and whoever joins under that name owns its jobs and "
+                    + "secrets; choose another name, or add --existing if it is the same person"
+            )
+        }
+        if state.hasData(for: name) {
+            throw RPCFailure(
+                .conflict,
+                "the name \(name) has volumes, data sets or grants, which `godwit user show \(name)` lists; choose "
+                    + "another name, or add --existing if they are meant for this person"
+            )
+        }
+        if let account = state.shares.account(AccountID(rawValue: name.rawValue)),
+            account.isGroup == true || !account.members.isEmpty, !account.members.contains(name)
+        {
+            throw RPCFailure(
+                .conflict,
+                "'\(name)' is the name of a group's account; choose another name, or first run `godwit account set "
+                    + "\(name) --add-member \(name)` if this person belongs to it"
+            )
         }
     }
 
@@ -54,12 +100,8 @@ struct InvitationHandler: Sendable {
             expires: now + .seconds(lifetime)
         )
         var trial = await replica.state
-        if case .user(let name, _) = grant, !request.isExistingUser, name == user || trial.knows(user: name, at: now) {
-            throw RPCFailure(
-                .conflict,
-                "user \(name) exists or has an open invitation, and whoever joins under that name owns its jobs and "
-                    + "secrets; choose another name, or add --existing if it is the same person"
-            )
+        if case .user(let name, _) = grant, !request.isExistingUser {
+            try requireNew(name, invitedBy: user, in: trial)
         }
         if let refusal = trial.apply(.invitation(.createInvitation(invitation))).refusal { throw refusal }
         if let refusal = trial.refusal(ofMakerOf: invitation) { throw refusal }
@@ -141,4 +183,8 @@ extension Invitation {
         guard case .ownedNodes = grant, by.rawValue == caller.commonName else { return caller.right == .admin }
         return true
     }
+}
+
+extension UserKey.Origin {
+    fileprivate var isToken: Bool { if case .token = self { true } else { false } }
 }

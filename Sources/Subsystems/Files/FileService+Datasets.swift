@@ -50,7 +50,11 @@ extension FileService {
         isConfined: Bool
     ) async throws -> Bucket {
         let isIsolated = await replica.state.access.isClosed(.privacy) && isConfined
-        let account = isIsolated ? AccountID(rawValue: user.rawValue) : nil
+        var account = isIsolated ? AccountID(rawValue: user.rawValue) : nil
+        // The containers of a group with the user's name are not that user's.
+        if let own = account, await !replica.state.shares.rules(of: own).hasMember(user) {
+            account = ShareAccount.standard
+        }
         return Bucket(
             place: place,
             storage: try ObjectStorage(secret: key, named: name),

@@ -11,6 +11,7 @@ extension Subsystem {
     package static func records(
         replica: Replica,
         link: any PeerLink,
+        auditor: RequestAuditor,
         logger: Logger,
         now: @escaping @Sendable () -> Timestamp
     ) -> Subsystem {
@@ -24,7 +25,7 @@ extension Subsystem {
                 Route(.usage) { request, _ in try await usage.report(request) },
                 Route(.recordFetch) { request, _ in try await service.answer(request) },
             ],
-            services: [service],
+            services: [service, auditor],
             problems: {
                 guard let problem = await replica.recordProblem else { return [] }
                 let message = "The audit log and usage records are not being saved. \(problem)"

@@ -48,6 +48,12 @@ struct UserStore: Sendable {
 
     /// Proposes a change, and returns when this agent's handshakes follow it.
     func commit(_ command: UserCommand) async throws {
+        switch command {
+        case .disableUser, .logIn, .setLoginProvider, .removeLoginProvider:
+            // These can lock work, for which a single node must raise its version.
+            if let raise = await replica.state.version11Raise { _ = try await replica.propose(raise) }
+        default: break
+        }
         if let refusal = try await replica.propose(.user(command)).refusal { throw refusal }
         await trust?.reconcile()
     }

@@ -36,6 +36,7 @@ struct TokenHandler: Sendable {
             expires: try Self.expiry(request, limit: request.isLink ? maker.expires : maker.limit, now: now)
         )
         (key.name, key.origins, key.grantLimit) = (request.name, maker.origins, key.expires)
+        key.authenticated = maker.authenticated
         if role == .read, await store.replica.state.limitsReadKeys {
             key.makerSeesAll = call.peer.right?.permissions.contains(.viewAll) == true
         }

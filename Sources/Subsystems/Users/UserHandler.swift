@@ -1,17 +1,25 @@
 import ClusterModel
 import ClusterState
 import ControlMessages
+import JobModel
 import Methods
 import Replication
 import SwiftProtobuf
 import TLS
 import Transport
 
-/// Answers `godwit user list`, `show`, `disable` and `enable`.
+/// Answers `godwit user list`, `show`, `disable`, `enable`, `transfer` and `remove`.
 struct UserHandler: Sendable {
+    /// The most plain jobs that a reply lists.
+    private static let jobLimit = 200
+    /// How long a removal waits for the user's containers to stop.
+    private static let stopTimeout = Duration.seconds(20)
+
     let store: UserStore
 
-    var routes: [Route] { [Route(.userList, list), Route(.userShow, show), Route(.userDisable, disable)] }
+    var routes: [Route] {
+        [Route(.userList, list), Route(.userShow, show), Route(.userDisable, disable), Route(.userTransfer, transfer)]
+    }
 
     func list(_ request: WireUserListRequest, _ call: RPCCall) async throws -> WireUserListReply {
         let state = await store.replica.state
@@ -29,9 +37,11 @@ struct UserHandler: Sendable {
     func show(_ request: WireUserShowRequest, _ call: RPCCall) async throws -> WireUserReply {
         let (name, state) = (try call.user(named: request.name), await store.replica.state)
         var reply = reply(for: name, state, call)
+        // The web page asks without a name at each load, and this looks at every job.
+        if !request.name.isEmpty { Self.list(state.possessions(of: name), in: &reply) }
         if name.rawValue == call.peer.commonName {
             reply.user.role = try call.requireUser().role.rawValue
-        } else if reply.tokens.isEmpty, !state.knows(user: name, at: store.now()) {
+        } else if reply.tokens.isEmpty, reply.possessions.isEmpty, !state.knows(user: name, at: store.now()) {
             throw RPCFailure(.notFound, "the cluster knows no such user; `godwit user list` shows them")
         }
         return reply
@@ -40,7 +50,8 @@ struct UserHandler: Sendable {
     func disable(_ request: WireUserDisableRequest, _ call: RPCCall) async throws -> WireUserReply {
         let (name, caller) = (UserID(rawValue: request.name), try call.requireUser().name)
         // A mistyped name must not look like success.
-        let isKnown = await store.replica.state.knows(user: name, at: store.now())
+        let before = await store.replica.state
+        let isKnown = before.knows(user: name, at: store.now()) || before.hasData(for: name)
         guard isKnown || name == caller || request.force else {
             throw RPCFailure(
                 .notFound,
@@ -48,12 +59,90 @@ struct UserHandler: Sendable {
                     + "never used"
             )
         }
+        if !request.enable, !request.force, before.objection(toVersion: 11) != nil,
+            before.jobs(in: .usingDatasets).contains(where: { $0.submitter == name })
+        {
+            throw RPCFailure(
+                .conflict,
+                "until all nodes are upgraded, this fails the jobs of \(name) that use data sets and deletes their "
+                    + "checkpoints; add --force to accept that"
+            )
+        }
         try await store.commit(.disableUser(name, isDisabled: !request.enable, by: caller, time: store.now()))
-        return reply(for: name, await store.replica.state, call)
+        let state = await store.replica.state
+        var reply = reply(for: name, state, call)
+        if !request.enable { reply.warnings = Self.warnings(disabling: name, in: state) }
+        return reply
+    }
+
+    private static func warnings(disabling user: UserID, in state: ClusterState) -> [String] {
+        var warnings: [String] = []
+        if !state.locksWork {
+            warnings.append("Not all nodes are upgraded, so the user's jobs and services keep running.")
+        }
+        if let node = state.members.first(where: { $0.state == .lost })?.node {
+            warnings.append("Node \(node) is lost. If its agent still runs, it answers the user's reading requests.")
+        }
+        if let node = state.nodes.first(where: { $0.owner?.user == user && $0.state.isLive })?.node {
+            warnings.append(
+                "The user's own nodes, such as \(node), are shut out. Their jobs recover as from a lost node."
+            )
+        }
+        return warnings
+    }
+
+    func transfer(_ request: WireUserTransferRequest, _ call: RPCCall) async throws -> WireUserReply {
+        let name = UserID(rawValue: request.name)
+        let caller = try call.requireUser().name
+        let successor = request.to.isEmpty ? nil : UserID(rawValue: request.to)
+        let before = await store.replica.state
+        guard before.knows(user: name, at: store.now()) || before.hasData(for: name) else {
+            throw RPCFailure(.notFound, "the cluster knows no such user; check `godwit user list`")
+        }
+        if let successor, successor != caller, !request.force, !before.knows(user: successor, at: store.now()) {
+            throw RPCFailure(.notFound, "the new owner has never used this cluster; check the name, or add --force")
+        }
+        if request.remove, request.only.isEmpty, successor == nil || !request.deleteData {
+            var removal = UserRemoval(of: name, by: caller, time: store.now())
+            removal.successor = successor
+            removal.deletesData = request.deleteData
+            try await store.commit(.removeUser(removal))
+            try await awaitEndOfWork(of: name)
+        } else if let successor, !request.remove, !request.deleteData {
+            try await store.commit(
+                .transferData(of: name, to: successor, only: request.only, by: caller, time: store.now())
+            )
+        } else {
+            throw RPCFailure(.invalid, "a transfer needs a new owner; a removal transfers or deletes all of the data")
+        }
+        let state = await store.replica.state
+        var reply = reply(for: name, state, call)
+        Self.list(state.possessions(of: name), in: &reply)
+        return reply
+    }
+
+    /// Waits for less than the timeout of a request; the client then repeats the removal.
+    private func awaitEndOfWork(of user: UserID) async throws {
+        let end = ContinuousClock.now + Self.stopTimeout
+        while .now < end, await !store.replica.state.work(where: { $0.submitter == user }).isEmpty {
+            try await Task.sleep(for: .milliseconds(500))
+        }
+    }
+
+    private static func list(_ possessions: [Possession], in reply: inout WireUserReply) {
+        let jobs = possessions.filter { $0.kind == .job }
+        reply.omittedJobs = UInt32(clamping: jobs.count - jobLimit)
+        reply.possessions = (jobs.prefix(jobLimit) + possessions.filter { $0.kind != .job }).map { possession in
+            .with {
+                $0.kind = possession.kind.rawValue
+                $0.name = possession.name
+                $0.detail = possession.detail
+            }
+        }
     }
 
     private static func users(of account: ShareAccount) -> Set<UserID> {
-        Set(account.members + [UserID(rawValue: account.name.rawValue)])
+        Set(account.members + [UserID(rawValue: account.name.rawValue)].filter(account.hasMember))
     }
 
     private func reply(for name: UserID, _ state: ClusterState, _ call: RPCCall) -> WireUserReply {
@@ -87,7 +176,9 @@ struct UserHandler: Sendable {
                 case .refused(let why): why
                 }
         }
+        if record?.revoked != nil { wire.state = "revoked" }
         if record?.isDisabled == true { wire.state = "disabled" }
+        if record?.isRemoved == true { wire.state = "removed" }
         return wire
     }
 }

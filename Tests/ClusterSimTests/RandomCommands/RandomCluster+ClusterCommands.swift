@@ -119,6 +119,7 @@ extension RandomCluster {
                     expires: now + dice.duration
                 )
             ),
+            .revoke(Revocation(.identity("spiffe://c/user/bob"), by: admin, time: now)),
             .dropCheckpointKeys(numbers: state.surplusCheckpointKeys(at: now), time: now),
             .auditEntry(by: "root", what: "Made a backup.", time: now),
         ])
@@ -151,7 +152,26 @@ extension RandomCluster {
         return dice.oneIn(3) ? .removeSecret("a", owner: dice.user, by: admin, time: now) : .setSecret(secret)
     }
 
+    private var anyKey: UserKey? { dice.pickIfAny(state.users.keys(at: now).sorted { $0.id < $1.id }) }
+
+    private func leaverCommand() -> UserCommand {
+        var removal = UserRemoval(of: dice.user, by: admin, time: now)
+        removal.successor = dice.pick([nil, dice.user])
+        removal.deletesData = dice.oneIn(2)
+        let note = RequestNote(.requestRefused, user: dice.user, address: "", what: "Refused.", time: now)
+        return dice.pick([
+            .removeUser(removal), .recordRequests([note], node: anyNode),
+            .transferData(of: dice.user, to: dice.user, only: dice.pick([[], ["a"]]), by: admin, time: now),
+            .revokeKey(id: anyKey?.id ?? "", by: admin, time: now),
+            .disableUser(dice.user, isDisabled: dice.oneIn(2), by: admin, time: now),
+        ])
+    }
+
     func userCommand() -> UserCommand {
+        // Little else happens while a user's work is locked.
+        let locked = state.users.records.values.filter { $0.isDisabled || $0.revoked != nil }.map(\.name).min()
+        if let locked, dice.oneIn(2) { return .disableUser(locked, isDisabled: false, by: admin, time: now) }
+        if locked != nil || dice.oneIn(2) { return leaverCommand() }
         var key = UserKey(
             hash: dice.digest,
             kind: .token,
@@ -161,9 +181,14 @@ extension RandomCluster {
             expires: now + dice.duration
         )
         key.name = dice.name
+        if let maker = anyKey {
+            key.user = maker.user
+            key.origins = maker.origins + (maker.kind == .token ? [.token(id: maker.id)] : [])
+            if key.role == .read { key.makerSeesAll = maker.role == .admin }
+        }
         var provider = LoginProvider(name: "sso", issuer: "https://example.org", clientID: "godwit")
         provider.membershipLifetime = dice.duration
-        provider.mappings = [GroupMapping(group: "a", role: .submit)]
+        provider.mappings = [GroupMapping(group: "a", role: dice.pick(UserRole.allCases))]
         provider.mappings[0].account = AccountID(rawValue: "a")
         var login = Login(
             issuer: provider.issuer,
@@ -187,18 +212,18 @@ extension RandomCluster {
             let use = Invitation.Use(name: dice.name, key: dice.digest, address: "", time: now)
             return dice.pick([.redeemInvitation(id: id, use: use), .revokeInvitation(id: id, by: admin, time: now)])
         }
-        return .createInvitation(
-            Invitation(
-                keyHash: dice.digest,
-                cluster: ClusterID(rawValue: "c"),
-                authority: dice.digest,
-                grant: dice.pick([.nodes(site: dice.site, role: .worker), .user(name: dice.user, role: "submit")]),
-                useLimit: dice.value(1, or: 0, 1024),
-                by: admin,
-                created: now,
-                expires: now + dice.duration
-            )
+        var invitation = Invitation(
+            keyHash: dice.digest,
+            cluster: ClusterID(rawValue: "c"),
+            authority: dice.digest,
+            grant: dice.pick([.nodes(site: dice.site, role: .worker), .user(name: dice.user, role: "submit")]),
+            useLimit: dice.value(1, or: 0, 1024),
+            by: admin,
+            created: now,
+            expires: now + dice.duration
         )
+        invitation.origins = anyKey.map { [UserKey.Origin.token(id: $0.id).name] }
+        return .createInvitation(invitation)
     }
 
     // MARK: Data sets and volumes

@@ -16,7 +16,7 @@ let scenarios: [any Scenario.Type] = [
     DayCommands.self, Permissions.self, AllPermissions.self,
     RegistryRequests.self, TrustedImages.self, PrivateWork.self, MachineShutdown.self,
     LeaseLoss.self, MembershipIncidents.self,
-    AuditAndUsage.self, RecordBenchmark.self, TriggerFolders.self, TriggerServers.self,
+    AuditAndUsage.self, Leavers.self, RecordBenchmark.self, TriggerFolders.self, TriggerServers.self,
     BackupAndRestore.self, LogsAcrossRestart.self, GatewayInterfaces.self,
     GangLaunches.self, GangFeatures.self, GangExamples.self, GangLaunchBenchmark.self,
     GangIsOneJob.self, GangCombinations.self, GangSites.self, GangAutoscaling.self,

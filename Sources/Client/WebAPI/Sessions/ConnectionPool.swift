@@ -39,14 +39,16 @@ actor ConnectionPool {
 
     /// The cluster with every agent that is known.
     var cluster: ClusterEndpoint {
-        ClusterEndpoint(cluster: settings.cluster.cluster, authorities: settings.cluster.authorities, agents: agents)
+        var cluster = settings.cluster
+        cluster.agents = agents
+        return cluster
     }
 
     func client(for credential: Credential) async throws -> ControlClient {
         let id = credential.id
         if let client = open[id]?.client {
             open[id]?.lastUse = .now
-            learnAgents(through: client)
+            learnAgents(through: client, as: credential)
             return client
         }
         if let attempt = connecting[id] { return try await attempt.value }
@@ -90,7 +92,7 @@ actor ConnectionPool {
         let (id, identity) = (credential.id, ObjectIdentifier(client))
         open[id] = (client, .now)
         client.rpc.whenClosed { Task(name: "web.closed") { await self.forget(identity, of: id) } }
-        learnAgents(through: client)
+        learnAgents(through: client, as: credential)
         return client
     }
 
@@ -102,22 +104,34 @@ actor ConnectionPool {
         if let token = credential.token { return try cluster.credentials(for: token) }
         guard case .owner(let load) = settings.audience else { throw Sessions.missing }
         let own = try load()
-        var credentials = Credentials(identity: own.identity, agents: agents)
-        credentials.revocations = own.revocations
-        return credentials
+        return Credentials(identity: own.identity, agents: agents, revocations: own.revocations)
     }
 
     /// Remembers further agents, voters first, so that the server outlives the only one that it was given.
-    private func learnAgents(through client: ControlClient) {
-        guard learnedAt.map({ $0.duration(to: .now) > .seconds(60) }) ?? true else { return }
+    private func learnAgents(through client: ControlClient, as credential: Credential) {
+        guard learnedAt.map({ $0.duration(to: .now) > .seconds(30) }) ?? true else { return }
         learnedAt = .now
         Task(name: "web.agents") {
+            // First, so that a revoked agent cannot take the others off the list.
+            await closeConnectionsToRevokedAgents(asking: credential)
             guard let members = try? await client.call(.clusterMembers).members else { return }
             let active = members.filter { $0.state == "active" }
             let voters = active.filter { ["leader", "voter"].contains($0.consensus) }
             learned = (voters + active.filter { !voters.contains($0) }).prefix(Self.learnedLimit)
                 .compactMap { try? AgentAddress($0.address, place: $0.node) }
         }
+    }
+
+    /// Greets every known agent, because a revoked one does not tell of its own revocation.
+    private func closeConnectionsToRevokedAgents(asking credential: Credential) async {
+        guard agents.count > 1, let all = try? credentials(credential), let revocations = all.revocations else {
+            return
+        }
+        for agent in agents {
+            let one = Credentials(identity: all.identity, agents: [agent], revocations: revocations)
+            try? await ControlClient.connect(one, software: Self.software, connectTimeout: .seconds(2)).close()
+        }
+        for connection in revocations.revoked(among: open.values.map(\.client.rpc)) { await connection.close() }
     }
 }
 

@@ -116,7 +116,7 @@ struct AccountSet: GodwitCommand {
         if let jobs { request.account.quota.jobs = jobs }
         if let timeLimit { request.account.longestRunSeconds = timeLimit }
         if let highestPriority { request.account.highestPriority = highestPriority }
-        return try await options.ask(.accountSet, request, in: context) { $0.account(name, $1) }
+        return try await options.ask(.accountSet, request, in: context, warnings: \.warnings) { $0.account(name, $1) }
     }
 }
 

@@ -116,7 +116,7 @@ struct DatasetGrant: GodwitCommand {
         } else if let until {
             request.untilUnixSeconds = max(1, until.seconds(in: context))
         }
-        return try await options.ask(.datasetGrant, request, in: context) { style, reply in
+        return try await options.ask(.datasetGrant, request, in: context, warnings: \.warnings) { style, reply in
             let end = until == nil ? "" : " until \(style.clock(request.untilUnixSeconds))"
             return [style.outcome("\(grant.grantee) may read \(write ? "and write " : "")\(grant.name)\(end)", reply)]
         }

@@ -36,6 +36,7 @@ struct InviteOptions: ParsableArguments {
         guard !reply.addresses.isEmpty else {
             throw CommandFailure(.failure, "the cluster knows no address for the token; name one with --address")
         }
+        reply.warnings.forEach(context.warn)
         reply.token = try InvitationToken.text(of: reply, key: key)
         try options.print(reply, in: context) { style in
             for note in Self.notes(reply, style) { context.diagnostics.write(printable(note) + "\n") }

@@ -15,8 +15,8 @@ struct AuthorityRevoke: GodwitCommand {
         abstract: "Revoke an identity or a single certificate on every agent.",
         discussion: """
             Open connections are closed within seconds. Revoking an identity revokes all certificates issued for it so \
-            far; issue a new one to restore access. A user's schedules and waiting jobs are held, and running jobs \
-            continue. A voter is demoted first, unless the others would have no quorum. A serial number, as printed by \
+            far; issue a new one to restore access. A user's work is paused or held until 'godwit user \
+            enable'. A voter is demoted first, unless the others would have no quorum. A serial number, as printed by \
             'ca show', revokes one certificate permanently. Requires the admin role. JSON: CertificateRevokeReply.
             """
     )
@@ -77,7 +77,11 @@ struct AuthorityRevoke: GodwitCommand {
         if reply.heldCount > 0 {
             let names = reply.held.prefix(10).map { printable($0) }.joined(separator: ", ")
             let rest = reply.heldCount > 10 ? " and \(reply.heldCount - 10) more" : ""
-            lines.append("held: \(names)\(rest); 'godwit job release --user \(user)' lets them start again")
+            let remedy =
+                reply.isLocked
+                ? "'godwit user enable \(user)' lets them continue"
+                : "'godwit job release --user \(user)' lets them start again"
+            lines.append("held: \(names)\(rest); \(remedy)")
         }
         if reply.runningCount > 0 {
             let jobs = reply.runningCount == 1 ? "1 job keeps" : "\(reply.runningCount) jobs keep"

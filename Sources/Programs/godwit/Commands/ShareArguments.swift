@@ -39,10 +39,12 @@ extension ClusterOptions {
         _ method: Method<Request, Reply>,
         _ request: Request,
         in context: CommandContext,
+        warnings: KeyPath<Reply, [String]>? = nil,
         table: (Presentation, Reply) -> [String]
     ) async throws -> ExitStatus {
         let reply = try await withConnection(in: context) { try await $0.call(method, request) }
         try print(reply, in: context) { table($0, reply) }
+        if let warnings { reply[keyPath: warnings].forEach(context.warn) }
         return .success
     }
 }

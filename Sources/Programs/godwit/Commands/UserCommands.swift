@@ -1,5 +1,6 @@
 import ArgumentParser
 import ControlMessages
+import JobClient
 import Methods
 import Reports
 import SwiftProtobuf
@@ -8,8 +9,11 @@ import SwiftProtobuf
 struct UserGroup: ParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "user",
-        abstract: "Invite, list and disable users.",
-        subcommands: [UserInvite.self, UserList.self, UserShow.self, UserDisable.self, UserEnable.self]
+        abstract: "Invite, list, disable and remove users.",
+        subcommands: [
+            UserInvite.self, UserList.self, UserShow.self, UserDisable.self, UserEnable.self, UserTransfer.self,
+            UserRemove.self,
+        ]
     )
 }
 
@@ -33,7 +37,10 @@ struct UserShow: GodwitCommand {
     static let configuration = CommandConfiguration.ofCommand(
         commandName: "show",
         abstract: "Show a user's role, groups, accounts and tokens.",
-        discussion: "Another user than yourself requires the admin role. JSON: UserReply."
+        discussion: """
+            With a name it also lists all that the user owns. Another user than yourself requires the admin role. JSON: \
+            UserReply.
+            """
     )
 
     @Argument(help: "The user's name. Default: you.")
@@ -52,22 +59,27 @@ struct UserDisable: GodwitCommand {
         commandName: "disable",
         abstract: "Shut a user out.",
         discussion: """
-            The user's tokens, logins and sessions end, certificates are refused, and schedules are held. Jobs and \
-            services keep running. Requires the admin role. JSON: UserReply.
+            The user's tokens, logins and sessions end, and certificates are refused. Running jobs and services are \
+            paused, and all other work is held, until 'godwit user enable'. \
+            Requires the admin role. JSON: UserReply.
             """
     )
 
     @Argument(help: "The user's name.")
     var name: String
 
-    @Flag(help: "Allow a name that the cluster has never seen.")
+    @Flag(help: "Allow a name that the cluster has never seen, or jobs that fail because of older nodes.")
     var force = false
 
     @OptionGroup(title: "Global options") var options: ClusterOptions
 
     func run(in context: CommandContext) async throws -> ExitStatus {
-        try await options.ask(.userDisable, .with { ($0.name, $0.force) = (name, force) }, in: context) { _, _ in
-            ["user \(name) is disabled; 'godwit job cancel --user \(name)' ends the user's jobs"]
+        let request = WireUserDisableRequest.with {
+            $0.name = name
+            $0.force = force
+        }
+        return try await options.ask(.userDisable, request, in: context, warnings: \.warnings) { _, _ in
+            ["user \(name) is disabled; 'godwit user show \(name)' lists the user's work and data"]
         }
     }
 }
@@ -77,7 +89,10 @@ struct UserEnable: GodwitCommand {
     static let configuration = CommandConfiguration.ofCommand(
         commandName: "enable",
         abstract: "Let a disabled user in again.",
-        discussion: "Schedules are released; tokens do not come back. Requires the admin role. JSON: UserReply."
+        discussion: """
+            The user's work continues, also after 'godwit ca revoke'. Tokens and revoked certificates do not come back. \
+            Requires the admin role. JSON: UserReply.
+            """
     )
 
     @Argument(help: "The user's name.")
@@ -89,5 +104,101 @@ struct UserEnable: GodwitCommand {
         try await options.ask(.userDisable, .with { ($0.name, $0.enable) = (name, true) }, in: context) { _, _ in
             ["user \(name) is enabled"]
         }
+    }
+}
+
+/// `godwit user transfer`.
+struct UserTransfer: GodwitCommand {
+    static let configuration = CommandConfiguration.ofCommand(
+        commandName: "transfer",
+        abstract: "Give a user's data sets and volumes to another user.",
+        discussion: """
+            The former owner loses access, which fails that user's jobs with those data sets. A volume is renamed to \
+            USER-NAME if the new owner has one of its name. Requires the admin role. JSON: UserReply.
+
+              godwit user transfer carl --to ada --only scans
+            """
+    )
+
+    @Argument(help: "The user's name.")
+    var name: String
+
+    @Option(help: ArgumentHelp("The new owner.", valueName: "user"))
+    var to: String
+
+    @Option(help: ArgumentHelp("A data set or volume; may be repeated. Default: all.", valueName: "name"))
+    var only: [String] = []
+
+    @Flag(help: "Allow a new owner whom the cluster has never seen.")
+    var force = false
+
+    @OptionGroup(title: "Global options") var options: ClusterOptions
+
+    func run(in context: CommandContext) async throws -> ExitStatus {
+        let request = WireUserTransferRequest.with {
+            $0.name = name
+            $0.to = to
+            $0.only = only
+            $0.force = force
+        }
+        return try await options.ask(.userTransfer, request, in: context) { _, _ in
+            ["transferred; 'godwit user show \(to)' lists what \(to) owns now"]
+        }
+    }
+}
+
+/// `godwit user remove`.
+struct UserRemove: GodwitCommand {
+    static let configuration = CommandConfiguration.ofCommand(
+        commandName: "remove",
+        abstract: "Remove a disabled user with all that the user owns.",
+        discussion: """
+            Cancels the user's work, removes services and functions, and deletes secrets, grants and memberships. This \
+            cannot be undone. The name stays reserved. Requires the admin role. JSON: UserReply.
+
+              godwit user remove carl --to ada
+            """
+    )
+
+    @Argument(help: "The user's name.")
+    var name: String
+
+    @Option(help: ArgumentHelp("Who gets the user's data sets and volumes.", valueName: "user"))
+    var to: String?
+
+    @Flag(help: "Delete the user's data sets and volumes instead.")
+    var deleteData = false
+
+    @Flag(help: "Allow a new owner whom the cluster has never seen.")
+    var force = false
+
+    @OptionGroup(title: "Global options") var options: ClusterOptions
+
+    func validate() throws {
+        if to != nil, deleteData { throw ValidationError("Give either --to or --delete-data") }
+    }
+
+    func run(in context: CommandContext) async throws -> ExitStatus {
+        let request = WireUserTransferRequest.with {
+            $0.name = name
+            $0.to = to ?? ""
+            $0.remove = true
+            $0.deleteData = deleteData
+            $0.force = force
+        }
+        // Each request waits a while for the user's containers to stop.
+        for _ in 0..<6 {
+            let reply = try await options.withConnection(in: context) { try await $0.call(.userTransfer, request) }
+            guard reply.user.state == "removed" else { continue }
+            try options.print(reply, in: context) { style in
+                ["user \(name) is removed" + (reply.possessions.isEmpty ? "" : "; this remains:")]
+                    + style.possessions(reply)
+            }
+            return .success
+        }
+        throw CommandFailure(
+            .failure,
+            "the work of \(name) has not stopped yet; see 'godwit user show \(name)', and run this command again"
+        )
     }
 }

@@ -38,7 +38,14 @@ extension Presentation {
             "Accounts": user.accounts.joined(separator: ", "), "Unix user": user.unixUser,
             "First login": time(user.createdUnixSeconds), "Last login": time(user.confirmedUnixSeconds),
             "Membership ends": time(user.lapsesUnixSeconds), "Set-up job": user.setup,
-        ]) + (reply.tokens.isEmpty ? [] : [""] + tokens(reply.tokens))
+        ]) + (reply.tokens.isEmpty ? [] : [""] + tokens(reply.tokens)) + possessions(reply)
+    }
+
+    func possessions(_ reply: WireUserReply) -> [String] {
+        guard !reply.possessions.isEmpty else { return [] }
+        let rows = reply.possessions.map { [$0.kind, $0.name, $0.detail] }
+        let rest = "\(reply.omittedJobs) more jobs; 'godwit job list --user \(printable(reply.user.name))' lists all"
+        return [""] + table(["KIND", "NAME", "DETAILS"], rows) + (reply.omittedJobs > 0 ? [rest] : [])
     }
 
     func providers(_ reply: WireAccessLoginReply) -> [String] {

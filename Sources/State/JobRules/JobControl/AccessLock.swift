@@ -39,7 +39,7 @@ extension JobRecord {
 
     func requireUnlocked() throws(Refusal) {
         guard let lockSentence else { return }
-        throw Refusal(.conflict, "'\(specification.name)' is locked. \(lockSentence)", reason: Reason(.held))
+        throw Refusal(.conflict, "'\(specification.name)' is held or paused. \(lockSentence)", reason: Reason(.held))
     }
 }
 

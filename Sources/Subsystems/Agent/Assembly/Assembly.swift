@@ -99,6 +99,7 @@ struct Assembly: Sendable {
             FunctionDependencies(replica: base.replica, secrets: parts.secrets, source: triggers, now: base.now),
             hub: base.hub
         )
+        let auditor = RequestAuditor(node: base.node, replica: base.replica, logger: base.logger, now: base.now)
         let listed: [Subsystem?] = [
             // Before placement, which then finds a woken instance in the same pass.
             onMembers(.services(loads: serviceLoads, reporter: serviceReporter)),
@@ -126,7 +127,15 @@ struct Assembly: Sendable {
                     limits: settings.limits
                 )
             ),
-            onMembers(.records(replica: base.replica, link: dependencies.link, logger: base.logger, now: base.now)),
+            onMembers(
+                .records(
+                    replica: base.replica,
+                    link: dependencies.link,
+                    auditor: auditor,
+                    logger: base.logger,
+                    now: base.now
+                )
+            ),
             onMembers(
                 .notifications(
                     NotificationService(
@@ -223,6 +232,7 @@ struct Assembly: Sendable {
                 signer: dependencies.signer,
                 now: base.now
             ),
+            auditor: follower == nil ? auditor : nil,
             leaderTimeout: settings.leaderTimeout
         )
         await cluster.learn()

@@ -21,7 +21,7 @@ extension JobRecord {
         wire.state = state.isFinal || request != nil ? "removing" : isOnHold ? "paused" : "active"
         guard wire.mayManage else { return wire }
         if wire.state == "active", cluster.isStalled(self) { wire.state = "stalled" }
-        wire.message = cluster.problem(of: self, report)?.message ?? ""
+        wire.message = lockSentence ?? cluster.problem(of: self, report)?.message ?? ""
         (wire.version, wire.atOnce) = (UInt32(clamping: status.version), UInt32(clamping: settings.atOnce))
         (wire.service, wire.callers) = (settings.service ?? "", settings.callers)
         wire.output = specification.files.output?.destination.description ?? ""

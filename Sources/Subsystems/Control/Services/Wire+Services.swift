@@ -69,6 +69,7 @@ extension ServiceView {
 
     private var shownState: String {
         if isRemoving { return "removing" }
+        if record.lock != nil { return "paused" }
         if instances.isEmpty, !mayAddInstances { return "waiting" }
         if bounds == .range(minimum: 0, maximum: 0), readyCount == 0 { return "stopped" }
         switch status.update?.phase {
@@ -96,6 +97,7 @@ extension ServiceView {
 
     /// The most useful thing to know now; empty when all is well.
     private var shownMessage: String {
+        if let sentence = record.lockSentence, !isRemoving { return sentence }
         if shownState == "waiting" { return record.message }
         if status.update?.phase == .paused, let version = status.versions.first(where: { $0.number == status.target }) {
             let subject = status.stable == nil ? "Version" : "The update to version"

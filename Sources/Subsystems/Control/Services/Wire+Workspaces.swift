@@ -25,16 +25,18 @@ extension ServiceView {
         (wire.state, wire.port) = (workspaceState.rawValue, UInt32(clamping: settings.port ?? 0))
         wire.hasHome_p = record.specification.volumes.contains { $0.name == VolumeMount.home }
         guard let job = instances.last else {
-            if !mayAddInstances { wire.message = record.message }
+            if !mayAddInstances { wire.message = record.lockSentence ?? record.message }
             return wire
         }
         (wire.jobID, wire.message) = (job.id.rawValue, message(about: job))
         if job.state.mayHaveContainer { wire.node = job.node?.rawValue ?? "" }
         if let instance = job.instance { wire.isFailing = !instance.wasReady && instance.restarts >= 3 }
+        if job.lock != nil { wire.isFailing = true }
         return wire
     }
 
     private func message(about job: JobRecord) -> String {
+        if let sentence = job.lockSentence { return sentence }
         let failure = job.instance?.lastFailure
         switch workspaceState {
         case .running where job.instance?.sleepFailed != nil:

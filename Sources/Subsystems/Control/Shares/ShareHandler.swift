@@ -25,9 +25,10 @@ struct ShareHandler: Sendable {
     private func showShares(_ request: WireSharesShowRequest, _ call: RPCCall) async throws -> WireSharesReply {
         var reply = await shares()
         if case let viewer = await replica.visibility, viewer.isRestricted {
-            let user = call.user.rawValue
+            let table = await replica.state.shares
             reply.accounts.removeAll {
-                ![user, ShareAccount.standard.rawValue].contains($0.name) && !$0.members.contains(user)
+                $0.name != ShareAccount.standard.rawValue
+                    && !table.rules(of: AccountID(rawValue: $0.name)).hasMember(call.user)
             }
         }
         guard !request.account.isEmpty else { return reply }
@@ -40,6 +41,9 @@ struct ShareHandler: Sendable {
     }
 
     private func setAccount(_ request: WireAccountSetRequest, _ call: RPCCall) async throws -> WireSharesReply {
+        let changesMembers = !request.account.members.isEmpty || !request.removeMembers.isEmpty
+        if changesMembers, let raise = await replica.state.version11Raise { _ = try await replica.commit(raise) }
+        let before = await replica.state.shares.account(AccountID(rawValue: request.account.name))
         try await change { state in
             let (name, by) = (AccountID(rawValue: request.account.name), call.user)
             if request.hasHalfLifeSeconds {
@@ -48,7 +52,34 @@ struct ShareHandler: Sendable {
             if request.remove { return .removeAccountShare(name, by: by, time: now()) }
             return .setAccountShare(try state.shares.rules(of: name).changed(by: request), by: by, time: now())
         }
-        return await shares()
+        var reply = await shares()
+        if changesMembers { reply.warnings = Self.warnings(after: request, was: before, in: await replica.state) }
+        return reply
+    }
+
+    /// Names the work of removed members, and a member whom the request did not name.
+    private static func warnings(
+        after request: WireAccountSetRequest,
+        was old: ShareAccount?,
+        in state: ClusterState
+    ) -> [String] {
+        let name = request.account.name
+        var warnings: [String] = []
+        let isListed = state.shares.account(AccountID(rawValue: name))?.members.contains(UserID(rawValue: name)) == true
+        if isListed, old?.isGroup != true, !request.account.members.contains(name) {
+            warnings.append("The user \(name) is a member too, since it was that user's personal account.")
+        }
+        let removed = Set(request.removeMembers)
+        guard !removed.isEmpty else { return warnings }
+        let work = state.work { $0.shareAccount.rawValue == name && removed.contains($0.submitter.rawValue) }
+        guard !work.isEmpty else { return warnings }
+        let names = work.prefix(20).map { "\($0.submitter)/\($0.specification.name)" }.joined(separator: ", ")
+        let rest = work.count > 20 ? " and \(work.count - 20) more" : ""
+        let effect =
+            state.locksWork
+            ? "Running jobs may finish, services are paused, nothing else starts, and jobs that need its grants fail."
+            : "Not all nodes are upgraded, so it goes on until you cancel it."
+        return warnings + ["Former members have work in this account: \(names)\(rest). \(effect)"]
     }
 
     private func setQueue(_ request: WireQueueSetRequest, _ call: RPCCall) async throws -> WireSharesReply {

@@ -172,10 +172,14 @@ extension Reservation {
 
 extension JobRecord {
     /// `held` or `paused`; nil when it is neither.
-    var haltWord: String? { isPaused ? "paused" : isOnHold ? "held" : nil }
+    var haltWord: String? {
+        if isPaused { return "paused" }
+        return hold != nil || (lock != nil && !state.mayHaveContainer && !state.isFinal) ? "held" : nil
+    }
 
     /// Who has halted it, and how it goes on.
     var haltSentence: String? {
+        if let lockSentence, state != .stopping, haltWord != nil { return lockSentence }
         guard let halt = pause ?? hold, state != .stopping else { return nil }
 
         let name = specification.name.contains("[") ? "'\(specification.name)'" : specification.name

@@ -41,6 +41,9 @@ struct RevocationHandler: Sendable {
             time: now(),
             reason: request.reason.isEmpty ? nil : request.reason
         )
+        if request.identity.contains("/user/"), let raise = await replica.state.version11Raise {
+            _ = try await replica.commit(raise)
+        }
         _ = try await replica.commit(.trust(.revoke(revocation)))
         var reply = WireCertificateRevokeReply()
         (reply.revocation, reply.warnings) = (wire(revocation), warnings)
@@ -51,6 +54,7 @@ struct RevocationHandler: Sendable {
             let (held, runningCount) = try await holdJobs(of: owner, call)
             (reply.heldCount, reply.held) = (UInt32(held.count), Array(held.prefix(20)))
             reply.runningCount = UInt32(runningCount)
+            reply.isLocked = await replica.state.locksWork
         }
         return reply
     }
@@ -116,7 +120,12 @@ struct RevocationHandler: Sendable {
     }
 
     /// Holds all of a user's jobs that have no container; returns their names, and how many jobs keep running.
+    ///
+    /// From version 11 the revocation itself has locked all of them.
     func holdJobs(of owner: UserID, _ call: RPCCall) async throws -> (held: [String], runningCount: Int) {
+        if case let state = await replica.state, state.locksWork {
+            return (state.work { $0.submitter == owner && $0.lock != nil }.map(\.specification.name), 0)
+        }
         let jobs = await replica.state.jobs(in: .live).filter { $0.submitter == owner }
         let ids = Set(jobs.map(\.id))
         // A parent takes its children along.

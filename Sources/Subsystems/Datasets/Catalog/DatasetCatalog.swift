@@ -55,7 +55,15 @@ struct DatasetCatalog: Sendable {
             to: try Self.grantee(user: request.user, account: request.account),
             until: seconds > 0 ? Timestamp(seconds: seconds) : nil
         )
-        return try await manage(.grant(grant), name: Self.grantedName(request.name), call: call)
+        var reply = try await manage(.grant(grant), name: Self.grantedName(request.name), call: call)
+        // It is no refusal, because the holder of a new certificate is in no list either.
+        if case .user(let user) = grant.grantee, await !replica.state.knows(user: user, at: now()) {
+            reply.warnings = [
+                "The cluster knows no user '\(user)', and whoever gets that name will have access. If it is mistyped, "
+                    + "run `godwit dataset revoke \(request.name) --user \(user)`."
+            ]
+        }
+        return reply
     }
 
     private func revoke(_ request: WireDatasetRevokeRequest, _ call: RPCCall) async throws -> WireDatasetReply {

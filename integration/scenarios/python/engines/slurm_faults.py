@@ -138,10 +138,12 @@ def moves_without_privacy(cluster: Cluster) -> None:
 
 
 def disabled_user(cluster: Cluster) -> None:
-    """The job of a user who is disabled loses its token."""
+    """The job of a user who is disabled loses its token for good."""
     shell = Shell(cluster)
     expect_own_view(shell, shell.submit("", COMMAND_LOOP))
     cluster.admin("user", "disable", "ada")
+    # The job is paused until then.
+    cluster.admin("user", "enable", "ada")
     eventually("the refusal", lambda: shell.inside("squeue").startswith("squeue: error:"))
 
 

@@ -147,6 +147,7 @@ def shared_server(
     uploads = cluster.folder / "uploads"
     uploads.mkdir(exist_ok=True)
     variables = {"TMPDIR": str(uploads), "PATH": "/usr/bin:/bin", "OF_THE_SERVER": "server-only"}
+    variables["STATE_DIRECTORY"] = str(cluster.folder / "web-state")
     with (cluster.folder / "web.log").open("a") as log, running(command, env=variables, stderr=log):
         await_port(port)
         yield Client(url)

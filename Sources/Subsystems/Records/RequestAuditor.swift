@@ -1,0 +1,129 @@
+package import ClusterModel
+import ClusterState
+import ControlMessages
+import JobModel
+package import Logging
+package import Methods
+import Peers
+package import Replication
+import ServiceLifecycle
+import Synchronization
+import TLS
+package import Transport
+
+/// Writes refused requests, and reads of other users' data, to the audit log.
+///
+/// No request waits for its entry, so that logs can still be read without a quorum.
+package final class RequestAuditor: CallAuditing, Service {
+    private let node: NodeID
+    private let replica: Replica
+    private let logger: Logger
+    private let now: @Sendable () -> Timestamp
+    private let notes = Mutex(RequestNotes())
+    private let news = AsyncStream.makeStream(of: Void.self, bufferingPolicy: .bufferingNewest(1))
+
+    package init(node: NodeID, replica: Replica, logger: Logger, now: @escaping @Sendable () -> Timestamp) {
+        self.node = node
+        self.replica = replica
+        self.logger = logger
+        self.now = now
+    }
+
+    package func audit(_ request: RPCRequest, _ method: MethodFacts, _ body: () async throws -> Void) async throws {
+        var unresolved: String?
+        if let (data, reference) = Self.data(readBy: request) {
+            let viewer = request.peer.viewer
+            // Kept output outlives its job, and its name may mean several.
+            if request.method != .keptFetch, let job = try? await replica.resolve(reference, for: viewer) {
+                if job.submitter != viewer.user, job.caller != viewer.user {
+                    let name = job.specification.name
+                    add(.dataRead, "Asked for the \(data) of job '\(name)' (\(job.id)) of \(job.submitter).", request)
+                }
+            } else {
+                unresolved = "Asked for the \(data) of '\(reference.prefix(200))'."
+            }
+        }
+        // Another agent may have known the job.
+        defer { if let unresolved { add(.dataRead, unresolved, request) } }
+        do {
+            try await body()
+        } catch let failure as RPCFailure where Self.deniesAccess(failure, method) {
+            unresolved = nil
+            add(.requestRefused, "Refused \(request.method): \(failure.message)", request)
+            throw failure
+        }
+    }
+
+    /// What a request reads of a job; downloads of data sets, `job exec` and forwarded ports have their own entries.
+    private static func data(readBy request: RPCRequest) -> (data: String, job: String)? {
+        switch request.method {
+        case .jobLogs: try? ("logs", request.decode(WireJobLogsRequest.self).job.nameOrID)
+        case .checkpointExport: try? ("checkpoint", request.decode(WireCheckpointExportRequest.self).job.nameOrID)
+        case .keptFetch: try? ("kept output", request.decode(WireKeptOutputRequest.self).job)
+        case .functionResultFetch: try? ("result", request.decode(WireFunctionResultRequest.self).call)
+        default: nil
+        }
+    }
+
+    /// Privacy answers for hidden work as for missing work, and the entry must not tell the two apart either.
+    private static func deniesAccess(_ failure: RPCFailure, _ method: MethodFacts) -> Bool {
+        guard failure.code == .notFound else { return failure.code == .forbidden }
+        if failure.reason.code == .datasetDenied || method.scope == .output { return true }
+        return method.scope == .ownJob && (method.effect != .view || method.flow == .replies)
+    }
+
+    private func add(_ kind: RequestNote.Kind, _ what: String, _ request: RPCRequest) {
+        let user = UserID(rawValue: request.peer.commonName)
+        let note = RequestNote(kind, user: user, address: request.address, what: what, time: now())
+        notes.withLock { $0.add(note) }
+        news.continuation.yield()
+    }
+
+    package func run() async throws {
+        await cancelWhenGracefulShutdown { [self] in
+            for await _ in news.stream {
+                repeat {
+                    await store()
+                    do { try await Task.sleep(for: .seconds(1)) } catch { return }
+                } while !notes.withLock(\.isIdle)
+            }
+        }
+        // The agent's own log is the only place left.
+        let rest = notes.withLock { notes in
+            notes.closePeriods(at: now() + RequestNotes.period)
+            return notes.pending
+        }
+        rest.forEach(logUnstored)
+    }
+
+    private func store() async {
+        let batch = notes.withLock { notes in
+            notes.closePeriods(at: now())
+            return Array(notes.pending.prefix(RequestNote.batchLimit))
+        }
+        guard !batch.isEmpty else { return }
+        do {
+            let outcomes = try await replica.propose(commands(for: batch))
+            if outcomes.contains(where: { $0.refusal != nil }) { batch.forEach(logUnstored) }
+            notes.withLock { $0.pending.removeFirst(batch.count) }
+        } catch {
+            logger.debug("audit.entries.delayed", metadata: ["error": "\(error)"])
+        }
+    }
+
+    /// A refused request must not raise the state's version, after which older agents could not join.
+    private func commands(for batch: [RequestNote]) async -> [Command] {
+        guard await replica.state.version < 11 else { return [.user(.recordRequests(batch, node: node))] }
+        // Until then a node without a vote writes only under its own name.
+        let votes = await replica.votes(node)
+        return batch.map { note in
+            let author = votes ? note.user.rawValue : "node:\(node)"
+            let what = votes ? note.what : "User \(note.user): \(note.what)"
+            return .trust(.auditEntry(by: author, what: what, time: note.time, reason: Reason(note.kind.code)))
+        }
+    }
+
+    private func logUnstored(_ note: RequestNote) {
+        logger.notice("audit.entry.unstored", metadata: ["user": "\(note.user)", "what": "\(note.what)"])
+    }
+}

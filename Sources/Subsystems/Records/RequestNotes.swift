@@ -1,0 +1,66 @@
+import ClusterModel
+import ClusterState
+
+/// Chooses which refusals and reads of one agent become audit entries, so that nobody can flood the log.
+///
+/// Each user has an allowance for each kind, so neither another user nor a burst of refusals can hide a read.
+struct RequestNotes {
+    /// Within this time a repeated request is recorded once, and the allowances apply.
+    static let period = Duration.seconds(600)
+    static let refusalLimit = 20
+    static let readLimit = 200
+    /// The most notes that wait for a leader.
+    static let queueLimit = 10_000
+
+    private struct Key: Hashable {
+        let user: UserID
+        let kind: RequestNote.Kind
+    }
+
+    private struct Window {
+        let began: Timestamp
+        var seen: Set<String> = []
+        var omitted = 0
+    }
+
+    private var windows: [Key: Window] = [:]
+    /// Oldest first; whoever stores them takes them out.
+    var pending: [RequestNote] = []
+
+    /// Whether nothing will become due without a new request.
+    var isIdle: Bool { pending.isEmpty && windows.values.allSatisfy { $0.omitted == 0 } }
+
+    mutating func add(_ original: RequestNote) {
+        var note = original
+        note.what = escapingControls(String(decoding: note.what.utf8.prefix(1000), as: UTF8.self))
+        if note.what.utf8.count > RequestNote.sentenceLimit {
+            note.what = String(decoding: note.what.utf8.prefix(RequestNote.sentenceLimit - 6), as: UTF8.self) + "..."
+        }
+        let key = Key(user: note.user, kind: note.kind)
+        closeIfOver(key, at: note.time)
+        var window = windows.removeValue(forKey: key) ?? Window(began: note.time)
+        defer { windows[key] = window }
+        let request = "\(note.address) \(note.what)"
+        guard !window.seen.contains(request) else { return }
+        let limit = note.kind == .dataRead ? Self.readLimit : Self.refusalLimit
+        guard window.seen.count < limit, pending.count < Self.queueLimit else { return window.omitted += 1 }
+        window.seen.insert(request)
+        pending.append(note)
+    }
+
+    /// Ends the periods that are over, each with a count of what was left out.
+    mutating func closePeriods(at time: Timestamp) {
+        for key in windows.keys { closeIfOver(key, at: time) }
+    }
+
+    private mutating func closeIfOver(_ key: Key, at time: Timestamp) {
+        guard let window = windows[key], time - window.began >= Self.period, pending.count < Self.queueLimit else {
+            return
+        }
+        windows[key] = nil
+        guard window.omitted > 0 else { return }
+        let noun = key.kind == .dataRead ? "reads of other users' data" : "refused requests"
+        let what = "Further \(noun) since \(window.began.secondsText), which are not listed: \(window.omitted)."
+        pending.append(RequestNote(key.kind, user: key.user, address: "", what: what, time: time))
+    }
+}
