@@ -119,6 +119,8 @@ struct NodeControllerRoomTests {
         }
         bench.host.fail(.start, "No space left on device (ENOSPC)")
         let id = try await bench.submit(Bench.specification("first"))
+        try await bench.until(id, "it is handed back") { $0.notBefore != nil }
+        await bench.advance(5)
         let waiting = try await bench.until(id, "it waits") { $0.message.hasPrefix("Waits for disk space") }
         #expect(waiting.state == .queued)
         #expect(

@@ -318,6 +318,12 @@ limits:
   # The memory that jobs on this node may request together; 0 is all that the machine has. (bytes;
   # 0...1024TiB; default 0)
   memory: 0
+  # The `resources.memory` of a job that is submitted without one; 0 gives it no limit. Set it on
+  # all voters. (bytes; 0...1024TiB; default 0)
+  defaultMemory: 0
+  # The largest `resources.processes` that a job may ask for. Set it on all voters. (processes;
+  # 4096...4194304; default 4194304)
+  processes: 4194304
   # The total `resources.disk` of this node's jobs; 0 means the free space when the agent starts.
   # (bytes; 0...1048576TiB; default 0)
   disk: 0

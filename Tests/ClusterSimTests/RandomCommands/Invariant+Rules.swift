@@ -52,6 +52,15 @@ extension Invariant {
     ]
 
     private static let ofChanges: [Self] = [
+        .change("a job that has crashed an agent gets no further container") { old, new in
+            !new.isQuarantined || old.state.mayHaveContainer || !new.state.mayHaveContainer
+        },
+        .cluster("a node's fault uses no retry and fails no job") { step in
+            let declined = step.acceptance.decisions.filter { $0.decision.reason?.code == .mountUnavailable }
+            return step.jobs.filter { job in declined.contains { $0.decision.job == job.new.id } }.allSatisfy {
+                $0.new.retriesUsed == $0.old?.retriesUsed && $0.new.state != .failed
+            }
+        },
         .change("an end is final") { old, new in !old.state.isFinal || new.state == old.state },
         .change("only a failed migration returns to an earlier incarnation") { old, new in
             new.incarnation >= old.incarnation

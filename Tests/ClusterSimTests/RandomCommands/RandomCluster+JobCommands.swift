@@ -34,6 +34,16 @@ extension RandomCluster {
     }
 
     func jobCommand() -> JobCommand? {
+        if dice.oneIn(6), let job = placedJob(preferring: { $0.state == .starting || $0.state == .restoring }) {
+            return .startDeclined(
+                job: job.id,
+                incarnation: job.incarnation,
+                reason: "no mount",
+                code: .mountUnavailable,
+                time: now
+            )
+        }
+        if dice.oneIn(12), let job = anyJob() { return .quarantine(job: job.id, node: job.node ?? anyNode, time: now) }
         if dice.oneIn(2), let job = placedJob() {
             // There is no container to adopt before its volumes are ready.
             let mayExist = job.state == .running || job.specification.volumes.isEmpty

@@ -183,6 +183,9 @@ extension JobRecord {
         guard let halt = pause ?? hold, state != .stopping else { return nil }
 
         let name = specification.name.contains("[") ? "'\(specification.name)'" : specification.name
+        if let node = halt.crashedNode {
+            return "Held, because the agent of node \(node) crashed on it; an administrator can release it."
+        }
         return isPaused
             ? "Paused by \(halt.by); `godwit job resume \(name)` resumes it."
             : "Held by \(halt.by); `godwit job release \(name)` releases it."

@@ -1,0 +1,32 @@
+import ClusterState
+import JobModel
+import Placement
+import Testing
+
+struct MountFaultTests {
+    @Test func onlyJobsBelowAnUnavailableMountAvoidItsNode() {
+        var bench = Bench()
+        bench.node(1)
+        for (number, path) in [(1, "/nfs//a/"), (2, "/nfs2")] {
+            bench.job(number) { $0.mounts = [.init(source: path, target: "/a", isReadOnly: true)] }
+        }
+        var scheduler = Scheduler()
+        scheduler.look(at: bench.state, now: Bench.at(1))
+        func plan(unavailable keys: [MountKey]) {
+            bench.node(1) { $0.labels = MountKey.labels(for: keys) }
+            scheduler.look(at: bench.state, now: Bench.at(1))
+            for command in scheduler.plan() { bench.apply(command) }
+        }
+        plan(unavailable: [.path("/nfs")])
+        #expect(bench.state.job(Bench.id(1))?.message.contains("cannot reach /nfs//a/") == true)
+        #expect(bench.place(of: 2) == Bench.node(1))
+        plan(unavailable: [])
+        #expect(bench.place(of: 1) == Bench.node(1))
+    }
+
+    @Test func theMostKeysFitIntoALabel() {
+        var bench = Bench()
+        bench.node(1) { $0.labels = MountKey.labels(for: (1...MountKey.limit).map { .path("/\($0)") }) }
+        #expect(MountKey.unavailable(by: bench.state.nodes[0].labels).count == MountKey.limit)
+    }
+}
