@@ -307,7 +307,7 @@ package nonisolated struct WireSharesReply: Sendable {
 
   package var halfLifeSeconds: Double = 0
 
-  /// what a change of members means for their work
+  /// what a change means for existing work
   package var warnings: [String] = []
 
   package var unknownFields = SwiftProtobuf.UnknownStorage()

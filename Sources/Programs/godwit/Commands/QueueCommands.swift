@@ -85,7 +85,7 @@ struct QueueSet: GodwitCommand {
         if let timeLimit { request.queue.longestRunSeconds = timeLimit }
         if let isDefault { request.queue.isDefault = isDefault }
         if let stopped { request.queue.isStopped = stopped }
-        return try await options.ask(.queueSet, request, in: context) { $0.queues($1) }
+        return try await options.ask(.queueSet, request, in: context, warnings: \.warnings) { $0.queues($1) }
     }
 }
 
@@ -196,7 +196,9 @@ struct QueueReserve: GodwitCommand {
         var request = WireQueueReserveRequest()
         (request.reservation, request.force) = (wanted, force)
         (request.labels, request.allNodes) = (label.byKey, all || !label.isEmpty)
-        return try await options.ask(.queueReserve, request, in: context) { $0.reservationTable($1.reservations) }
+        return try await options.ask(.queueReserve, request, in: context, warnings: \.warnings) {
+            $0.reservationTable($1.reservations)
+        }
     }
 }
 

@@ -54,6 +54,9 @@ struct ShareHandler: Sendable {
         }
         var reply = await shares()
         if changesMembers { reply.warnings = Self.warnings(after: request, was: before, in: await replica.state) }
+        if request.account.hasQuota {
+            reply.warnings += await deadlineWarnings { $0.shareAccount.rawValue == request.account.name }
+        }
         return reply
     }
 
@@ -89,7 +92,17 @@ struct ShareHandler: Sendable {
             let queue = state.shares.queue(name) ?? JobQueue(name: name)
             return .setQueue(try queue.changed(by: request), by: call.user, time: now())
         }
-        return await shares()
+        var reply = await shares()
+        reply.warnings = await deadlineWarnings { $0.specification.terms.queue?.rawValue == request.queue.name }
+        return reply
+    }
+
+    private func deadlineWarnings(for isAffected: (JobRecord) -> Bool) async -> [String] {
+        let state = await replica.state
+        let waiting = state.waitingDeadlineJobs + state.jobs(in: .interrupted) + state.jobs(in: .promisedArray)
+        return waiting.filter { $0.hasPromise && isAffected($0) }.prefix(10).map {
+            "Job '\($0.specification.name)' waits with an admitted deadline, which this change may make it miss."
+        }
     }
 
     private func label(_ request: WireNodeLabelRequest, _ call: RPCCall) async throws -> WireNodeLabelReply {
@@ -126,7 +139,16 @@ struct ShareHandler: Sendable {
             if !request.force { try requireNoDeadline(in: new, state) }
             return .reserve(new, by: call.user, time: now())
         }
-        return await shares()
+        let state = await replica.state
+        let nodes = state.shares.reservation(ReservationID(rawValue: request.reservation.name))?.nodes ?? []
+        let staying = nodes.flatMap(state.jobsLeft).filter {
+            $0.instance == nil && $0.specification.checkpoint.recovery == .fail
+        }
+        var reply = await shares()
+        reply.warnings = staying.prefix(10).map {
+            "Job '\($0.specification.name)' has `checkpoint.recovery: fail`, and is not stopped for this reservation."
+        }
+        return reply
     }
 
     private func requireNoDeadline(in new: Reservation, _ state: ClusterState) throws {

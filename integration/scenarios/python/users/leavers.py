@@ -166,6 +166,15 @@ def invitations(cluster: Cluster) -> None:
     expect_equal("the invitations", (states["stays"], states["goes"]), ("open", "revoked"))
 
 
+def reservation(cluster: Cluster) -> None:
+    """A reservation names the job that it will not stop."""
+    admin = User(cluster, ADMINISTRATOR)
+    cluster.submit("fragile", "serve", checkpoint={"recovery": "fail"})
+    node = User(cluster, USER).await_state("fragile", "running")["node"]
+    expect("'fragile'" in warning(admin, f"queue reserve repair --node {node} --from 1d --for 1h"), "no warning")
+    admin.run("queue unreserve repair")
+
+
 def revoked_agent(cluster: Cluster) -> None:
     """A shared web server leaves a revoked agent that it is connected to, and remembers that after a restart."""
     worker, leader = (cluster.nodes[name].address for name in ("north2", "north1"))
@@ -185,4 +194,4 @@ def revoked_agent(cluster: Cluster) -> None:
         eventually("no connection", lambda: "godwit-web" not in connections(), 5)
 
 
-CHECKS = [disabled, revoked, former_member, names, removed, audited, invitations, revoked_agent]
+CHECKS = [disabled, revoked, former_member, names, removed, audited, invitations, reservation, revoked_agent]
