@@ -180,12 +180,12 @@ package enum FileSystem {
         }
     }
 
-    /// The names in a folder, sorted, without `.` and `..`.
-    package static func list(_ folder: String) throws(SystemError) -> [String] {
+    /// The names in a folder, sorted, without `.` and `..`; of more than `limit`, any so many.
+    package static func list(_ folder: String, limit: Int = .max) throws(SystemError) -> [String] {
         guard let stream = unsafe opendir(folder) else { throw SystemError.last("list", folder) }
         defer { unsafe closedir(stream) }
         var names: [String] = []
-        while let entry = unsafe readdir(stream) {
+        while names.count < limit, let entry = unsafe readdir(stream) {
             let name = unsafe withUnsafePointer(to: &entry.pointee.d_name) {
                 unsafe $0.withMemoryRebound(to: CChar.self, capacity: 256) { unsafe String(cString: $0) }
             }

@@ -12,7 +12,7 @@ from collections.abc import Iterator
 from pathlib import Path
 from typing import Any
 
-from cluster import ADMINISTRATOR, USER, Cluster, is_running, read_words, user_folder
+from cluster import ADMINISTRATOR, USER, Cluster, is_running, read_words, restorable_unix_user, user_folder
 from expectations import eventually, expect, expect_equal
 
 NETWORK = False
@@ -47,7 +47,7 @@ def restart_faulty(cluster: Cluster) -> None:
 def prepare(cluster: Cluster) -> None:
     with tarfile.open(cluster.folder / "busybox.tar", "w") as archive:
         archive.add("/bin/busybox", "bin/sh")
-    cluster.allow_paths()
+    cluster.allow_paths(unix_user=restorable_unix_user())
     restart_faulty(cluster)
 
 
@@ -158,7 +158,7 @@ def missing_folder(cluster: Cluster) -> None:
     """Tasks avoid the node that lacks their folder, and a job whose folder no node has still fails."""
     prepare(cluster)
     project = user_folder(cluster.folder / "project")
-    data = user_folder(project / "data")
+    data = user_folder(project / "data", restorable_unix_user())
     tasks = Job(cluster, "tasks", "echo >>/data/runs", array=8, mounts=mounts(data), hold=True)
     with emptied(project):
         tasks.command("release")
@@ -168,6 +168,22 @@ def missing_folder(cluster: Cluster) -> None:
     data.rename(project / "gone")
     nowhere.command("release")
     nowhere.await_state("failed", saying="does not exist")
+
+
+def other_folder(cluster: Cluster) -> None:
+    """A job does not migrate to a node that has another folder at the path of its mount."""
+    prepare(cluster)
+    data = user_folder(cluster.folder / "results")
+    (data / "first-half").touch()
+    cluster.admin("node", "cordon", FAULTY)
+    job = Job(cluster, "mover", "while :; do sleep 1; done", mounts=mounts(data))
+    job.await_state("running")
+    cluster.admin("node", "undrain", FAULTY)
+    with emptied(data):
+        done = cluster.attempt("job", "migrate", "mover", "--to", FAULTY)
+    expect("has other files" in " ".join(done.stderr.split()), done.stdout + done.stderr)
+    expect_equal("its node", job.await_state("running")["node"], WELL)
+    job.command("migrate", "--to", FAULTY)
 
 
 def signal_blocked_thread(process: int) -> None:
@@ -244,4 +260,4 @@ def default_limits(cluster: Cluster) -> None:
     Job(cluster, "large", "dd if=/dev/zero of=/dev/null bs=100M count=1").await_state("failed", saying="of 32 MiB")
 
 
-CHECKS = [hung_mount, missing_storage, missing_folder, crashing_job, memory_hog, default_limits]
+CHECKS = [hung_mount, missing_storage, missing_folder, other_folder, crashing_job, memory_hog, default_limits]

@@ -108,12 +108,15 @@ extension SystemContainerHost: CheckpointHost {
         options.whenReady = whenReady
         _ = try await runtime.checkpoint(id(key), options)
         try await captureStreams(of: key, into: folders)
-        try await completeImages(of: key, in: folders)
+        try await completeImages(of: key, specification, in: folders)
     }
 
     /// Puts beside CRIU's images what a restore needs besides them.
-    func completeImages(of key: ContainerKey, in folders: CheckpointFolders) async throws {
-        if folders.root.hasSuffix(Self.migrationSuffix) { await exportJournals(of: key, to: folders.images) }
+    func completeImages(of key: ContainerKey, _ job: JobSpecification, in folders: CheckpointFolders) async throws {
+        if folders.root.hasSuffix(Self.migrationSuffix) {
+            await exportJournals(of: key, to: folders.images)
+            try await runtime.listMounts(job.mounts, of: id(key), images: folders.images)
+        }
         try FileSystem.move("\(folders.root)/container.json", to: "\(folders.images)/\(Self.specificationName)")
         try saveGPUSuspension(of: key, in: folders.images)
         let image = jobImages.image(of: key.job)?.text ?? "\n"

@@ -34,6 +34,7 @@ extension SystemContainerHost: MigrationHost {
         specification: JobSpecification,
         isLazy: Bool
     ) async throws -> CheckpointFolders {
+        try await requireResponsive(specification.mounts.map(\.source))
         let folders = try makeFolders(key, "migration")
         do {
             try await precopyStreams(of: key, into: folders)
@@ -66,7 +67,7 @@ extension SystemContainerHost: MigrationHost {
         )
         do {
             try await captureStreams(of: key, into: folders)
-            try await completeImages(of: key, in: folders)
+            try await completeImages(of: key, specification, in: folders)
         } catch {
             await memory.abort()
             throw error

@@ -247,6 +247,7 @@ package final class SystemContainerHost: ContainerHost, LogSource {
         let volumes: [SuppliedMount]
         let tracking: FileTracking?
         do {
+            try runtime.requireSameMounts(plan.specification.mounts, as: plan.securityContext?.account, images: folder)
             volumes = try await plan.volumeMounts()
             tracking = try await self.tracking(of: plan, images: folder)
         } catch { throw RestoreProblem.unavailable(reason: "\(error)") }

@@ -1,0 +1,58 @@
+package import AccessRules
+internal import FoundationEssentials
+package import JobModel
+internal import LinuxSystem
+
+/// The names at the top of a job's mounts, by which the destination of a migration notices that it has other folders.
+///
+/// Device and inode numbers cannot tell: they may differ between the clients of one file server.
+struct MountListings: Codable {
+    /// Beside CRIU's images.
+    static let name = "godwit-mount-listings.json"
+    private static let limit = 500
+
+    /// By source; hashed, since the dump may go to a user's node. A folder that cannot be listed is left out.
+    private var names: [String: Set<UInt64>] = [:]
+
+    init(_ mounts: [JobSpecification.Mount]) {
+        for mount in mounts {
+            names[mount.source] = try? Set(FileSystem.list(mount.source, limit: Self.limit).map(stableHash))
+        }
+    }
+
+    /// A source that has less than half of its earlier names; other programs may have deleted some.
+    func replacedSource(since earlier: MountListings) -> String? {
+        names.first { source, present in
+            guard let before = earlier.names[source], present.count < Self.limit else { return false }
+            return 2 * before.intersection(present).count < before.count
+        }?.key
+    }
+}
+
+extension ContainerRuntime {
+    /// Adds the listings of a frozen container's mounts to its dump.
+    package func listMounts(_ mounts: [JobSpecification.Mount], of id: ContainerID, images: String) async throws {
+        guard !mounts.isEmpty else { return }
+        try await tryOnThread { [self] in
+            let user = try existingFolder(of: id).readSpecification().process.user
+            let listings = try FileSystem.withRights(user: user.uid, group: user.gid, groups: user.additionalGids ?? [])
+            {
+                MountListings(mounts)
+            }
+            try FileSystem.writePlain(Array(JSONEncoder().encode(listings)), to: "\(images)/\(MountListings.name)")
+        }
+    }
+
+    /// Throws if a mount is another folder here than where the dump was made; it blocks its thread.
+    package func requireSameMounts(_ mounts: [JobSpecification.Mount], as account: Account?, images: String) throws {
+        guard let bytes = try? FileSystem.read("\(images)/\(MountListings.name)", limit: 8 << 20) else { return }
+        let earlier = try JSONDecoder().decode(MountListings.self, from: Data(bytes))
+        let present = try account?.withRights { MountListings(mounts) } ?? MountListings(mounts)
+        guard let source = present.replacedSource(since: earlier) else { return }
+        throw ContainerError(
+            .restoreObstructed,
+            "A mounted folder has other files on this node: \(source).",
+            remedy: "Migrate the job only between nodes that share that folder."
+        )
+    }
+}
