@@ -231,6 +231,9 @@ package nonisolated struct WireVolumeStorageSetRequest: Sendable {
   /// Clears the value of `homeQuotaBytes`. Subsequent reads from it will return its default value.
   package mutating func clearHomeQuotaBytes() {self._homeQuotaBytes = nil}
 
+  /// the files of its volumes are at the new path or on the new nodes
+  package var repoint: Bool = false
+
   package var unknownFields = SwiftProtobuf.UnknownStorage()
 
   package init() {}
@@ -642,7 +645,7 @@ nonisolated extension WireVolumeReply: SwiftProtobuf.Message, SwiftProtobuf._Mes
 
 nonisolated extension WireVolumeStorageSetRequest: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
   package static let protoMessageName: String = _protobuf_package + ".VolumeStorageSetRequest"
-  package static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}name\0\u{1}path\0\u{1}site\0\u{1}node\0\u{1}labels\0\u{3}user_limit_bytes\0\u{3}home_quota_bytes\0")
+  package static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}name\0\u{1}path\0\u{1}site\0\u{1}node\0\u{1}labels\0\u{3}user_limit_bytes\0\u{3}home_quota_bytes\0\u{1}repoint\0")
 
   package mutating func decodeMessage<D: SwiftProtobuf.Decoder>(decoder: inout D) throws {
     while let fieldNumber = try decoder.nextFieldNumber() {
@@ -657,6 +660,7 @@ nonisolated extension WireVolumeStorageSetRequest: SwiftProtobuf.Message, SwiftP
       case 5: try { try decoder.decodeMapField(fieldType: SwiftProtobuf._ProtobufMap<SwiftProtobuf.ProtobufString,SwiftProtobuf.ProtobufString>.self, value: &self.labels) }()
       case 6: try { try decoder.decodeSingularInt64Field(value: &self._userLimitBytes) }()
       case 7: try { try decoder.decodeSingularInt64Field(value: &self._homeQuotaBytes) }()
+      case 8: try { try decoder.decodeSingularBoolField(value: &self.repoint) }()
       default: break
       }
     }
@@ -688,6 +692,9 @@ nonisolated extension WireVolumeStorageSetRequest: SwiftProtobuf.Message, SwiftP
     try { if let v = self._homeQuotaBytes {
       try visitor.visitSingularInt64Field(value: v, fieldNumber: 7)
     } }()
+    if self.repoint != false {
+      try visitor.visitSingularBoolField(value: self.repoint, fieldNumber: 8)
+    }
     try unknownFields.traverse(visitor: &visitor)
   }
 
@@ -699,6 +706,7 @@ nonisolated extension WireVolumeStorageSetRequest: SwiftProtobuf.Message, SwiftP
     if lhs.labels != rhs.labels {return false}
     if lhs._userLimitBytes != rhs._userLimitBytes {return false}
     if lhs._homeQuotaBytes != rhs._homeQuotaBytes {return false}
+    if lhs.repoint != rhs.repoint {return false}
     if lhs.unknownFields != rhs.unknownFields {return false}
     return true
   }

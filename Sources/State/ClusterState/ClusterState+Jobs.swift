@@ -3,7 +3,13 @@ package import JobModel
 // What can be read of jobs.
 extension ClusterState {
     var context: JobContext {
-        JobContext(nodes: nodeTable, machines: machines, version: version, isPrivate: access.isClosed(.privacy))
+        JobContext(
+            nodes: nodeTable,
+            machines: machines,
+            version: version,
+            isPrivate: access.isClosed(.privacy),
+            recovered: recovery?.time
+        )
     }
 
     /// What running jobs have used since their last usage records.

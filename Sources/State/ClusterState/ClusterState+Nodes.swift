@@ -93,6 +93,7 @@ extension ClusterState {
         }
         try jobTable.requireHarmless(departure, in: context)
         try requireDatasetCopies(before: departure)
+        try requireVolumeAccess(after: departure)
         nodeTable.leave(departure, audit: &auditLog)
         shares.forget(node)
         if !isSettling { sites.keep(knownSites) }

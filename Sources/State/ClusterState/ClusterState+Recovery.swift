@@ -50,6 +50,10 @@ extension ClusterState {
         // Their uses and revocations may be among the writes that are lost.
         invitations = InvitationTable()
         users.removeKeys { _ in true }
+        // Forgotten jobs have left files with their numbers in the names, such as slurm-N.out.
+        jobTable.lastNumber += 1_000_000
+        // From version 11 a job waits for the adoption of its newer checkpoints.
+        if setsOwnVersion, count(of: .checkpointed) > 0 { version = max(version, 11) }
         nodeTable.renumber(recovery.node, as: member)
         auditLog.add(
             "The cluster was recovered from the log of node \(recovery.node) (`godwitd recover`). Writes that are "

@@ -52,6 +52,9 @@ extension ClusterState {
 
     /// Keys that no checkpoint needs, and none that is under way can need.
     package func surplusCheckpointKeys(at time: Timestamp) -> [UInt64] {
-        keys.surplus(needed: jobTable.neededKeys().union(secrets.all.map(\.key)), at: time)
+        var needed = jobTable.neededKeys().union(secrets.all.map(\.key))
+        // It opens the checkpoints that the recovered state does not know.
+        if let recovery, let key = keys.all.last(where: { $0.time < recovery.time }) { needed.insert(key.number) }
+        return keys.surplus(needed: needed, at: time)
     }
 }

@@ -106,6 +106,9 @@ extension ClusterState {
         case .volumeDeleted(let id, let number, let node):
             try requireReport(on: id, number: number, from: node)
             volumes.forget(id)
+        case .repointVolumeStorage(let storage, let user, let time): return try repoint(storage, by: user, at: time)
+        case .adoptVolume(let id, let number, let storage, let measurement, let user):
+            return try adopt(VolumeFolderName(id, number: number), on: storage, measurement: measurement, by: user)
         }
         return Acceptance()
     }
@@ -138,7 +141,7 @@ extension ClusterState {
         return acceptance
     }
 
-    private func requireKnown(_ place: JobSpecification.Constraints) throws(Refusal) {
+    func requireKnown(_ place: JobSpecification.Constraints) throws(Refusal) {
         let own = nodes.filter { $0.state != .left && $0.owner == nil }
         for name in place.nodes where !own.contains(where: { $0.node == name }) || machines[name] != nil {
             throw Refusal(
@@ -173,7 +176,7 @@ extension ClusterState {
         auditVolumes(what, by: user, at: volume.created)
     }
 
-    private mutating func auditVolumes(_ what: String, by user: UserID, at time: Timestamp) {
+    mutating func auditVolumes(_ what: String, by user: UserID, at time: Timestamp) {
         auditLog.add(what, reason: Reason(.volumeChanged), by: user.rawValue, at: time)
     }
 }

@@ -1,7 +1,7 @@
 package import ClusterModel
 package import StateCore
 
-/// What changes the catalog of data sets; all of it needs version 10.
+/// What changes the catalog of data sets; it needs version 10 or later.
 package indirect enum DatasetCommand: SubsystemCommand {
     /// Creates a data set, together with its first version if there is one.
     case createDataset(Dataset, first: NewDatasetVersion?)
@@ -23,18 +23,21 @@ package indirect enum DatasetCommand: SubsystemCommand {
     case reportImage(job: JobID, digest: String)
     /// The leader has sent a mail, or has given up.
     case finishWithdrawalMail(WithdrawalMail)
+    /// Makes a record for a version that nodes have found on their disks. Version 11.
+    case adoptDatasetVersion(DatasetNote, holders: [NodeID], by: UserID, time: Timestamp)
 
     /// The names in the stored form.
     package enum CodingKeys: String, CodingKey, CaseIterable {
         case createDataset, addDatasetVersion, addDatasetOutput, manageDataset, readDataset, expireDatasetGrants
-        case placeDataset, holdDataset, reportImage, finishWithdrawalMail
+        case placeDataset, holdDataset, reportImage, finishWithdrawalMail, adoptDatasetVersion
     }
 
-    package var requiredVersion: Int { 10 }
+    package var requiredVersion: Int { if case .adoptDatasetVersion = self { 11 } else { 10 } }
 
     package var time: Timestamp? {
         switch self {
         case .createDataset(let dataset, _): dataset.created
+        case .adoptDatasetVersion(_, _, _, let time): time
         case .addDatasetVersion(_, _, _, let time), .addDatasetOutput(_, _, _, let time),
             .manageDataset(_, _, _, _, let time), .readDataset(_, _, let time), .expireDatasetGrants(let time):
             time
@@ -45,7 +48,7 @@ package indirect enum DatasetCommand: SubsystemCommand {
     /// Whether users ask for it.
     package var isOfUsers: Bool {
         switch self {
-        case .createDataset, .addDatasetVersion, .manageDataset, .readDataset: true
+        case .createDataset, .addDatasetVersion, .manageDataset, .readDataset, .adoptDatasetVersion: true
         case .addDatasetOutput, .expireDatasetGrants, .placeDataset, .holdDataset, .reportImage, .finishWithdrawalMail:
             false
         }

@@ -112,11 +112,17 @@ extension DatasetTable {
         return events
     }
 
-    /// Removes one version, or all of them with the grants.
-    package mutating func remove(_ number: Int?, of name: DatasetID, at time: Timestamp) -> [DatasetEvent] {
+    /// Removes one version, or all of them; see ``Dataset/beforeRemoval`` for `keepsGrants`.
+    package mutating func remove(
+        _ number: Int?,
+        of name: DatasetID,
+        keepsGrants: Bool = false,
+        at time: Timestamp
+    ) -> [DatasetEvent] {
         let before = self[name]
         update(name) { dataset in
-            if number == nil { (dataset.removed, dataset.grants) = (dataset.removed ?? time, []) }
+            if number == nil { dataset.removed = dataset.removed ?? time }
+            if number == nil, !keepsGrants { dataset.grants = [] }
             for (index, version) in dataset.versions.enumerated() where number == nil || number == version.id.number {
                 dataset.versions[index].removed = version.removed ?? time
                 (dataset.versions[index].holders, dataset.versions[index].wantedHolders) = ([], [])

@@ -116,7 +116,7 @@ package struct DatasetTable: Sendable, Codable, Equatable {
     }
 
     /// At a limit, forgets the owner's removed versions from which no other is derived.
-    private mutating func makeRoomForVersion(of owner: UserID) throws(Refusal) {
+    mutating func makeRoomForVersion(of owner: UserID) throws(Refusal) {
         while !hasRoomForVersion(of: owner) {
             let (needed, before) = (Set(all.flatMap(\.versions).flatMap(\.inputs)), all)
             for index in all.indices where all[index].owner == owner {

@@ -15,6 +15,7 @@ struct JobChange {
     let countsUsage: Bool
     let usesVersion10Rules: Bool
     let isPrivate: Bool
+    let recovered: Timestamp?
     /// What set this transition off; the reason of its decisions, unless they have their own.
     var trigger: Reason?
     private(set) var decisions: [Decision] = []
@@ -26,6 +27,7 @@ struct JobChange {
         countsUsage = cluster.countsUsage
         usesVersion10Rules = cluster.usesVersion10Rules
         isPrivate = cluster.isPrivate
+        recovered = cluster.recovered
         keepsWaitingRestores = cluster.keepsWaitingRestores
     }
 

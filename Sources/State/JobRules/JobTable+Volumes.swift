@@ -2,6 +2,22 @@ package import JobModel
 package import StateCore
 
 extension JobTable {
+    /// Binds a job to the nodes that have its volumes now.
+    package mutating func bind(
+        _ job: JobRecord,
+        to mounts: [VolumeMount],
+        at time: Timestamp,
+        in cluster: JobContext,
+        into acceptance: inout Acceptance
+    ) {
+        guard job.specification.volumes != mounts else { return }
+        var change = JobChange(job, at: time, in: cluster)
+        change.record.specification.volumes = mounts
+        // It refuses only a job that has no node to give up.
+        if job.specification.gang == nil { try? change.unassign(because: "Its volumes are on other nodes now.") }
+        take(change, into: &acceptance)
+    }
+
     /// Confines a job to sites, because one of its volumes may now hold restricted data.
     package mutating func confine(
         _ job: JobRecord,

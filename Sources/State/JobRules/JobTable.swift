@@ -20,9 +20,12 @@ package struct JobContext: Sendable {
     let usesVersion10Rules: Bool
     /// Whether names are unique only per user, and messages name no jobs of other users.
     package let isPrivate: Bool
+    /// When the cluster was last recovered or restored; nil before version 11.
+    let recovered: Timestamp?
 
     /// Of a cluster with these nodes, all of which know this version of the state.
-    package init(nodes: NodeTable, machines: MachineTable, version: Int, isPrivate: Bool) {
+    package init(nodes: NodeTable, machines: MachineTable, version: Int, isPrivate: Bool, recovered: Timestamp? = nil) {
+        self.recovered = version >= 11 ? recovered : nil
         (self.nodes, self.machines) = (nodes, machines)
         countsUsage = version >= 9
         keepsWaitingRestores = nodes.all.isEmpty || version >= 7

@@ -19,6 +19,9 @@ extension Endpoint {
             Endpoint(.DELETE, "/volumes/{name}", .volumeRemove, "Delete a volume with its files"),
             Endpoint(.PUT, "/volume-storage/{name}", .volumeStorageSet, "Add or change storage for volumes"),
             Endpoint(.DELETE, "/volume-storage/{name}", .volumeStorageRemove, "Remove storage for volumes"),
+            Endpoint(.GET, "/unknown-data", .unknownList, "List data that the cluster has no record of"),
+            Endpoint(.POST, "/unknown-data/adopt", .unknownAdopt, "Adopt unknown data"),
+            Endpoint(.POST, "/unknown-data/delete", .unknownDelete, "Delete unknown data"),
         ]
     }
 }

@@ -113,9 +113,11 @@ extension ClusterState {
     ) -> Refusal? {
         let title = "Job '\(job)'"
         for name in names {
-            guard let dataset = datasets[name], dataset.owner != user, access(of: user, to: dataset, at: time) == nil
+            guard let dataset = datasets[name], dataset.owner != user,
+                access(of: user, to: dataset.beforeRemoval, at: time) == nil
             else { continue }
-            let message = "\(title) uses data set '\(name)', which \(user) may not read. Ask its owner for a grant."
+            let remedy = dataset.removed == nil ? "Ask its owner for a grant." : "It was removed; ask an administrator."
+            let message = "\(title) uses data set '\(name)', which \(user) may not read. \(remedy)"
             return Refusal(.conflict, .datasetDenied, dataset: name, message)
         }
         for id in inputs {

@@ -50,7 +50,8 @@ extension ClusterState {
         switch command {
         case .dataset(.manageDataset), .dataset(.expireDatasetGrants), .share, .user:
             jobs(in: .usingDatasets).map(\.id)
-        case .dataset(.createDataset), .dataset(.addDatasetVersion), .dataset(.addDatasetOutput):
+        case .dataset(.createDataset), .dataset(.addDatasetVersion), .dataset(.addDatasetOutput),
+            .dataset(.adoptDatasetVersion):
             jobs(in: .services).flatMap { jobTable.children(of: $0.id) }
         default: []
         }

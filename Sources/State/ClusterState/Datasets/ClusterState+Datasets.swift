@@ -96,6 +96,8 @@ extension ClusterState {
             acceptance.changed = ([id] + followers.map(\.id)).sorted()
             for id in acceptance.changed { jobTable.updateDatasets(of: id) { $0.imageDigests.append(digest) } }
         case .finishWithdrawalMail(let mail): table.pendingMails.removeAll { $0 == mail }
+        case .adoptDatasetVersion(let note, let holders, let user, let time):
+            log([try added(table.adopt(note, holders: holders))], by: user, at: time)
         }
         datasets = table
         return acceptance
@@ -195,7 +197,7 @@ extension ClusterState {
         case .remove(let number):
             let dataset = try managed()
             if let number { _ = try dataset.existingVersion(number) }
-            return table.remove(number, of: name, at: time)
+            return table.remove(number, of: name, keepsGrants: version >= 11, at: time)
         }
     }
 }

@@ -18,20 +18,31 @@ package enum VolumeCommand: SubsystemCommand {
     case volumeMeasured(id: VolumeID, number: Int, measurement: Volume.Measurement)
     /// A node has deleted the files of a removed volume.
     case volumeDeleted(id: VolumeID, number: Int, node: NodeID)
+    /// Changes a storage whose files are now at another path or on other nodes. Version 11.
+    case repointVolumeStorage(storage: VolumeStorage, by: UserID, time: Timestamp)
+    /// Makes a record for a folder that a node has found on a storage. Version 11.
+    case adoptVolume(id: VolumeID, number: Int, storage: String, measurement: Volume.Measurement, by: UserID)
 
     /// The names in the stored form.
     package enum CodingKeys: String, CodingKey, CaseIterable {
         case setVolumeStorage, removeVolumeStorage, createVolume, resizeVolume, removeVolume, releaseVolume
-        case useVolumes, volumeMeasured, volumeDeleted
+        case useVolumes, volumeMeasured, volumeDeleted, repointVolumeStorage, adoptVolume
     }
 
-    package var requiredVersion: Int { 10 }
+    package var requiredVersion: Int {
+        switch self {
+        case .repointVolumeStorage, .adoptVolume: 11
+        default: 10
+        }
+    }
 
     package var time: Timestamp? {
         switch self {
         case .setVolumeStorage(_, _, let time), .removeVolumeStorage(_, _, _, let time): time
         case .removeVolume(_, _, let time), .releaseVolume(_, _, let time), .useVolumes(_, let time): time
         case .createVolume(let change, _), .resizeVolume(let change): change.time
+        case .repointVolumeStorage(_, _, let time): time
+        case .adoptVolume(_, _, _, let measurement, _): measurement.time
         case .volumeMeasured, .volumeDeleted: nil
         }
     }

@@ -80,5 +80,29 @@ package struct Volume: Sendable, Codable, Equatable {
     }
 
     /// Where its files are on the nodes.
-    package func folder(on storage: VolumeStorage) -> String { "\(storage.root)/\(firstID ?? id).\(number)" }
+    package func folder(on storage: VolumeStorage) -> String { "\(storage.root)/\(folderName)" }
+
+    /// Its folder below the root of its storage.
+    package var folderName: VolumeFolderName { VolumeFolderName(firstID ?? id, number: number) }
+}
+
+/// The path `USER/NAME.NUMBER` of a volume's folder below the root of a storage.
+package struct VolumeFolderName: Sendable, Hashable, CustomStringConvertible {
+    package let id: VolumeID
+    package let number: Int
+
+    package init(_ id: VolumeID, number: Int) {
+        self.id = id
+        self.number = number
+    }
+
+    /// Nil for any other path.
+    package init?(text: String) {
+        let parts = text.split { $0 == "/" || $0 == "." }.map(String.init)
+        guard parts.count == 3, parts.allSatisfy(isLabel), let number = Int32(parts[2]), number > 0 else { return nil }
+        self.init(VolumeID(parts[1], of: UserID(rawValue: parts[0])), number: Int(number))
+        guard description == text else { return nil }
+    }
+
+    package var description: String { "\(id).\(number)" }
 }

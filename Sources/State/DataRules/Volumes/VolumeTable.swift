@@ -83,11 +83,11 @@ package struct VolumeTable: Sendable, Codable, Equatable {
 
     // MARK: Storage
 
-    /// Adds a storage or changes it.
-    package mutating func set(_ new: VolumeStorage) throws(Refusal) {
+    /// Adds a storage or changes it; only with `repoints` the path or nodes of one that has volumes.
+    package mutating func set(_ new: VolumeStorage, repoints: Bool = false) throws(Refusal) {
         try Self.validate(new)
-        if let old = storage(new.name), old.path != new.path || old.nodes != new.nodes {
-            try requireEmpty(old, remedy: "Its path and nodes cannot change; add another storage.")
+        if !repoints, let old = storage(new.name), old.path != new.path || old.nodes != new.nodes {
+            try requireEmpty(old, remedy: "If their files are at the new place, add --repoint.")
         }
         var others = storages.filter { $0.name != new.name }
         guard others.count < Self.storageLimit else {
@@ -162,6 +162,38 @@ package struct VolumeTable: Sendable, Codable, Equatable {
         )
         self[id] = volume
         return volume
+    }
+
+    /// The folders of all volumes, whatever their storage: two storages may be one folder under two paths.
+    package var folderNames: Set<VolumeFolderName> { Set(all.map(\.folderName)) }
+
+    /// Makes a record for an existing folder, in place of a volume of that name that has no folder yet.
+    package mutating func adopt(
+        _ folder: VolumeFolderName,
+        on storage: VolumeStorage,
+        measurement: Volume.Measurement
+    ) throws(Refusal) {
+        let id = folder.id
+        guard VolumeFolderName(text: folder.description) != nil else {
+            throw Refusal(.invalid, "That is not the folder of a volume.")
+        }
+        guard self[id]?.measurement == nil, !folderNames.contains(folder) else {
+            throw Refusal(
+                .conflict,
+                "Volume \(id) has a folder already. Remove that volume first, or copy the files from "
+                    + "\(storage.root)/\(folder) by hand."
+            )
+        }
+        guard all.count < Self.volumeLimit else {
+            throw Refusal(.exhausted, "A cluster can have \(Self.volumeLimit) volumes. Remove one first.")
+        }
+        // Its quota is lost, and its jobs must not be killed for what it holds.
+        let used = min(max(.zero, measurement.used), Self.quotas.upperBound)
+        let usual = self[id]?.quota ?? (id.name == VolumeMount.home ? homes?.homeQuota : nil) ?? .gibibytes(1)
+        let quota = used < usual ? usual : min(used + used, Self.quotas.upperBound)
+        self[id] = Volume(id: id, number: folder.number, storage: storage.name, quota: quota, created: measurement.time)
+        record(measurement, of: id)
+        lastNumber = max(lastNumber, folder.number)
     }
 
     /// Creates a user's home; nil if it exists, or if no storage holds homes.

@@ -37,12 +37,14 @@ package enum CheckpointCommand: SubsystemCommand {
     case stopForShutdown(job: JobID, time: Timestamp)
     /// Files of the job may be wrong; it carries the warning to its end. Version 11.
     case warnAboutFiles(job: JobID, text: String, time: Timestamp)
+    /// Resumes a job from checkpoints that nodes have found on their disks. Version 11.
+    indirect case adoptCheckpoints(CheckpointAdoption)
 
     /// The names in the stored form.
     package enum CodingKeys: String, CodingKey, CaseIterable {
         case requestCheckpoint, requestRestore, importCheckpoint, removeCheckpoint, releaseCheckpoint, restoreFailed
         case beginCheckpoint, checkpointRecorded, checkpointFailed, checkpointDamaged, checkpointRetired, passOver
-        case barrierReached, stopForShutdown, warnAboutFiles
+        case barrierReached, stopForShutdown, warnAboutFiles, adoptCheckpoints
     }
 
     package var requiredVersion: Int {
@@ -52,7 +54,7 @@ package enum CheckpointCommand: SubsystemCommand {
             return max(6, submission.requiredVersion)
         }
         return switch self {
-        case .warnAboutFiles: 11
+        case .warnAboutFiles, .adoptCheckpoints: 11
         case .restoreFailed(let failure) where failure.code == .checkpointOutdated: 11
         case .barrierReached, .stopForShutdown: 10
         case .requestRestore(_, .some(.beginning), _, _): 7
@@ -78,6 +80,7 @@ package enum CheckpointCommand: SubsystemCommand {
             time
         case .warnAboutFiles(_, _, let time): time
         case .importCheckpoint(let imported): imported.time
+        case .adoptCheckpoints(let adoption): adoption.time
         case .removeCheckpoint(let removal): removal.time
         case .releaseCheckpoint(let release): release.time
         case .restoreFailed(let failure): failure.time
@@ -100,6 +103,7 @@ extension JobTable {
                 try change.requestRestore(generation, by: user)
             }
         case .importCheckpoint(let imported): try importCheckpoint(imported, in: cluster)
+        case .adoptCheckpoints(let adoption): try adopt(adoption, in: cluster)
         case .removeCheckpoint(let removal):
             try change(removal.job, at: removal.time, in: cluster) { (change) throws(Refusal) in
                 try change.removeCheckpoint(removal.generation, isForced: removal.isForced, by: removal.by)

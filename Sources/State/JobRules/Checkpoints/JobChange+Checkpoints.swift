@@ -230,6 +230,7 @@ extension JobChange {
             }
             record.restoreObstacle = nil
         }
+        if awaitAdoption(after: failed, because: why) { return }
         if failed.origin == .recovery {
             let lost = lostWork(since: record.iterationBase, isTold: true)
             fallBack(to: record.iterationBase)

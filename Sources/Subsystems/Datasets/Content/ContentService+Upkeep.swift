@@ -225,8 +225,3 @@ extension ClusterState {
         return count
     }
 }
-
-extension Reason.Code {
-    /// Versions lack replicas, or a node cannot delete what was withdrawn.
-    static let datasetStorage = Self(rawValue: "datasetStorage")
-}

@@ -1,0 +1,89 @@
+import JobModel
+
+// Keeps volumes reachable when their nodes, paths or records change.
+extension ClusterState {
+    /// The storages that hold files, and whose nodes have all left.
+    package var strandedStorages: [VolumeStorage] { volumes.storages.filter { isStranded($0, without: nil) } }
+
+    private func isStranded(_ storage: VolumeStorage, without leaver: NodeID?) -> Bool {
+        !nodes.contains { $0.node != leaver && $0.state != .left && $0.hasStorage(of: storage.nodes) }
+            && volumes.all.contains { $0.storage == storage.name && $0.measurement != nil && $0.state != .removing }
+    }
+
+    /// Refuses the departure of the last node of a storage with volumes, unless it is forced.
+    func requireVolumeAccess(after departure: NodeDeparture) throws(Refusal) {
+        // Autoscaling starts another machine that has the shared folder.
+        guard version >= 11, !departure.abandonsCheckpoints, machines[departure.node] == nil,
+            let leaver = node(departure.node)
+        else { return }
+        for storage in volumes.storages
+        where leaver.hasStorage(of: storage.nodes) && isStranded(storage, without: leaver.node) {
+            throw Refusal(
+                .conflict,
+                "Only node \(leaver.node) has the volumes of storage '\(storage.name)'. Copy its folder to another node "
+                    + "and run `godwit volume storage set \(storage.name) --node NODE --repoint`, or give --force."
+            )
+        }
+    }
+
+    mutating func repoint(_ storage: VolumeStorage, by user: UserID, at time: Timestamp) throws(Refusal) -> Acceptance {
+        if try volumes.existingStorage(storage.name).nodes != storage.nodes { try requireKnown(storage.nodes) }
+        let moved = volumes.all.filter { $0.storage == storage.name }
+        let sites = sites(of: storage)
+        for volume in moved where volume.sites.map({ sites.allSatisfy($0.contains) }) == false {
+            throw Refusal(
+                .conflict,
+                "Volume \(volume.id) holds data that must stay at its site. Choose nodes there, or lift the "
+                    + "restriction with `godwit volume release`."
+            )
+        }
+        let ids = Set(moved.map(\.id))
+        // It would go on writing the old folder.
+        for job in jobs(mounting: ids) where !job.isParent && job.state.mayHaveContainer || job.lease != nil {
+            throw Refusal(
+                .conflict,
+                "'\(job.specification.name)' of \(job.submitter) is using storage '\(storage.name)'. Stop it first, "
+                    + "for example with `godwit node drain NODE --now`."
+            )
+        }
+        try volumes.set(storage, repoints: true)
+        let place = (storage.nodes.sites.map(\.rawValue) + storage.nodes.nodes.map(\.rawValue)).joined()
+        auditVolumes("Storage \(storage.name) is repointed to \(storage.path) on \(place).", by: user, at: time)
+        return bindJobs(mounting: ids, to: storage, at: time)
+    }
+
+    mutating func adopt(
+        _ folder: VolumeFolderName,
+        on name: String,
+        measurement: Volume.Measurement,
+        by user: UserID
+    ) throws(Refusal) -> Acceptance {
+        let storage = try volumes.existingStorage(name)
+        try volumes.adopt(folder, on: storage, measurement: measurement)
+        // No record says whether a job with restricted data has written it.
+        if datasets.restrictsData(at: sites(of: storage)) { volumes.restrict(folder.id, to: sites(of: storage)) }
+        auditVolumes("Volume \(folder.id) is adopted on storage \(name).", by: user, at: measurement.time)
+        return bindJobs(mounting: [folder.id], to: storage, at: measurement.time)
+    }
+
+    private func sites(of storage: VolumeStorage) -> [SiteID] {
+        storage.nodes.sites + storage.nodes.nodes.compactMap { node($0)?.site }
+    }
+
+    private mutating func bindJobs(
+        mounting ids: Set<VolumeID>,
+        to storage: VolumeStorage,
+        at time: Timestamp
+    ) -> Acceptance {
+        var acceptance = Acceptance()
+        for job in jobs(mounting: ids) {
+            var mounts = job.specification.volumes
+            for index in mounts.indices where ids.contains(VolumeID(mounts[index].name, of: job.submitter)) {
+                mounts[index].nodes = storage.nodes
+            }
+            jobTable.bind(job, to: mounts, at: time, in: context, into: &acceptance)
+        }
+        acceptance.changed.sort()
+        return acceptance
+    }
+}

@@ -1,0 +1,51 @@
+package import JobModel
+
+/// What the state says about users' data on a node's disk; a node deletes only what is ``deleted``.
+package enum DataVerdict: Sendable {
+    case wanted
+    /// The state has had a record of it, and has dropped that.
+    case deleted
+    /// The state may never have had a record of it. It stays until an administrator adopts or deletes it.
+    case unknown
+}
+
+extension ClusterState {
+    /// How far the clock of a node may have been ahead of the one that made a recovery.
+    private static let clockMargin = Duration.seconds(60)
+
+    /// Judges a checkpoint on a node's disk.
+    ///
+    /// `wasKnown` says whether this state has ever had the job; purged jobs leave no record, so the node remembers it.
+    package func verdict(
+        onCheckpoint generation: CheckpointGeneration,
+        of id: JobID,
+        taken: Timestamp,
+        on node: NodeID,
+        wasKnown: Bool
+    ) -> DataVerdict {
+        guard let job = job(id) else { return wasKnown ? .deleted : .unknown }
+        let entry = job.checkpoint(generation)
+        if entry?.holders.contains(node) == true { return .wanted }
+        // A recovered state gives the numbers of the checkpoints that it has missed out again.
+        let mayBeMissed = recovery.map { taken < $0.time + Self.clockMargin } ?? false
+        if let entry, entry.taken == taken || !mayBeMissed {
+            if entry.wantedCopies.contains(node) { return .wanted }
+            // The holders in a recovered state may be out of date, and this copy may be the last.
+            let isHeld = entry.state == .complete && entry.holders.contains { self.node($0)?.state == .active }
+            return mayBeMissed && !isHeld && entry.state != .retiring ? .unknown : .deleted
+        }
+        if job.state.isFinal { return .deleted }
+        // A checkpoint that is being taken is on the disk before it is in the catalog.
+        if job.openCheckpoint?.generation == generation { return .wanted }
+        return mayBeMissed || generation > job.lastGeneration ? .unknown : .deleted
+    }
+}
+
+extension Reason.Code {
+    /// A node keeps data that the state has no record of.
+    package static let unknownData = Self(rawValue: "unknownData")
+    /// All nodes of a storage with volumes have left.
+    package static let volumesStranded = Self(rawValue: "volumesStranded")
+    /// Versions of data sets lack replicas or are damaged, or a node cannot delete what was withdrawn.
+    package static let datasetStorage = Self(rawValue: "datasetStorage")
+}

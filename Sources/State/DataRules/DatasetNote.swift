@@ -1,0 +1,93 @@
+package import JobModel
+package import StateCore
+
+/// What a node writes beside the files of a version, so that the version can be adopted if the state forgets it.
+package struct DatasetNote: Sendable, Codable, Equatable {
+    /// Without versions and grants.
+    package var dataset: Dataset
+    /// Without holders and readers.
+    package var version: DatasetVersion
+    /// The manifests of its inputs in their order, because a restored state gives version numbers out again.
+    var inputManifests: [String] = []
+
+    package init(_ version: DatasetVersion, of dataset: Dataset, in table: DatasetTable) {
+        self.dataset = dataset.withoutContent
+        self.version = version
+        self.version.holders = []
+        self.version.wantedHolders = []
+        self.version.readers = []
+        inputManifests = version.inputs.map { table[$0]?.content.manifest ?? "" }
+    }
+
+    /// For files that have no note; `sites` stands in for the restrictions that they may have had.
+    package init(_ content: DatasetContent, of dataset: Dataset, created: Timestamp, sites: [SiteID]?) {
+        self.dataset = dataset.withoutContent
+        let id = DatasetVersionID(dataset.name, dataset.lastNumber + 1)
+        version = DatasetVersion(id: id, content: content, creator: dataset.owner, created: created)
+        version.restrictions = sites.map { [SiteRestriction(source: nil, sites: $0)] } ?? []
+    }
+}
+
+extension Dataset {
+    fileprivate var withoutContent: Dataset {
+        Dataset(name: name, owner: owner, created: created, sites: sites, replicas: replicas)
+    }
+
+    /// Whether it has a record of the noted version, be that withdrawn or removed.
+    package func knows(_ note: DatasetNote) -> Bool {
+        versions.contains { $0.created == note.version.created && $0.content == note.version.content }
+    }
+
+    /// With the grants that its readers had at its removal, which still open the logs of their jobs.
+    package var beforeRemoval: Dataset {
+        var dataset = self
+        dataset.removed = nil
+        return dataset
+    }
+}
+
+extension DatasetTable {
+    /// Whether a data set is restricted to sites that include one of these.
+    package func restrictsData(at sites: [SiteID]) -> Bool {
+        all.contains { $0.sites?.contains(where: sites.contains) == true }
+    }
+
+    /// Adds a noted version, under its old number if that is free, and its data set if that is missing.
+    package mutating func adopt(_ note: DatasetNote, holders: [NodeID]) throws(Refusal) -> DatasetVersion {
+        let name = note.dataset.name
+        let noted = note.version
+        guard JobFiles.isDigest(noted.content.manifest), noted.content.fileCount >= 0, noted.content.size >= .zero,
+            (1..<Int(Int32.max)).contains(noted.id.number), isLabel(note.dataset.owner.rawValue), !holders.isEmpty
+        else { throw Refusal(.invalid, "The note beside the files of '\(name)' is damaged, or its owner is invalid.") }
+        guard self[name]?.knows(note) != true else { throw Refusal(.conflict, "\(noted.id) is in the catalog.") }
+        if self[name] == nil || self[name]?.removed != nil { try create(note.dataset.withoutContent) }
+        guard let dataset = self[name], dataset.owner == note.dataset.owner || dataset.created == note.dataset.created
+        else {
+            throw Refusal(.conflict, "The name '\(name)' now belongs to another user. Copy the files by hand.")
+        }
+        let number = dataset.version(noted.id.number) == nil ? noted.id.number : dataset.lastNumber + 1
+        let id = DatasetVersionID(name, number)
+        var version = DatasetVersion(id: id, content: noted.content, creator: noted.creator, created: noted.created)
+        version.job = noted.job
+        version.inputs = Set(inputs(of: note)).subtracting([id]).sorted()
+        version.restrictions = noted.restrictions
+        version.holders = Set(holders).sorted()
+        guard noted.withdrawal == nil, version.inputs.allSatisfy({ self[$0]?.withdrawal == nil }) else {
+            throw Refusal(.conflict, "\(noted.id) is derived from withdrawn data, so it can only be deleted.")
+        }
+        try makeRoomForVersion(of: dataset.owner)
+        update(name) { dataset in
+            dataset.versions.insert(version, at: dataset.versions.firstSortedIndex { $0.id.number > number })
+            dataset.lastNumber = max(dataset.lastNumber, number)
+        }
+        return version
+    }
+
+    /// An input that is not adopted yet keeps its noted number.
+    private func inputs(of note: DatasetNote) -> [DatasetVersionID] {
+        zip(note.version.inputs, note.inputManifests).map { id, manifest in
+            if self[id]?.content.manifest == manifest { return id }
+            return self[id.name]?.versions.last { $0.content.manifest == manifest }?.id ?? id
+        }
+    }
+}

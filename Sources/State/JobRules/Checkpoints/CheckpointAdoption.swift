@@ -1,0 +1,123 @@
+package import JobModel
+import NodeRules
+import StateCore
+
+/// Checkpoints that are on nodes and in no catalog, because the state was restored from an earlier time.
+package struct CheckpointAdoption: Sendable, Codable, Equatable {
+    package var job: JobID
+    /// One for each copy, with the node that has it.
+    package var entries: [CatalogEntry]
+    /// Makes the job again, if the state has forgotten that too.
+    package var submission: Submission?
+    package var by: UserID
+    package var time: Timestamp
+
+    package init(job: JobID, entries: [CatalogEntry], submission: Submission? = nil, by: UserID, time: Timestamp) {
+        self.job = job
+        self.entries = entries
+        self.submission = submission
+        self.by = by
+        self.time = time
+    }
+}
+
+extension JobRecord {
+    /// The files of a checkpoint tell neither its iteration nor the state of a gang or a service.
+    fileprivate var canAdoptCheckpoints: Bool {
+        !isParent && specification.gang == nil && specification.service == nil && totalIterations == 1
+    }
+}
+
+extension JobSpecification {
+    fileprivate var writesMountedFiles: Bool {
+        runsOnNodeFiles || mounts.contains { !$0.isReadOnly } || volumes.contains { !$0.isReadOnly }
+    }
+}
+
+extension JobTable {
+    mutating func adopt(_ adoption: CheckpointAdoption, in cluster: JobContext) throws(Refusal) -> Acceptance {
+        var table = self
+        var acceptance = Acceptance()
+        if let submission = adoption.submission { acceptance = try table.submit(submission, in: cluster) }
+        let adopted = try table.change(adoption.job, at: adoption.time, in: cluster) { (change) throws(Refusal) in
+            try change.adopt(adoption.entries, by: adoption.by)
+        }
+        self = table
+        guard adoption.submission != nil else { return adopted }
+        acceptance.decisions += adopted.decisions
+        acceptance.usage += adopted.usage
+        return acceptance
+    }
+}
+
+extension JobChange {
+    /// Suspends a job whose checkpoints from before a recovery are gone, since newer ones have probably replaced them.
+    ///
+    /// A start from the beginning would put its files back, and the newer checkpoints would no longer fit them.
+    mutating func awaitAdoption(after failed: Resumption, because why: String) -> Bool {
+        guard let recovered, record.canAdoptCheckpoints, let entry = record.checkpoint(failed.generation),
+            entry.state == .damaged, entry.taken < recovered
+        else { return false }
+        let sentence =
+            "\(why) The cluster was restored, so a node may have a newer checkpoint. An administrator resumes the job "
+            + "with `godwit cluster unknown adopt checkpoint/\(record.id)`; \(record.restoreCommand("--from-beginning")) "
+            + "restarts it."
+        enter(.suspended, .reported(.warned, sentence))
+        return true
+    }
+
+    fileprivate mutating func adopt(_ copies: [CatalogEntry], by user: UserID) throws(Refusal) {
+        let discard = "Delete them with `godwit cluster unknown delete`."
+        guard record.canAdoptCheckpoints else {
+            throw refuse("checkpoints of gangs, services and jobs with iterations cannot be adopted", discard)
+        }
+        // A copy that the state did not know of replaces those that it has found missing.
+        record.catalog.removeAll { own in
+            own.state == .damaged && copies.contains { $0.generation == own.generation && $0.seal == own.seal }
+        }
+        let entries = merge(copies)
+        guard let newest = entries.last else {
+            throw refuse("no node that may keep its checkpoints has one with a free number", discard)
+        }
+        if let own = record.goodCheckpoints.last, own.consumed > newest.consumed, own.taken > newest.taken {
+            throw refuse("its checkpoint \(own.generation) is further than the unknown ones", discard)
+        }
+        // After a crash it must not go back to a run that it began meanwhile.
+        for index in record.catalog.indices where record.catalog[index].taken > newest.taken { retire(index) }
+        record.catalog = (record.catalog + entries).sorted { $0.generation < $1.generation }
+        record.lastGeneration = max(record.lastGeneration, newest.generation)
+        if !record.state.mayHaveContainer { record.incarnation = max(record.incarnation, newest.incarnation) }
+        decide(.reported(.checkpointed, "Checkpoint \(newest.generation) was adopted by \(user)."))
+        let hasRunSince = record.state.mayHaveContainer || record.firstStarted ?? .epoch > newest.taken
+        if hasRunSince, record.specification.writesMountedFiles {
+            try warnAboutFiles(
+                "It ran again before checkpoint \(newest.generation) was adopted. Check its mounted files."
+            )
+        }
+        if record.specification.datasets != nil, record.datasets?.firstUse ?? time > newest.taken {
+            try warnAboutFiles("Checkpoint \(newest.generation) may have read other versions of its data sets.")
+        }
+        try requestRestore(newest.generation, by: user)
+    }
+
+    /// One entry for each generation that the catalog lacks, by rising generation.
+    private func merge(_ copies: [CatalogEntry]) -> [CatalogEntry] {
+        var entries: [CatalogEntry] = []
+        for var copy in copies where record.checkpoint(copy.generation) == nil {
+            // The counters must be able to rise further.
+            guard copy.generation > .beginning, max(copy.generation.rawValue, copy.incarnation.rawValue) < 1 << 31,
+                let holder = nodes[copy.node], holder.state.isLive, holder.admitsMemory(of: record)
+            else { continue }
+            if let index = entries.firstIndex(where: { $0.generation == copy.generation }) {
+                guard entries[index].seal == copy.seal, !entries[index].holders.contains(holder.node) else { continue }
+                entries[index].changeCopies { $0.holders.append(holder.node) }
+            } else {
+                copy.state = .complete
+                copy.copies = nil
+                copy.completedIterations = record.completedIterations
+                entries.append(copy)
+            }
+        }
+        return entries.sorted { $0.generation < $1.generation }
+    }
+}
