@@ -26,6 +26,7 @@ extension SecretUse {
     var document: DocumentNode {
         .mapping([
             ("name", .text(name)), ("env", variable.map(DocumentNode.text)), ("to", target.map(DocumentNode.text)),
+            ("mode", mode.map { .text("0" + String($0, radix: 8)) }),
         ])
     }
 }

@@ -46,6 +46,8 @@ extension JobKey {
         JobKey("secrets[].env", "a name", default: "none").help("the environment variable that receives it"),
         JobKey("secrets[].to", "absolute path in the container", default: "`/run/secrets/NAME` without `env`")
             .help("the file that receives it"),
+        JobKey("secrets[].mode", "octal, at most `0777`", default: "`0400`").since(11)
+            .help("the file's permissions; with `0444`, a program can read it after it has changed its user"),
         JobKey("output", "a folder, or the keys below", default: "none").since(9)
             .help(
                 "stores the job's output as `stdout` and `stderr` when it ends; each task or run gets a "

@@ -50,6 +50,8 @@ extension JobKey {
                 .help("the \(name == "health" ? "readiness" : name) check: \(effect)")
                 .optionalSetting(field, ValueFormat(read: { $0.healthCheck($1, $2) }, write: { $0.document })),
             JobKey("\(name).http", "a path: `/healthz`").help("passes if a GET returns a status from 200 to 399"),
+            JobKey("\(name).headers", "at most 16 names with values", default: "`Host` is the first route's host")
+                .since(11).help("headers of that GET; they are not secret"),
             JobKey("\(name).tcp", "`true`").help("passes if the port accepts a connection"),
             JobKey("\(name).command", "a list of texts").help("runs in the container, and passes with exit code 0"),
             JobKey("\(name).port", "1 to 65535", default: "`port`").help("the port to check"),

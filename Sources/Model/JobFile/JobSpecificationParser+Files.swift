@@ -141,8 +141,10 @@ extension JobSpecificationParser {
 
     private mutating func secret(_ node: DocumentNode, _ path: String) -> SecretUse? {
         var (name, variable, place): (DocumentNode?, String?, DocumentNode?) = (node, nil, nil)
+        var mode: DocumentNode?
         if case .mapping = node.content, let mapping = reader.mapping(node, path: path) {
             (name, place) = (mapping["name"], mapping["to"])
+            mode = mapping["mode"]
             variable = mapping["env"].flatMap { reader.text($0, path: "\(path).env") }
             if let variable, variable.isEmpty || variable.contains("=") || variable.utf8.contains(0) {
                 reader.report(
@@ -156,7 +158,20 @@ extension JobSpecificationParser {
         guard let text = name.flatMap({ secretName($0, path) }) else { return nil }
         let usual = DocumentNode(content: .scalar(text: "/run/secrets/\(text)", isQuoted: true), place: node.place)
         let target = (place ?? (variable == nil ? usual : nil)).flatMap { ownPath($0, "\(path).to") }
-        return SecretUse(text, variable: variable, target: target)
+        var use = SecretUse(text, variable: variable, target: target)
+        if let mode, variable != nil, place == nil {
+            reader.report(mode.place, "\(path).mode", "only a file has a mode; remove it, or add `to`")
+        }
+        use.mode = mode.flatMap { fileMode($0, "\(path).mode") }
+        return use
+    }
+
+    private mutating func fileMode(_ node: DocumentNode, _ path: String) -> UInt32? {
+        guard let text = reader.text(node, path: path) else { return nil }
+        // Tools that rewrite YAML turn 0400 into 256, which would be another valid mode.
+        if text.hasPrefix("0"), let mode = UInt32(text.trimmingPrefix("0o"), radix: 8), mode <= 0o777 { return mode }
+        reader.report(node.place, path, "write octal digits with a leading zero, as in \"0444\"")
+        return nil
     }
 
     mutating func output(_ node: DocumentNode) -> JobOutput? {

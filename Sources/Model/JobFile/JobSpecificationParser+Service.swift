@@ -75,6 +75,7 @@ extension JobSpecificationParser {
             check.failures = reader.integer(node, path: mapping.path("failures"), in: 1...100) ?? check.failures
         }
         check.port = mapping["port"].flatMap { reader.integer($0, path: mapping.path("port"), in: Self.ports) }
+        check.headers = mapping["headers"].flatMap { headers($0, mapping.path("headers"), of: probe) }
         if case .command = probe {
             if let port = mapping["port"] {
                 reader.report(port.place, mapping.path("port"), "a command has no port; remove it")
@@ -83,6 +84,18 @@ extension JobSpecificationParser {
             reader.report(node.place, path, "there is no port to check; add for example port: 8080")
         }
         return check
+    }
+
+    private mutating func headers(_ node: DocumentNode, _ path: String, of probe: HealthCheck.Probe) -> [Label]? {
+        guard case .http = probe else {
+            reader.report(node.place, path, "only an http check has headers; remove them")
+            return nil
+        }
+        let headers = labels(node, path, example: "headers: {Host: shop.example.org}")
+        if headers.count > 16 || !headers.allSatisfy(HealthCheck.isHeader) {
+            reader.report(node.place, path, "write at most 16 names such as X-Probe, each with one line of ASCII")
+        }
+        return headers.isEmpty ? nil : headers
     }
 
     private mutating func probe(_ mapping: DocumentMapping) -> HealthCheck.Probe? {

@@ -19,6 +19,7 @@ extension HealthCheck {
             }
         return .mapping([
             tried, ("port", port.map { .plain("\($0)") }),
+            ("headers", headers.map { .mapping($0.map { ($0.key, .text($0.value)) }) }),
             ("interval", interval == standard.interval ? nil : .duration(interval)),
             ("timeout", timeout == standard.timeout ? nil : .duration(timeout)),
             ("failures", failures == standard.failures ? nil : .plain("\(failures)")),

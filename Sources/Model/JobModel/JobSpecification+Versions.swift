@@ -37,6 +37,8 @@ extension JobSpecification {
     /// Replicas of all releases must agree on this; `JobKeyTests` compares it with the declarations of the keys.
     private var versionOfFields: Int {
         if checkpoint.onConflict != nil { return 11 }
+        if service?.readiness?.headers != nil || service?.liveness?.headers != nil { return 11 }
+        if files.secrets?.contains(where: { $0.mode != nil }) == true { return 11 }
         if service != nil || function != nil || after?.contains(where: { $0.on == .ready }) == true { return 10 }
         if after?.contains(where: { $0.on == .start }) == true { return 10 }
         let setup = container

@@ -15,6 +15,18 @@ package enum TCPTable {
         }
     }
 
+    /// The listening sockets, and whether each is bound to a loopback address.
+    package static func listeners(in table: String) -> [(port: Int, isLoopback: Bool)] {
+        table.split(separator: "\n").compactMap { line in
+            let fields = line.split(separator: " ", maxSplits: 4)
+            guard fields.count > 3, fields[3] == "0A", let port = Int(fields[1].suffix(4), radix: 16) else {
+                return nil
+            }
+            let isIPv6Loopback = fields[1].hasPrefix("00000000000000000000000001000000")
+            return (port, isIPv6Loopback || address(in: fields[1])?.bytes[0] == 127)
+        }
+    }
+
     /// The IPv4 address of `ADDRESS:PORT`, also if mapped into IPv6; the kernel prints words as they are stored.
     private static func address(in field: Substring) -> IPv4Address? {
         let whole = field.prefix { $0 != ":" }

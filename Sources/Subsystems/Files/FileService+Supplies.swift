@@ -50,7 +50,9 @@ extension FileService: JobSupplier {
         let values = names.isEmpty ? [:] : try await secrets.secrets(names, of: job)
         for use in job.specification.files.secrets ?? [] {
             let value = values[use.name] ?? []
-            if let target = use.target { hidden.append(ContainerFile(.bytes(value, mode: 0o400), at: target)) }
+            if let target = use.target {
+                hidden.append(ContainerFile(.bytes(value, mode: use.mode ?? 0o400), at: target))
+            }
             guard let name = use.variable else { continue }
             guard let text = String(validating: value, as: UTF8.self), !value.contains(0) else {
                 throw FileProblem(

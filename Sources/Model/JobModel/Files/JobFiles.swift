@@ -194,6 +194,8 @@ package struct SecretUse: Sendable, Codable, Equatable {
     package var variable: String?
     /// An absolute path in the container.
     package var target: String?
+    /// The permission bits of the file; nil is 0400.
+    package var mode: UInt32?
 
     package init(_ name: String, variable: String? = nil, target: String? = nil) {
         (self.name, self.variable, self.target) = (name, variable, target)

@@ -29,6 +29,21 @@ package struct ServiceSettings: Sendable, Codable, Equatable {
     package init() {}
 }
 
+extension JobSpecification {
+    /// The label that names the project, such as that of a Compose file, to which a service belongs.
+    package static let projectLabel = "godwit.project"
+
+    /// The value of ``projectLabel``.
+    package var project: String? { labels.first { $0.key == Self.projectLabel }?.value }
+
+    /// The stored secrets that it needs, including the certificates of its routes.
+    package var neededSecrets: [String] {
+        var names = files.secretNames
+        for case .http(_, _, .secret(let name)?) in service?.routes ?? [] { names.append(name) }
+        return names
+    }
+}
+
 /// A readiness or liveness check, which the instance's node runs.
 package struct HealthCheck: Sendable, Codable, Equatable {
     /// What is tried.
@@ -44,6 +59,8 @@ package struct HealthCheck: Sendable, Codable, Equatable {
     package var probe: Probe
     /// Nil is the service's port.
     package var port: Int?
+    /// Sent with an HTTP check, sorted by name.
+    package var headers: [Label]?
     package var interval = Duration.seconds(2)
     package var timeout = Duration.seconds(2)
     /// Consecutive failures after which the check has failed.
@@ -53,6 +70,26 @@ package struct HealthCheck: Sendable, Codable, Equatable {
 
     /// With the default timing.
     package init(_ probe: Probe) { self.probe = probe }
+}
+
+extension HealthCheck {
+    /// Whether a header can be written into a request as it is.
+    package static func isHeader(_ header: Label) -> Bool {
+        header.key.allSatisfy { $0.isASCII && ($0.isLetter || $0.isNumber || "-_".contains($0)) }
+            && header.value.utf8.allSatisfy { (0x20...0x7E).contains($0) }
+    }
+
+    /// The check with the first host name of these routes as `Host`, unless it has that header.
+    package func addressed(to routes: [ServiceRoute]) -> HealthCheck {
+        let given = headers ?? []
+        guard !given.contains(where: { $0.key.lowercased() == "host" }) else { return self }
+        for case .http(let host, _, _) in routes {
+            var check = self
+            check.headers = [Label(key: "Host", value: host)] + given
+            return check
+        }
+        return self
+    }
 }
 
 /// How clients outside the cluster reach a service through the ingress nodes.

@@ -24,17 +24,22 @@ struct CheckProgress {
         verdict = hasPassed ? .passing : .undecided
     }
 
-    /// Takes the failure, or nil for a pass, of a check that ended `age` after the container's start.
+    /// Takes the failure, or nil for a pass, of a check that began `age` after the container's start.
     mutating func take(_ failure: String?, age: Duration) {
         guard let failure else { return (verdict, hasPassed, failureCount) = (.passing, true, 0) }
         if !hasPassed, purpose == .readiness {
             // It is not ready in any case. The verdict only tells users why, once a start is no longer quick.
-            if age >= check.interval * (check.failures - 1) { verdict = .failing(failure) }
+            if reportsFailure(age: age) { verdict = .failing(failure) }
             return
         }
         guard hasPassed || age >= check.startPeriod else { return }
         failureCount += 1
         if failureCount >= check.failures { verdict = .failing(failure) }
+    }
+
+    /// Whether users may see the failure of a check at this age of the container.
+    func reportsFailure(age: Duration) -> Bool {
+        hasPassed || purpose == .liveness || age >= check.interval * (check.failures - 1)
     }
 
     /// The time until the next check; waiting for the first pass adds about a twentieth to a start.

@@ -24,7 +24,7 @@ struct HealthHook: JobHook {
         for (check, purpose) in [
             (settings.readiness ?? HealthCheck(.tcp), CheckProgress.Purpose.readiness), (settings.liveness, .liveness),
         ] {
-            guard let check else { continue }
+            guard let check = check?.addressed(to: settings.routes) else { continue }
             let progress = CheckProgress(check, for: purpose, hasPassed: wasReady)
             Task(name: "health.check") {
                 await follow(progress, port: check.port ?? settings.port, of: key, in: runner)
@@ -37,8 +37,10 @@ struct HealthHook: JobHook {
         var told: (reason: String, at: ContinuousClock.Instant)?
         let began = ContinuousClock.now
         while runner.container?.key == key, runner.isRunning, !runner.controller.isStopping {
-            if let (failure, record) = await result(of: progress.check, port: port, key, runner) {
-                progress.take(failure, age: .now - began)
+            let age = ContinuousClock.now - began
+            let explains = progress.reportsFailure(age: age)
+            if let (failure, record) = await result(of: progress.check, port: port, explains: explains, key, runner) {
+                progress.take(failure, age: age)
                 // Compared with the record, not with the last report, so that a refused report is repeated.
                 let isReady = record.instance?.readySince != nil
                 switch (progress.purpose, progress.verdict) {
@@ -71,6 +73,7 @@ struct HealthHook: JobHook {
     private func result(
         of check: HealthCheck,
         port: Int?,
+        explains: Bool = false,
         _ key: ContainerKey,
         _ runner: JobRunner
     ) async -> (failure: String?, record: JobRecord)? {
@@ -79,7 +82,7 @@ struct HealthHook: JobHook {
         // Without a port and a check, an instance is ready as soon as it runs.
         if let host = runner.host as? any InstanceHost, port != nil || check.probe != .tcp {
             let address = before.specification.isWorkspace ? IPv4Address("127.0.0.1") : before.address?.address
-            failure = await host.run(check, port: port, at: address, in: key)
+            failure = await host.run(check, port: port, at: address, in: key, explains: explains)
         }
         guard let record = await runner.newestState.job(key.job), runner.mayCheck(key, record) else { return nil }
         return (failure, record)

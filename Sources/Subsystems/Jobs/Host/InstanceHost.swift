@@ -3,7 +3,15 @@ package import JobModel
 /// A host that can look into the instances of services; on any other, every health check passes.
 package protocol InstanceHost: ContainerHost {
     /// Runs a check once against the container's own address and `port`; returns why it failed, or nil.
-    func run(_ check: HealthCheck, port: Int?, at address: IPv4Address?, in key: ContainerKey) async -> String?
+    ///
+    /// Only a check that `explains` spends time on finding the cause.
+    func run(
+        _ check: HealthCheck,
+        port: Int?,
+        at address: IPv4Address?,
+        in key: ContainerKey,
+        explains: Bool
+    ) async -> String?
     /// The open TCP connections to a port of the container, apart from those of `peers`; nil if they cannot be counted.
     func connectionCount(to port: Int, in key: ContainerKey, ignoring peers: Set<IPv4Address>) -> Int?
     /// The CPU time of the container's threads, by thread ID; empty if the kernel does not tell.

@@ -1,6 +1,7 @@
 import Glibc
 import JobModel
 import LinuxSystem
+import ResourceSamples
 
 /// One TCP or HTTP health check; it blocks its thread for at most `timeout`.
 struct PortProbe: Sendable {
@@ -12,6 +13,37 @@ struct PortProbe: Sendable {
     /// Nil only connects.
     var path: String?
     var timeout: Duration
+    var headers: [Label] = []
+    /// Whether to read the kernel's socket tables after a refusal, which takes milliseconds.
+    var explainsRefusal = true
+
+    /// The request for a path, in which the given headers replace the standard ones.
+    func request(_ path: String) -> String {
+        let given = headers.map { ($0.key, $0.value) }
+        let standard = [("Host", "\(address):\(port)"), ("User-Agent", "godwit-health"), ("Connection", "close")]
+        let kept = standard.filter { name, _ in !given.contains { $0.0.lowercased() == name.lowercased() } }
+        return "GET \(path) HTTP/1.1\r\n" + (given + kept).map { "\($0): \($1)\r\n" }.joined() + "\r\n"
+    }
+
+    /// Why the connection was refused, judging by the container's listening sockets.
+    func refusal(among listeners: [(port: Int, isLoopback: Bool)]) -> String {
+        let onPort = listeners.filter { $0.port == port }
+        guard onPort.isEmpty else {
+            if address.bytes[0] == 127 { return "nothing listens on \(address):\(port)" }
+            let place = onPort.allSatisfy(\.isLoopback) ? "only on localhost" : "but not on \(address)"
+            return "the program listens on port \(port) \(place); it must listen on 0.0.0.0"
+        }
+        let others = Set(listeners.map { "\($0.isLoopback ? "localhost:" : "")\($0.port)" }).sorted().prefix(8)
+        if others.isEmpty { return "nothing listens on port \(port), or on any other port" }
+        return "nothing listens on port \(port); the program listens on \(others.joined(separator: ", ")), "
+            + "so change `port` or the program's setting"
+    }
+
+    /// Those of this thread's network namespace; a kernel without IPv6 has only the first table.
+    private static var listeners: [(port: Int, isLoopback: Bool)] {
+        ["tcp", "tcp6"].compactMap { try? FileSystem.readText("/proc/thread-self/net/\($0)", limit: 16 << 20) }
+            .flatMap(TCPTable.listeners)
+    }
 
     /// Why the check failed; nil if it passed.
     func run() -> String? {
@@ -20,15 +52,13 @@ struct PortProbe: Sendable {
         guard number >= 0 else { return "\(SystemError.last("open", "a socket"))" }
         defer { close(number) }
         if let code = connect(number, until: deadline) {
-            if code == ECONNREFUSED, address.bytes[0] == 127 { return "nothing listens on \(address):\(port)" }
-            return code == ECONNREFUSED
-                ? "nothing listens on port \(port) of the instance's address; the program must listen on 0.0.0.0, not only on localhost"
-                : "port \(port) accepts no connection: \(unsafe String(cString: strerror(code)))"
+            if code == ECONNREFUSED {
+                return explainsRefusal ? refusal(among: Self.listeners) : "nothing listens on port \(port)"
+            }
+            return "port \(port) accepts no connection: \(unsafe String(cString: strerror(code)))"
         }
         guard let path else { return nil }
-        let request =
-            "GET \(path) HTTP/1.1\r\nHost: \(address):\(port)\r\nUser-Agent: godwit-health\r\nConnection: close\r\n\r\n"
-        let bytes = Array(request.utf8)
+        let bytes = Array(request(path).utf8)
         guard unsafe send(number, bytes, bytes.count, Int32(MSG_NOSIGNAL)) == bytes.count else {
             return "GET \(path): the connection was closed"
         }

@@ -8,8 +8,13 @@ extension SystemContainerHost: InstanceHost {
     /// Threads that are read for one measurement.
     private static let threadLimit = 512
 
-    package func run(_ check: HealthCheck, port: Int?, at address: IPv4Address?, in key: ContainerKey) async -> String?
-    {
+    package func run(
+        _ check: HealthCheck,
+        port: Int?,
+        at address: IPv4Address?,
+        in key: ContainerKey,
+        explains: Bool
+    ) async -> String? {
         do {
             var path: String?
             switch check.probe {
@@ -19,7 +24,14 @@ extension SystemContainerHost: InstanceHost {
             }
             guard let address, let port else { return "the instance has no address or port to check" }
             guard let process = processes(of: key.job).min() else { return "the container has no process" }
-            let probe = PortProbe(address: address, port: port, path: path, timeout: check.timeout)
+            let probe = PortProbe(
+                address: address,
+                port: port,
+                path: path,
+                timeout: check.timeout,
+                headers: check.headers ?? [],
+                explainsRefusal: explains
+            )
             // From inside, so that no firewall rule can make an instance fail its checks.
             return try await NetworkNamespace.run(at: "/proc/\(process)/ns/net") { probe.run() }
         } catch { return "the check could not be run: \(error)" }
