@@ -74,10 +74,11 @@ struct ContainerLink: Sendable {
         }
     }
 
-    /// Sets `lo` up, and lets ping(8) work without CAP_NET_RAW for every user.
+    /// Sets `lo` up, and lets every user run ping(8) and listen on any port, as in Docker.
     static func startLoopback(_ kernel: SystemNetwork) throws(SystemError) {
         try kernel.startLink("lo")
         try? kernel.set("ipv4/ping_group_range", to: "0 2147483647")
+        try? kernel.set("ipv4/ip_unprivileged_port_start", to: "0")
     }
 
     /// Gives the container single addresses and one neighbour, all of which are as good on any other node.

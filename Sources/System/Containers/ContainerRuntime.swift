@@ -142,6 +142,9 @@ package final class ContainerRuntime: Sendable {
             if let apptainer {
                 return try await start(request, specification, with: apptainer, record: record, in: folder)
             }
+            for supplied in request.suppliedMounts {
+                try await tryOnThread { try supplied.giveToUser(of: specification) }
+            }
             try startTracker(request.tracking, in: folder)
             if let initProgram, specification.process.args.first == InitProcess.path {
                 try InitProcess.install(initProgram, in: folder.upper)

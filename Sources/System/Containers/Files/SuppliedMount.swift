@@ -1,3 +1,4 @@
+internal import Glibc
 internal import JobModel
 package import LinuxSystem
 
@@ -11,6 +12,20 @@ package struct SuppliedMount: Sendable {
     package init(folder: HeldFile, target: String, isReadOnly: Bool) {
         self.folder = folder
         mount = JobSpecification.Mount(source: folder.realPath ?? folder.path, target: target, isReadOnly: isReadOnly)
+    }
+}
+
+extension SuppliedMount {
+    /// Gives a writable folder to the user of a new container, so that its program can change the owner and the mode.
+    ///
+    /// Only a folder that is still open to all changes hands, so no other container loses its access.
+    func giveToUser(of specification: RuntimeSpecification) throws(SystemError) {
+        guard !mount.isReadOnly, let status = folder.status, status.mode == 0o777 else { return }
+        let user = specification.process.user.uid + (specification.linux.uidMappings?.first?.hostID ?? 0)
+        let group = specification.process.user.gid + (specification.linux.gidMappings?.first?.hostID ?? 0)
+        guard status.user != user, unsafe chown(folder.path, user, group) != 0 else { return }
+        // On a file system that cannot store this owner, most programs work all the same.
+        if ![EPERM, EACCES, EINVAL, EOPNOTSUPP].contains(errno) { throw .last("change the owner of", mount.target) }
     }
 }
 

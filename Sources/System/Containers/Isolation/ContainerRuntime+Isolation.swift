@@ -87,8 +87,11 @@ extension ContainerRuntime {
             hooks.createRuntime = [NetworkHook.declaration(in: folder)] + (hooks.createRuntime ?? [])
             staged.hooks = hooks
         } else if specification.makesNetwork, Privileges.current.isRoot, !specification.isPortable {
-            // So that ping(8) works without CAP_NET_RAW.
-            staged.linux.sysctl = ["net.ipv4.ping_group_range": "0 \(UserNamespace.idCount - 1)"]
+            // The same as `ContainerLink.startLoopback` sets.
+            staged.linux.sysctl = [
+                "net.ipv4.ping_group_range": "0 \(UserNamespace.idCount - 1)",
+                "net.ipv4.ip_unprivileged_port_start": "0",
+            ]
         }
         guard staged != specification else { return }
         try FileSystem.createFolder(folder.stagedBundle)
