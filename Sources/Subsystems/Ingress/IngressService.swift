@@ -103,6 +103,22 @@ package actor IngressService: Service, ProxyTrafficSource {
     fileprivate func problems() async -> [Problem] {
         (problemLines + (await certificates.problems)).prefix(20).map {
             Problem(Reason(.ingressProblem, node: node), message: "Ingress: \($0)")
+        } + (await unreachableInstances())
+    }
+
+    /// Health checks run inside an instance, so they pass although a firewall rule blocks the proxy.
+    private func unreachableInstances() async -> [Problem] {
+        guard !configuration.pools.isEmpty, case let names = await proxy.unreachableServers(), !names.isEmpty else {
+            return []
+        }
+        return await replica.state.services.compactMap { service in
+            guard let instance = service.instances.first(where: { $0.isServing && names.contains($0.id.rawValue) })
+            else { return nil }
+            return Problem(
+                Reason(.instanceUnreachable, node: node, job: service.record.id),
+                message: "The ingress on \(node) cannot connect to \(instance.specification.name), which is ready. "
+                    + "Check the service's `port`, and ask an administrator whether a firewall rule blocks it."
+            )
         }
     }
 
@@ -153,4 +169,6 @@ extension Subsystem {
 extension Reason.Code {
     /// The proxy of an ingress node does not serve a route.
     static let ingressProblem = Self(rawValue: "ingressProblem")
+    /// The proxy of an ingress node cannot connect to a ready instance.
+    static let instanceUnreachable = Self(rawValue: "instanceUnreachable")
 }

@@ -39,20 +39,14 @@ extension ProxyConfiguration {
             frontend entry
               \(binds.joined(separator: "\n  "))
               bind \(folder)/jail/relay name relay mode 600 user \(user)
-              log-format "%b %Tw %Tc %Tr %Ta"
-              option idle-close-on-response
               timeout http-request 10s
               timeout http-keep-alive 60s
               acl relayed so_name -m str relay
               http-request set-header X-Forwarded-For %[src] unless relayed
               http-request set-header X-Forwarded-Proto %[ssl_fc,iif(https,http)] unless relayed
               http-request del-header Forwarded
-              http-request set-var(txn.path) path,concat(/)
-              http-request set-var(txn.backend) req.hdr(host),field(1,:),field(1,/),lower,concat(,txn.path),map_beg(\(folder)/routes)
-              http-request return status 404 content-type text/plain string "No service has this host name and path.\\n" unless { var(txn.backend) -m found }
-              http-request lua.hold if { var(txn.backend),nbsrv eq 0 } !{ stopping }
-              use_backend successor if { stopping }
-              use_backend %[var(txn.backend)]
+            \(Self.routing(in: folder, repeatsIf: "METH_GET { fe_conn(attempt) lt 2000 }"))
+            \(Self.repetition(in: folder, user: user))
             backend successor
               option http-server-close
               server next unix@/relay
@@ -71,12 +65,7 @@ extension ProxyConfiguration {
 
                     """
             } else {
-                text += """
-                    backend \(pool.name)
-                      retry-on conn-failure empty-response
-                      http-request disable-l7-retry unless METH_GET
-
-                    """
+                text += "backend \(pool.name)\n"
             }
             // Without `linger` each check ends with a reset, which many servers log.
             text += "  option tcp-check\n  tcp-check connect default linger\n"
@@ -85,6 +74,46 @@ extension ProxyConfiguration {
             }
         }
         return text
+    }
+
+    /// The rules with which a frontend chooses a request's pool, and holds the request while that is empty.
+    private static func routing(in folder: String, repeatsIf condition: String = "FALSE") -> String {
+        """
+          log-format "%b %Tw %Tc %Tr %Ta"
+          option idle-close-on-response
+          http-request set-var(txn.path) path,concat(/)
+          http-request set-var(txn.backend) req.hdr(host),field(1,:),field(1,/),lower,concat(,txn.path),map_beg(\(folder)/routes)
+          http-request return status 404 content-type text/plain string "No service has this host name and path.\\n" unless { var(txn.backend) -m found }
+          http-request set-var(txn.backend) str(repeat) if \(condition)
+          http-request lua.hold if { var(txn.backend),nbsrv eq 0 } !{ stopping }
+          use_backend successor if { stopping }
+          use_backend %[var(txn.backend)]
+        """
+    }
+
+    /// The sections that send a GET once more after an empty response.
+    ///
+    /// A backend has one retry count for failed connections and empty responses. With both in a pool, a request that
+    /// crashes its server would reach six of them. So a GET passes through the proxy twice, with a count for each.
+    /// The number of such GETs is bounded, since each needs a second connection.
+    private static func repetition(in folder: String, user: String) -> String {
+        """
+        backend repeat
+          balance first
+          retries 1
+          retry-on conn-failure empty-response
+          timeout server 370s
+          http-request set-log-level silent
+          server first unix@/first
+          server second unix@/second
+        frontend attempt
+          bind \(folder)/jail/first mode 600 user \(user)
+          bind \(folder)/jail/second name second mode 600 user \(user)
+          errorfile 502 /dev/null
+          timeout http-keep-alive 70s
+          http-request lua.pause if { so_name -m str second }
+        \(routing(in: folder))
+        """
     }
 
     /// Prefixes of `HOST/PATH/` with their backends, the longest first.
@@ -154,6 +183,9 @@ extension ProxyConfiguration {
           end
           own[id] = nil
         end)
+
+        -- A dying server may still accept a connection after it has closed the others.
+        core.register_action("pause", {"http-req"}, function() core.msleep(100) end)
 
         core.register_cli({"show", "waiting"}, "show waiting", function(applet)
           local lines = {}

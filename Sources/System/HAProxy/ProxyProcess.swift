@@ -94,6 +94,14 @@ package actor ProxyProcess {
         return samples
     }
 
+    /// The names of the enabled servers to which the proxy has been unable to connect for ten seconds.
+    package func unreachableServers() async -> Set<String> {
+        guard master != nil, let rows = try? await tryOnThread({ [sockets] in try sockets.servers() }) else {
+            return []
+        }
+        return Set(rows.filter { $0.secondsDown >= 10 }.map(\.name))
+    }
+
     /// Stops watching the proxy, and leaves it running.
     package func detach() {
         log?.close()

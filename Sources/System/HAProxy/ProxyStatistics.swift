@@ -36,6 +36,8 @@ struct ServerStatistics: Equatable {
     /// Since the server was added to its process, as is ``errors``.
     var requests = 0
     var errors = 0
+    /// For how long the proxy's own check has been failing.
+    var secondsDown = 0
 
     /// Reads the servers of pools; nil unless the text is such a table.
     static func parse(_ text: String) -> [Self]? {
@@ -55,7 +57,8 @@ struct ServerStatistics: Equatable {
                 isEnabled: !field("status").hasPrefix("MAINT"),
                 inFlight: number("scur") + number("qcur"),
                 requests: number("stot"),
-                errors: number("hrsp_5xx") + number("econ") + number("eresp")
+                errors: number("hrsp_5xx") + number("econ") + number("eresp"),
+                secondsDown: field("status").hasPrefix("DOWN") ? number("lastchg") : 0
             )
         }
     }
