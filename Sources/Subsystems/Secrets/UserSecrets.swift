@@ -90,6 +90,13 @@ extension SecretKeeper {
         at time: Timestamp
     ) async throws -> WireSecretListReply {
         let owner = try Self.owner(request.user, call)
+        if !request.force, let user = await replica.state.lastingUse(ofSecret: request.name, of: owner) {
+            throw RPCFailure(
+                .conflict,
+                "the secret '\(request.name)' is in use by '\(user.specification.name)'; change or remove that first, "
+                    + "or add --force"
+            )
+        }
         return try await change(
             .removeSecret(request.name, owner: owner, by: Self.owner("", call), time: time),
             of: owner
@@ -121,6 +128,27 @@ extension SecretKeeper {
         if named.isEmpty || named == call.peer.commonName { return UserID(rawValue: call.peer.commonName) }
         try call.require(.admin)
         return UserID(rawValue: named)
+    }
+}
+
+extension ClusterState {
+    /// A service, function or schedule that will need a stored secret again.
+    fileprivate func lastingUse(ofSecret name: String, of owner: UserID) -> JobRecord? {
+        guard secrets.secret(name, of: owner) != nil else { return nil }
+        func needsIt(_ job: JobRecord) -> Bool {
+            job.submitter == owner && job.specification.neededSecrets.contains(name)
+        }
+        for service in services where !service.isRemoving {
+            // A failed update returns to the stable version.
+            let stable = service.status.stable.flatMap { template(of: service, version: $0) }
+            if needsIt(service.record) || stable.map(needsIt) == true { return service.record }
+        }
+        return jobs(in: .live).first { job in
+            guard job.specification.service == nil, job.request == nil, job.call == nil else { return false }
+            // The steps of a scheduled workflow are templates.
+            let lasts = job.specification.function != nil || job.specification.schedule != nil || job.isTemplate
+            return lasts && needsIt(job)
+        }
     }
 }
 

@@ -110,8 +110,8 @@ struct SecretRemove: GodwitCommand {
         commandName: "remove",
         abstract: "Delete a secret.",
         discussion: """
-            Existing containers and checkpoints keep their copy; jobs that name it can no longer start. JSON: \
-            SecretListReply.
+            It is refused while a service, function or schedule needs the secret. Existing containers and \
+            checkpoints keep their copy; jobs that name it can no longer start. JSON: SecretListReply.
 
               godwit secret remove db-password
             """
@@ -123,10 +123,17 @@ struct SecretRemove: GodwitCommand {
     @Option(help: ArgumentHelp("Delete another user's secret; requires the admin role.", valueName: "name"))
     var user: String?
 
+    @Flag(help: "Delete it although it is in use.")
+    var force = false
+
     @OptionGroup(title: "Global options") var options: ClusterOptions
 
     func run(in context: CommandContext) async throws -> ExitStatus {
-        let request = WireSecretRemoveRequest.with { ($0.name, $0.user) = (name, user ?? "") }
+        let request = WireSecretRemoveRequest.with {
+            $0.name = name
+            $0.user = user ?? ""
+            $0.force = force
+        }
         let reply = try await options.withConnection(in: context) { try await $0.call(.secretRemove, request) }
         try options.print(reply, in: context) { _ in [printable("secret \(name) is removed")] }
         return .success
