@@ -24,6 +24,7 @@ extension ComposeService {
                         placement.isExecutable = true
                     }
                 }
+                placement.isReadableByAll = draft.isService && isReadableByAll(mode: use.node["mode"]?.scalar)
                 draft.place(placement)
                 definition.remarkOnRest([Omission("name labels", nil, Reason.bookkeeping)])
             }

@@ -12,6 +12,15 @@ extension ComposeService {
         Omission("profiles", .start, "the service runs regardless of its profiles"),
     ]
 
+    /// The name that Compose gives the project.
+    func projectName(of root: Field) -> String {
+        let names = [
+            draft.submitter.environment("COMPOSE_PROJECT_NAME"), root["name"].flatMap(pieces)?.text,
+            absolute(draft.submitter.fileFolder, from: "/").parts(between: "/").last,
+        ]
+        return names.compactMap(\.self).first { !$0.isEmpty }?.lowercased() ?? "default"
+    }
+
     func read(service: Field) {
         if label(from: service.key) != service.key.lowercased() {
             draft.remark(

@@ -36,6 +36,7 @@ struct ComposeService {
             if draft.isService { other.settle() } else { other.remark(.containers, Reason.containers) }
         }
         draft.name = service.key
+        if draft.isService { draft.project = "compose/" + projectName(of: root) }
         for (key, path) in [("image", "image"), ("working_dir", "workingDirectory"), ("user", "user")] {
             if let field = service[key], let text = text(field) { draft.set(path, .text(text, at: field.place)) }
         }
@@ -154,6 +155,9 @@ struct ComposeService {
         // A volume without a name begins as the image's folder, and no later container finds it.
         if type == "volume", volume["source"] == nil, let target = volume["target"].flatMap(text) { parts = [target] }
         if parts.count == 1, parts[0].hasPrefix("/") {
+            if draft.isService {
+                volume.remark(.volumes, "its files are lost at each restart; convert the file and add volumes")
+            }
             return draft.place(Placement(.folder, at: parts[0], for: volume))
         }
         if type == "bind" || type == "volume" {

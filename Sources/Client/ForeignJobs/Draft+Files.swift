@@ -18,6 +18,8 @@ struct Placement {
     var login: String?
     var unpacks = false
     var isExecutable = false
+    /// Whether every user in the container can read a secret.
+    var isReadableByAll = false
     /// What asked for it, for a remark when it cannot be placed.
     var origin = (line: 0, subject: "")
 
@@ -38,6 +40,7 @@ struct Placement {
             }
         var pairs = [start, ("to", .text(target))]
         for case (let key, let text?) in [("sha256", digest), ("login", login)] { pairs.append((key, .text(text))) }
+        if isReadableByAll, secret != nil { pairs.append(("mode", .text("0444"))) }
         if unpacks || isExecutable { pairs.append((unpacks ? "unpack" : "executable", .bare("true"))) }
         return .mapping(pairs, at: DocumentPlace(line: origin.line, column: 1))
     }

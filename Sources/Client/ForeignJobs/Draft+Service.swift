@@ -111,7 +111,13 @@ extension Draft {
     }
 
     func finishService() {
-        if !routes.isEmpty { set("route", .list(routes.map(\.node))) }
+        // Not even one route stays, since that of `/` would also serve a restricted path below it.
+        if !routes.isEmpty, !hasAccessRule { set("route", .list(routes.map(\.node))) }
+        if let project {
+            let others = (remove("labels")?.pairs ?? []).map { ($0.key.text, $0.value) }
+            let own = (JobSpecification.projectLabel, DocumentNode.text(String(project.prefix(200))))
+            set("labels", .mapping(others.filter { $0.0 != own.0 } + [own]))
+        }
         if !awaitedServices.isEmpty {
             set("after", .list(awaitedServices.map { .mapping([("job", .text($0)), ("on", .bare("ready"))]) }))
         }

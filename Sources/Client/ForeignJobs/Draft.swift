@@ -43,6 +43,10 @@ final class Draft {
     /// Whether that service becomes a function.
     var isFunction = false
     var routes: [(claim: String, node: DocumentNode)] = []
+    /// Whether the file restricts who may use the service's routes.
+    var hasAccessRule = false
+    /// What sets the file's services apart from those of the same name in other files.
+    var project: String?
     var awaitedServices: [String] = []
     private var values: [(path: String, node: DocumentNode)] = []
     private var expansionBytes = 0

@@ -1,6 +1,9 @@
 package import JobModel
 
 extension ForeignJob {
+    /// The keys of services that agents of 0.5.0 do not know.
+    package static let newerServiceKeys: Set = ["secrets.mode", "health.headers", "liveness.headers"]
+
     /// The most services of one file.
     private static let serviceLimit = 64
 

@@ -19,8 +19,8 @@ extension ForeignJob {
 
     /// The paths begin anew in each job of a workflow.
     private static func leavingOut(_ keys: Set<String>, of node: DocumentNode, at path: String = "") -> DocumentNode {
-        if path == "jobs.", case .sequence(let jobs) = node.content {
-            return .list(jobs.map { leavingOut(keys, of: $0) })
+        if case .sequence(let elements) = node.content {
+            return .list(elements.map { leavingOut(keys, of: $0, at: path == "jobs." ? "" : path) })
         }
         guard !node.pairs.isEmpty else { return node }
         let kept = node.pairs.filter { !keys.contains(path + $0.key.text) }

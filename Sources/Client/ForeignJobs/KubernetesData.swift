@@ -160,6 +160,7 @@ final class KubernetesData {
             guard let source = value(item.key, in: store, for: mount) else { continue }
             let rest = absolute(item.path, from: "/").dropFirst(part.count)
             var placement = Placement(source, at: target + "/" + rest, for: mount)
+            placement.isReadableByAll = draft.isService && isReadableByAll(mode: item.mode)
             if case .text = source {
                 placement.isExecutable = isExecutable(mode: item.mode)
             } else if isExecutable(mode: item.mode) {

@@ -23,6 +23,13 @@ struct KubernetesService {
             ),
         ]
 
+    /// Beginnings of the annotations that tools write for themselves.
+    private static let toolAnnotations = """
+        kubectl.kubernetes.io/ meta.helm.sh/ helm.sh/ argocd.argoproj.io/ kustomize.toolkit.fluxcd.io/ kompose. \
+        field.cattle.io/ cert-manager.io/ external-dns.alpha.kubernetes.io/ prometheus.io/ description \
+        kubernetes.io/description kubernetes.io/change-cause kubernetes.io/ingress.class kubernetes.io/tls-acme
+        """.fields
+
     init(draft: Draft, documents: [Field]) { (self.draft, self.documents) = (draft, documents) }
 
     private func all(_ kinds: String...) -> [Field] { documents.filter { kinds.contains($0["kind"]?.text ?? "") } }
@@ -41,6 +48,7 @@ struct KubernetesService {
         for other in containers.dropFirst() { other.remark(.containers, Reason.containers) }
         root["apiVersion"]?.settle()
         draft.name = name(of: root)
+        draft.project = "kubernetes/" + (root["metadata"]?["namespace"]?.text ?? "default")
         root["metadata"]?["labels"]?.copyAsLabels()
         draft.setInstances(spec["replicas"])
         if root["kind"]?.text == "DaemonSet" { draft.set("instances", .bare("everyNode")) }
@@ -139,6 +147,17 @@ struct KubernetesService {
             }
             entry.settle()
         }
+        if type == "LoadBalancer" {
+            readAnnotations(of: service)
+            if let ranges = service["spec"]?["loadBalancerSourceRanges"], case let all = ranges.texts, !all.isEmpty,
+                !all.contains("0.0.0.0/0")
+            {
+                draft.leaveOut(accessRule: ranges)
+            }
+        } else if !routed.isEmpty {
+            // Some ingress controllers also take their settings from the Service.
+            readAnnotations(of: service)
+        }
         if let affinity = service["spec"]?["sessionAffinity"], affinity.text != "None" {
             affinity.remark(.network, "a client's connections may reach different instances")
         }
@@ -151,17 +170,32 @@ struct KubernetesService {
             entry["protocol"]?.text ?? "TCP" == "TCP"
             && entry["containerPort"]?.count.map { draft.claimPort($0) } == true
         guard let published = entry["hostPort"]?.count else { return }
+        if let address = entry["hostIP"], !["", "0.0.0.0"].contains(address.text) {
+            draft.leaveOut(accessRule: address)
+        }
         if isFirst { draft.route(tcp: published, for: entry) } else { entry.remark(.ports, Reason.onePort) }
+    }
+
+    /// Takes each annotation that is not known to be a tool's as a setting of a proxy.
+    private func readAnnotations(of document: Field, isOwn: Bool = true) {
+        for entry in document["metadata"]?["annotations"]?.entries ?? [] {
+            let choosesNetwork = ["class", "scheme", "type", "pool", "entrypoints"].contains(where: entry.key.hasSuffix)
+            if choosesNetwork, Draft.namesPrivateNetwork(entry.node.scalar) {
+                draft.leaveOut(accessRule: entry, isOwn: isOwn)
+            } else if Self.toolAnnotations.contains(where: entry.key.hasPrefix) {
+                entry.remark(nil, Reason.bookkeeping)
+            } else {
+                draft.leaveOut(proxySetting: entry, named: entry.key, isOwn: isOwn)
+            }
+        }
     }
 
     /// Every draft reads all of an Ingress, so that their remarks are the same, and routes its own part.
     private func read(ingress: Field, own: Field?, among served: [Field]) {
-        for entry in ingress["metadata"]?["annotations"]?.entries ?? [] {
-            let isSetting = entry.key.contains("ingress.kubernetes.io/")
-            entry.remark(
-                isSetting ? .ports : nil,
-                isSetting ? "this setting of a proxy has no effect" : Reason.bookkeeping
-            )
+        let isOwn = own != nil && backends(of: ingress).contains { $0.node["name"]?.scalar == draft.name }
+        readAnnotations(of: ingress, isOwn: isOwn)
+        if let kind = ingress["spec"]?["ingressClassName"], Draft.namesPrivateNetwork(kind.node.scalar) {
+            draft.leaveOut(accessRule: kind, isOwn: isOwn)
         }
         var secrets: [String: String] = [:]
         for tls in ingress["spec"]?["tls"]?.elements ?? [] {
@@ -170,10 +204,13 @@ struct KubernetesService {
                 continue
             }
             let secret = draft.secret(name, holding: "tls.crt and tls.key in one file", for: tls)
-            for host in tls["hosts"]?.texts ?? [] { secrets[host] = secret }
+            let hosts = tls["hosts"]?.texts ?? []
+            for host in hosts.isEmpty ? ["*"] : hosts { secrets[host.lowercased()] = secret }
+            draft.remark(tls.line, tls.path, nil, "plain HTTP is served too, without a redirect")
         }
         for rule in ingress["spec"]?["rules"]?.elements ?? [] {
-            let host = rule["host"]?.text ?? ""
+            let host = rule["host"]?.text?.lowercased() ?? ""
+            let certificate = secrets[host] ?? secrets["*" + host.drop { $0 != "." }] ?? secrets["*"]
             for entry in rule["http"]?["paths"]?.elements ?? [] {
                 let backend = entry["backend"]?["service"]
                 let (target, path) = (backend?["name"]?.text, entry["path"]?.text ?? "/")
@@ -196,7 +233,7 @@ struct KubernetesService {
                     entry.remark(.ports, Reason.onePort)
                     continue
                 }
-                draft.route(host: host, path: path, certificate: secrets[host], for: entry)
+                draft.route(host: host, path: path, certificate: certificate, for: entry)
             }
         }
         finish(ingress)
@@ -227,6 +264,7 @@ struct KubernetesService {
                 continue
             }
             guard draft.setProbe(key, probe, port: port(target, of: container), for: field) else { continue }
+            read(headers: field["httpGet"]?["httpHeaders"]?.elements ?? [], of: key)
             draft.setTiming(
                 key,
                 interval: .seconds(field["periodSeconds"]?.count ?? 10),
@@ -235,6 +273,19 @@ struct KubernetesService {
                 startPeriod: .seconds(min(86400, startPeriod + (field["initialDelaySeconds"]?.count ?? 0)))
             )
         }
+    }
+
+    private func read(headers: [Field], of check: String) {
+        var pairs: [(String, DocumentNode)] = []
+        for header in headers {
+            guard let name = header["name"]?.text, let value = header["value"]?.text else { continue }
+            if ["host", "accept", "user-agent", "x-forwarded-proto"].contains(name.lowercased()) {
+                pairs.append((name, .text(value, at: header.place)))
+            } else {
+                header.remark(.unknown, "it may be secret, and is not sent; convert the file and add \(check).headers")
+            }
+        }
+        if !pairs.isEmpty { draft.set("\(check).headers", .mapping(pairs)) }
     }
 
     private func readUpdates(_ spec: Field) {

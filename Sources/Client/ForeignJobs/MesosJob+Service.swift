@@ -14,6 +14,7 @@ extension MesosJob {
     ]
 
     func readService(_ root: Field) {
+        draft.project = "marathon" + absolute(draft.name, from: "/")
         draft.setInstances(root["instances"])
         readPorts(root)
         for (index, check) in (root["healthChecks"]?.elements ?? []).enumerated() {
@@ -79,6 +80,7 @@ extension MesosJob {
     private func readBalancerLabels(_ all: [Field], servicePort: Int?) {
         let labels = all.filter { $0.key.hasPrefix("HAPROXY_") }
         let known = ["GROUP", "0_VHOST", "0_PATH"].map { name in labels.first { $0.key == "HAPROXY_" + name } }
+        if let group = known[0], group.text == "internal" { draft.leaveOut(accessRule: group) }
         if let hosts = known[1] {
             for host in hosts.text?.split(separator: ",") ?? [] {
                 draft.route(host: String(host), path: known[2]?.text ?? "/", for: hosts)
@@ -89,7 +91,7 @@ extension MesosJob {
             known[0]?.remark(.ports, "there is no route, because the app has no host name or fixed service port")
         }
         for label in labels where !known.contains(where: { $0 === label }) {
-            label.remark(.ports, "this setting of marathon-lb has no effect")
+            draft.leaveOut(proxySetting: label, named: label.key)
         }
     }
 

@@ -16,6 +16,7 @@ extension NomadJob {
     ]
 
     func readService(job: Field, group: Field, task: Field, isSystem: Bool) {
+        draft.project = "nomad/\(job["namespace"]?.text ?? "default")/\(draft.name)"
         if draft.serviceCount > 1, let name = group["name"]?.text { draft.name = name }
         draft.setInstances(group["count"])
         if isSystem { draft.set("instances", .bare("everyNode")) }
@@ -47,6 +48,9 @@ extension NomadJob {
         for case let (_, port, fixed?, field) in found {
             if draft.claimPort(port) {
                 draft.route(tcp: fixed, for: field)
+                if let network = field["host_network"], !["", "default", "public"].contains(network.text) {
+                    draft.leaveOut(accessRule: network)
+                }
             } else {
                 field.remark(.ports, Reason.onePort)
             }
@@ -79,7 +83,10 @@ extension NomadJob {
             let (host, path) = String(text.dropFirst("urlprefix-".count)).cut(at: "/")
             draft.route(host: host, path: "/" + (path ?? ""), for: tag)
         } else if text.hasPrefix("traefik.") || text.hasPrefix("urlprefix-") {
-            tag.remark(.ports, "this setting of a proxy has no effect; convert the file and change route")
+            // The fourth part is a name of the user's choice.
+            let parts = key.parts(between: ".")
+            let name = text.hasPrefix("traefik.") ? parts.prefix(3) + parts.dropFirst(4) : text.fields.dropFirst()
+            draft.leaveOut(proxySetting: tag, named: name.joined(separator: "."))
         } else {
             tag.remark(nil, Reason.bookkeeping)
         }

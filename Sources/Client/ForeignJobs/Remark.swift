@@ -27,7 +27,8 @@ extension Remark {
 
 /// The ways in which a job can do something else than where it comes from; users accept them by these names.
 package enum Difference: String, Sendable, CaseIterable {
-    case containers, dependency, documents, files, health, index, limits, network, nodes, paths, placement, ports
+    case access, containers, dependency, documents, files, health, index, limits, network, nodes, paths, placement,
+        ports
     case privileges, retries, schedule, scheduler, secrets, service, shell, signal, start, tasks, unknown
     case variables, volumes
 }

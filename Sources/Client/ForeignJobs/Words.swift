@@ -78,9 +78,13 @@ func pathWords(in text: String) -> [String] {
 }
 
 /// Whether a mode of YAML, which is octal only behind a zero, lets anyone run the file.
-func isExecutable(mode: String?) -> Bool {
-    guard let mode else { return false }
-    return (Int(mode.trimmingPrefix("0o"), radix: mode.hasPrefix("0") ? 8 : 10) ?? 0) & 0o111 != 0
+func isExecutable(mode: String?) -> Bool { mode.map { bits(ofMode: $0) & 0o111 != 0 } ?? false }
+
+/// Whether a mode lets others read, as the defaults of Compose and Kubernetes do.
+func isReadableByAll(mode: String?) -> Bool { mode.map { bits(ofMode: $0) & 0o004 != 0 } ?? true }
+
+private func bits(ofMode mode: String) -> Int {
+    Int(mode.trimmingPrefix("0o"), radix: mode.hasPrefix("0") ? 8 : 10) ?? 0
 }
 
 extension Character {

@@ -1,23 +1,30 @@
 import ClusterModel
-package import ControlMessages
+import ControlMessages
 import ForeignJobs
 import FoundationEssentials
 import JobFile
 import Methods
 import YAML
 
+/// One service or function of a file.
+struct ServiceDocument {
+    var document: WireDocument
+    /// A converted service without the keys that older agents refuse; nil if it has none of them.
+    var forOlderAgents: WireDocument?
+}
+
 extension Submission {
     /// The source as Godwit's own documents, one for each service, in the order in which they are to be applied.
     ///
     /// A file of another system is converted, and its remarks are reported. A file of Godwit is split at lines of
     /// `---`. All parts are checked before any is applied.
-    package func serviceDocuments() async throws -> [WireDocument] {
+    func serviceDocuments() async throws -> [ServiceDocument] {
         let services = try await convert { supply in
             try conversion.services(source, by: submitter, supply: supply, isExpected: conversion.givenOption != nil)
         }
         guard let first = services.first else {
             try requireNoConversionOption()
-            return try ownDocuments()
+            return try ownDocuments().map { ServiceDocument(document: $0) }
         }
         report(.remarks(services.remarks))
         let differences = services.differences(beyond: conversion.accepted)
@@ -28,7 +35,9 @@ extension Submission {
             var document = source
             document.name += services.count == 1 ? " (converted)" : " (\(service.name), converted)"
             document.content = Data(service.text(named: service.name).utf8)
-            return document
+            var older = document
+            older.content = Data(service.text(named: service.name, without: ForeignJob.newerServiceKeys).utf8)
+            return ServiceDocument(document: document, forOlderAgents: older == document ? nil : older)
         }
     }
 

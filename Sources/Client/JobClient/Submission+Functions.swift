@@ -9,7 +9,7 @@ extension Submission {
     ///
     /// It stops at the first failure. Running it again is harmless, because an unchanged function stays as it is.
     package func applyFunctions(allowInfeasible: Bool, receive: (WireFunctionApplyReply) throws -> Void) async throws {
-        try await applyEach(attaching: .content, receive: receive) { agent, document in
+        try await applyEach(of: serviceDocuments(), attaching: .content, receive: receive) { agent, document in
             try await agent.call(
                 .functionApply,
                 .with { ($0.document, $0.allowInfeasible) = (document, allowInfeasible) }

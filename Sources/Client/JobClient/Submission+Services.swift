@@ -1,5 +1,6 @@
 import ClusterModel
 package import ControlMessages
+import ForeignJobs
 import Methods
 import SwiftProtobuf
 import Transport
@@ -13,7 +14,11 @@ extension Submission {
         allowInfeasible: Bool,
         receive: (WireServiceApplyReply) throws -> Void
     ) async throws {
-        try await applyEach(attaching: isPlan ? .digests : .content, receive: receive) { agent, document in
+        let services = try await serviceDocuments()
+        if !isPlan { try await requireOwnNames(of: services.dropFirst()) }
+        try await applyEach(of: services, attaching: isPlan ? .digests : .content, receive: receive) {
+            agent,
+            document in
             let request = WireServiceApplyRequest.with {
                 ($0.document, $0.allowInfeasible) = (document, allowInfeasible)
             }
@@ -21,23 +26,60 @@ extension Submission {
         }
     }
 
+    /// Fails if another project has one of the names, since the services before it would then talk to that project's.
+    private func requireOwnNames(of services: ArraySlice<ServiceDocument>) async throws {
+        for service in services {
+            do {
+                _ = try await ask(about: service.document, attaching: .digests) { agent, document in
+                    try await agent.call(.servicePlan, .with { $0.document = document })
+                }
+            } catch let failure as any AgentFailure where failure.rpcFailure.reason.code == .nameTaken {
+                throw failure
+            } catch {
+                // An earlier service may remove the obstacle; otherwise applying this one reports it.
+                continue
+            }
+        }
+    }
+
     /// Sends each service or function of the file in order, up to the first failure.
     func applyEach<Reply>(
+        of services: [ServiceDocument],
         attaching extent: Attachments,
         receive: (Reply) throws -> Void,
         send: (any AgentConnection, WireDocument) async throws -> Reply
     ) async throws {
-        for document in try await serviceDocuments() {
-            var part = self
-            (part.source, part.conversion) = (document, Conversion())
+        for service in services {
             do {
-                let reply = try await part.ask(attaching: extent) { document in
-                    try await withConnection { try await send($0, document) }
+                do { try receive(await ask(about: service.document, attaching: extent, send)) } catch {
+                    guard let older = service.forOlderAgents, Self.refusesNewerKeys(error) else { throw error }
+                    let note = "until all nodes are upgraded, secret files have the mode 0400, and checks no headers"
+                    report(.remarks([Remark(note: note)]))
+                    try receive(await ask(about: older, attaching: extent, send))
                 }
-                try receive(reply)
             } catch let failure as any AgentFailure where failure.rpcFailure.reason.code == .infeasible {
                 throw SubmissionFailure.infeasible(failure.rpcFailure)
             }
         }
+    }
+
+    private func ask<Reply>(
+        about document: WireDocument,
+        attaching extent: Attachments,
+        _ send: (any AgentConnection, WireDocument) async throws -> Reply
+    ) async throws -> Reply {
+        var part = self
+        part.source = document
+        part.conversion = Conversion()
+        return try await part.ask(attaching: extent) { attached in
+            try await withConnection { try await send($0, attached) }
+        }
+    }
+
+    private static func refusesNewerKeys(_ error: any Error) -> Bool {
+        if case SubmissionFailure.invalidDocument(_, let failure) = error {
+            return failure.problems.contains { $0.path.hasSuffix(".mode") || $0.path.hasSuffix(".headers") }
+        }
+        return (error as? any AgentFailure)?.rpcFailure.reason.code == .upgradeNeeded
     }
 }

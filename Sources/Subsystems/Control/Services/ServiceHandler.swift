@@ -72,10 +72,12 @@ struct ServiceHandler: Sendable {
                     + "can scale, roll back or remove it"
             )
         }
+        let takeover = try existing.flatMap { try Self.checkProject(of: written, replacing: $0) }
         try requireClaims(written.service?.routes ?? [], of: owner, call, state)
         var (specification, account) = try await jobs.checks.admit(written, .submission, call)
         try await requireCertificates(of: specification, owner: owner)
         var reply = WireServiceApplyReply()
+        if let takeover { reply.warnings.append(takeover) }
         do { specification = try await pinned(specification, owner: owner) } catch {
             guard allowsInfeasible else { throw error }
             reply.warnings.append("the image is not pinned by its digest: \(error)")
@@ -114,6 +116,26 @@ struct ServiceHandler: Sendable {
             state = await replica.state
         }
         return reply.about(try Self.service(written.name, in: state), existing == nil ? "created" : "updated", state)
+    }
+
+    /// Refuses a file of another project; returns a warning if the service has had no project so far.
+    private static func checkProject(of file: JobSpecification, replacing service: ServiceView) throws -> String? {
+        guard !service.isRemoving else { return nil }
+        guard let project = service.record.specification.project else {
+            // Earlier releases did not record the project, so this may well be the same file.
+            return file.project.map {
+                "service '\(file.name)' exists without a project, and this file of \(quoted($0)) replaces it; "
+                    + "`godwit service rollback \(file.name)` undoes that"
+            }
+        }
+        if project == file.project { return nil }
+        throw RPCFailure(
+            .conflict,
+            "service '\(file.name)' belongs to the project \(quoted(project)), and this file to "
+                + "\(file.project.map { quoted($0) } ?? "none"); rename the service in the file, or run "
+                + "`godwit service remove \(file.name)` first",
+            reason: Reason(.nameTaken, job: service.record.id)
+        )
     }
 
     private func requireClaims(
@@ -162,10 +184,8 @@ struct ServiceHandler: Sendable {
 
     private func warnings(about specification: JobSpecification, _ state: ClusterState) async -> [String] {
         let size = await jobs.sizeWarning(Work(jobs: [specification]))
-        let lacksIngress =
-            specification.service?.routes.isEmpty == false && !state.nodes.contains { $0.isIngress && $0.state.isLive }
-        let ingress = "no node serves its routes; an administrator sets `ingress.http` on one"
-        return (size.isEmpty ? [] : [size]) + (lacksIngress ? [ingress] : [])
+        let ingress = state.lackOfIngress(for: specification.service?.routes ?? [], within: specification.allowedSites)
+        return (size.isEmpty ? [] : [size]) + (ingress.map { [$0] } ?? [])
     }
 
     /// The top-level keys in which a file differs from a version; none when it would make the same version again.
@@ -206,6 +226,7 @@ struct ServiceHandler: Sendable {
         let state = await replica.state
         let service = try Self.service(request.service, in: state)
         var wire = service.wire(in: state)
+        wire.message = ([wire.message] + state.warnings(about: service)).filter { !$0.isEmpty }.joined(separator: " ")
         if let load = await sources.load(), !service.settings.routes.isEmpty {
             wire.load = service.wireLoad(load, now: jobs.now())
         }
@@ -236,6 +257,7 @@ struct ServiceHandler: Sendable {
                 !service.settings.routes.contains($0)
             }
             try requireClaims(added ?? [], of: service.record.submitter, call, state)
+            if let lack = state.job(service.record.id).flatMap(state.lackOfSecret) { throw RPCFailure(.conflict, lack) }
         }
         _ = try await replica.commit(command)
         state = await replica.state

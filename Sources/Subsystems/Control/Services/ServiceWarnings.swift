@@ -1,0 +1,39 @@
+import ClusterState
+import JobModel
+import Replication
+
+// What a service lacks although its instances may be ready.
+extension ClusterState {
+    /// Says that no ingress node serves these routes; nil if one does.
+    func lackOfIngress(for routes: [ServiceRoute], within sites: [SiteID]?) -> String? {
+        guard !routes.isEmpty else { return nil }
+        let able = nodes.filter { $0.isIngress && $0.state != .left && $0.isInside(sites) }
+        if able.contains(where: { $0.state != .lost }) { return nil }
+        if let lost = able.first { return "its ingress node \(lost.node) is lost, so its routes may not answer" }
+        let place = sites == nil ? "" : " at a site that may have its data"
+        return "no node\(place) serves its routes; an administrator sets `ingress.http` on one"
+    }
+
+    /// Says which secret a version of a service needs and its owner lacks; nil if there is none.
+    func lackOfSecret(for version: JobRecord) -> String? {
+        version.specification.neededSecrets.first { secrets.secret($0, of: version.submitter) == nil }
+            .map { SecretTable.lack(of: $0, owner: version.submitter) }
+    }
+
+    func warnings(about service: ServiceView) -> [String] {
+        guard !service.isRemoving else { return [] }
+        let lacks = [
+            lackOfIngress(for: service.settings.routes, within: service.allowedSites),
+            lackOfSecret(for: service.record),
+        ]
+        return lacks.compactMap(\.self).map { "Service '\(service.record.specification.name)': \($0)." }
+    }
+
+    /// The warnings about the caller's visible services, for `godwit status`.
+    var serviceWarnings: [String] {
+        let viewer = visibility(for: .present)
+        let lines = services.filter { viewer.includes($0.record) }.flatMap { warnings(about: $0) }
+        guard lines.count > 5 else { return lines }
+        return lines.prefix(4) + ["Services have \(lines.count - 4) more warnings; see `godwit service show`."]
+    }
+}
