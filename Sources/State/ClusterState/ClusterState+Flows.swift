@@ -20,4 +20,7 @@ extension ClusterState {
 
     /// What a single node proposes before it relies on the rules of version 10; nil when there is no need.
     package var versionRaise: Command? { setsOwnVersion && version < 10 ? .flow(.raiseVersion) : nil }
+
+    /// The same for the rules of version 11.
+    package var version11Raise: Command? { setsOwnVersion && version < 11 ? .flow(.raiseToVersion11) : nil }
 }

@@ -14,6 +14,7 @@ struct JobChange {
     let keepsWaitingRestores: Bool
     let countsUsage: Bool
     let usesVersion10Rules: Bool
+    let usesVersion11Rules: Bool
     let isPrivate: Bool
     let recovered: Timestamp?
     /// What set this transition off; the reason of its decisions, unless they have their own.
@@ -26,6 +27,7 @@ struct JobChange {
         (nodes, machines) = (cluster.nodes, cluster.machines)
         countsUsage = cluster.countsUsage
         usesVersion10Rules = cluster.usesVersion10Rules
+        usesVersion11Rules = cluster.usesVersion11Rules
         isPrivate = cluster.isPrivate
         recovered = cluster.recovered
         keepsWaitingRestores = cluster.keepsWaitingRestores

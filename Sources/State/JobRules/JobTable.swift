@@ -18,6 +18,8 @@ package struct JobContext: Sendable {
     /// Whether every node applies the rules that version 10 changed: for schedules, dependencies, failed starts, the
     /// state's size, and which jobs a command visits.
     let usesVersion10Rules: Bool
+    /// Whether every node applies the rules that version 11 changed.
+    let usesVersion11Rules: Bool
     /// Whether names are unique only per user, and messages name no jobs of other users.
     package let isPrivate: Bool
     /// When the cluster was last recovered or restored; nil before version 11.
@@ -31,6 +33,7 @@ package struct JobContext: Sendable {
         keepsWaitingRestores = nodes.all.isEmpty || version >= 7
         archivesJobs = version >= 9
         usesVersion10Rules = version >= 10
+        usesVersion11Rules = version >= 11
         self.isPrivate = isPrivate && version >= 10
     }
 }

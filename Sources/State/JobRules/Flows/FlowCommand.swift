@@ -15,6 +15,8 @@ package enum FlowCommand: SubsystemCommand {
     case trigger(job: JobID, by: UserID, time: Timestamp)
     /// Changes nothing but the version of a single node, which marks in its log where newer rules begin.
     case raiseVersion
+    /// Does the same for version 11.
+    case raiseToVersion11
     /// Takes the turn that is `due`, unless another leader has; only the leader reads calendars, so it says the `next`.
     case takeTurn(job: JobID, due: Timestamp, next: Timestamp?, time: Timestamp)
     /// The end of a job was told, or that is given up.
@@ -35,7 +37,7 @@ package enum FlowCommand: SubsystemCommand {
     /// The names in the stored form.
     package enum CodingKeys: String, CodingKey, CaseIterable {
         case submitTogether, restartTasks, takeTurn, settleNotification, keepOutput
-        case cancelRange, trigger, raiseVersion, expire
+        case cancelRange, trigger, raiseVersion, raiseToVersion11, expire
         case warnOfOutput, mirror
         case leaseTasks, reportTasks, returnTasks
     }
@@ -45,6 +47,7 @@ package enum FlowCommand: SubsystemCommand {
         case .warnOfOutput, .mirror, .cancelRange, .trigger, .raiseVersion, .restartTasks(_, _, _, _, _, .some): 10
         case .leaseTasks, .reportTasks, .returnTasks: 10
         case .expire: 10
+        case .raiseToVersion11: 11
         case .submitTogether(let first, _) where first.flow?.templates != nil: 10
         case .submitTogether(let first, let others): ([first] + others).reduce(9) { max($0, $1.requiredVersion) }
         default: 9
@@ -59,7 +62,7 @@ package enum FlowCommand: SubsystemCommand {
     package var time: Timestamp? {
         switch self {
         case .submitTogether(let first, _): first.time
-        case .raiseVersion: nil
+        case .raiseVersion, .raiseToVersion11: nil
         case .leaseTasks(_, _, _, let time), .reportTasks(_, _, let time), .returnTasks(_, _, _, let time): time
         case .expire(_, let time): time
         case .cancelRange(_, _, _, _, let time), .trigger(_, _, let time), .mirror(_, _, _, let time): time
@@ -105,7 +108,7 @@ extension JobTable {
         case .cancelRange(let job, let range, let grace, let user, let time):
             return try cancel(range, of: job, grace: grace, by: user, at: time, in: cluster)
         case .trigger(let job, let user, let time): return try trigger(job, by: user, at: time, in: cluster)
-        case .raiseVersion: return Acceptance()
+        case .raiseVersion, .raiseToVersion11: return Acceptance()
         case .leaseTasks(let first, let count, let node, let time):
             return try leaseTasks(after: first, count: count, on: node, at: time, in: cluster)
         case .reportTasks(let runs, let node, let time): return record(runs, on: node, at: time, in: cluster)
