@@ -1,4 +1,5 @@
 package import JobModel
+import Containers
 import Digests
 import Glibc
 import LinuxSystem
@@ -27,6 +28,7 @@ package final class FileStore: Sendable {
 
         var content: String { path + "/content" }
         var hasContent: Bool { FileSystem.exists(content) }
+        var contentSize: Int64 { FileSystem.status(content)?.size.rawValue ?? 0 }
         /// What has come so far.
         var part: String { path + "/part" }
         var partSize: Int64 { FileSystem.status(part)?.size.rawValue ?? 0 }
@@ -42,6 +44,7 @@ package final class FileStore: Sendable {
     /// What was used within this is kept whatever the room: its job may be on its way.
     private static let spared = Duration.seconds(3600)
     private static let retention = Duration.seconds(7 * 86400)
+    private static let timeLimit = Duration.seconds(6 * 3600)
     /// The log and the containers are on the same disk.
     private let reserve: ByteCount
 
@@ -174,15 +177,14 @@ package final class FileStore: Sendable {
     func unpacked(_ entry: Entry) async throws -> String {
         try await form("unpacked", of: entry) { path in
             try requireRoom(for: FileSystem.status(entry.content)?.size.rawValue ?? 0, of: entry.owner)
-            try FileSystem.createFolder(path)
-            let isZip = try OwnedDescriptor(opening: entry.content, O_RDONLY).read(upTo: 4) == [0x50, 0x4B, 3, 4]
-            let tar = [
-                "--extract", "--file", entry.content, "--directory", path, "--no-same-owner", "--no-same-permissions",
-            ]
             try await withRoomCheck({ try self.requireRoom(for: 0, of: entry.owner) }) {
-                try await Self.run(isZip ? .tool("unzip", ["-qqo", entry.content, "-d", path]) : .tool("tar", tar))
+                let result = try await Extractor(into: path, timeout: Self.timeLimit).unpackInput(
+                    HeldFile(entry.content)
+                )
+                guard !result.isSuccess else { return }
+                let complaint = result.complaint.prefix { $0 != "\n" }.prefix(200)
+                throw FileProblem("it cannot be unpacked (\(complaint)); see that it is a whole tar or zip")
             }
-            try await Self.run(.tool("chmod", ["-R", "u+w,a+rX,go-w,a-s", path]))
         }
     }
 
@@ -193,19 +195,11 @@ package final class FileStore: Sendable {
             try FileSystem.removeAll(draft)
             defer { try? FileSystem.removeAll(draft) }
             try await make(draft)
-            try await Self.run(.tool("sync", ["--file-system", draft]))
+            let sync = try await ProcessRunner.run(.tool("sync", ["--file-system", draft]), timeout: Self.timeLimit)
+            guard sync.isSuccess else { throw FileProblem("it cannot be written to \(folder); check that disk") }
             try FileSystem.move(draft, to: path)
             return path
         }
-    }
-
-    private static func run(_ command: ProgramCommand) async throws {
-        let result = try await ProcessRunner.run(command, timeout: .seconds(6 * 3600))
-        guard !result.isSuccess else { return }
-        let complaint = result.complaint.split(separator: "\n").first ?? "it took too long"
-        throw FileProblem(
-            "\(command.program) cannot unpack it (\(complaint.prefix(200))); see that it is a whole tar or zip"
-        )
     }
 
     // MARK: Room

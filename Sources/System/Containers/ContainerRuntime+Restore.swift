@@ -166,17 +166,10 @@ extension ContainerRuntime {
         }
     }
 
-    /// The files of a portable container all become root's, and keep only attributes that its user could have set.
     func unpackLayer(_ archive: String, into upper: String, isPortable: Bool = false) async throws {
-        let result = try await Tool("tar").run(
-            [
-                "--extract", "--file", archive, "--directory", upper, "--numeric-owner", "--same-permissions",
-                isPortable ? "--no-same-owner" : "--same-owner",
-                "--xattrs", isPortable ? "--xattrs-include=user.*" : "--xattrs-include=*",
-            ],
-            forContainers: true,
-            timeout: configuration.checkpointTimeout
-        )
+        let file = try explaining("opening the checkpoint's files") { () throws(SystemError) in try HeldFile(archive) }
+        let result = try await Extractor(into: upper, timeout: configuration.checkpointTimeout)
+            .unpackLayer(file, isPortable: isPortable)
         if result.isSuccess { return }
         throw ContainerError(
             saysDiskIsFull(result.complaint) ? .diskFull : .restoreFailed,

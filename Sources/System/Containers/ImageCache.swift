@@ -291,6 +291,10 @@ package actor ImageCache {
             let image = try await inTemporaryFolder { temporary in
                 if SIFFile.isOne(file) { return try await make(.rootArchive(path: path), by: pathGuard, access) }
                 try await unpackTar(file, named: path, into: temporary)
+                if reference == nil, OCILayout.isRootFileSystem(temporary) {
+                    let key = ImageKey(rawValue: "tar-\(fingerprint(archive.identity))\(owner)")
+                    return try await adopt(temporary, named: path, as: key)
+                }
                 guard OCILayout.isDockerArchive(temporary) else {
                     return try await unpack(
                         OCILayout(unpacked: temporary, name: path),
@@ -313,6 +317,15 @@ package actor ImageCache {
                 _ = try pathGuard.open(String(path), for: .image)
             }
             return try await pull(reference, access)
+        }
+    }
+
+    /// Makes an unpacked root file system an image.
+    private func adopt(_ unpacked: String, named name: String, as key: ImageKey) async throws -> PreparedImage {
+        try requireRootFileSystem(unpacked, name: name)
+        return try await store(key) { root, _ in
+            try explaining("keeping the image") { () throws(SystemError) in try FileSystem.move(unpacked, to: root) }
+            return PreparedImage(key: key, rootFolder: root)
         }
     }
 
@@ -344,13 +357,12 @@ package actor ImageCache {
         let umoci = try Tool(umoci, package: "umoci")
         return try await store(key) { root, scratch in
             try await offer(found, of: layout, in: scratch)
-            let result = try await umoci.run(
-                ["raw", "unpack"] + (Privileges.current.hasAllIDs ? [] : ["--rootless"]) + [
-                    "--image", "\(scratch):image", root,
-                ],
-                forContainers: true,
-                timeout: timeout
-            )
+            let result = try await Extractor(into: FileSystem.parent(of: root), timeout: timeout)
+                .unpackLayers(
+                    of: OCILayout(folder: scratch, name: layout.name),
+                    with: umoci,
+                    as: FileSystem.name(of: root)
+                )
             guard result.isSuccess else {
                 if saysDiskIsFull(result.complaint) { throw diskFull("unpacking \(layout.name)") }
                 throw damaged(layout.name, result.complaint)
@@ -372,21 +384,7 @@ package actor ImageCache {
     }
 
     func unpackTar(_ file: HeldFile, named path: String, into root: String) async throws {
-        try explaining("making a folder for \(path)") { () throws(SystemError) in
-            try FileSystem.createReadableFolder(root)
-        }
-        let result = try await Tool("tar").run(
-            [
-                "--extract", "--file", file.path, "--directory", root, "--numeric-owner", "--same-permissions",
-                "--xattrs",
-            ] + (Privileges.current.hasAllIDs ? [] : ["--no-same-owner"])
-                // Only the machine's root can make devices and set all attributes; a container has its own /dev.
-                + (Privileges.current.isRoot
-                    ? ["--xattrs-include=*"]
-                    : ["--xattrs-include=user.*", "--anchored", "--exclude=dev/*", "--exclude=./dev/*"]),
-            forContainers: true,
-            timeout: timeout
-        )
+        let result = try await Extractor(into: root, timeout: timeout).unpackImage(file)
         if result.isSuccess { return }
         if saysDiskIsFull(result.complaint) { throw diskFull("unpacking \(path)") }
         throw ContainerError(

@@ -44,6 +44,11 @@ struct OCILayout {
         FileSystem.exists("\(folder)/manifest.json") && !FileSystem.exists("\(folder)/index.json")
     }
 
+    /// Whether an unpacked archive has none of the documents of an image, like the output of `docker export`.
+    static func isRootFileSystem(_ folder: String) -> Bool {
+        ["index.json", "oci-layout", "manifest.json"].allSatisfy { FileSystem.status("\(folder)/\($0)") == nil }
+    }
+
     /// The place of the image that `reference` names among those of such a tar, by `NAME:TAG` or `TAG`; nil takes the
     /// only one, or the one tagged `latest`.
     static func indexInDockerArchive(_ folder: String, reference: String?, name: String) throws -> Int {

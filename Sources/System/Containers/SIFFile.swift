@@ -116,13 +116,9 @@ extension ImageCache {
     /// Unpacks a SIF image; it runs as under `apptainer run`, or under `apptainer exec` if the job has a command.
     func unpackSIF(_ file: HeldFile, named name: String, as key: ImageKey) async throws -> PreparedImage {
         let sif = try SIFFile(file, name: name)
-        let unsquashfs = try Tool("unsquashfs", package: "squashfs-tools")
         return try await store(key) { root, _ in
-            let result = try await unsquashfs.run(
-                ["-quiet", "-no-progress", "-no-xattrs", "-offset", "\(sif.offset)", "-dest", root, file.path],
-                forContainers: true,
-                timeout: timeout
-            )
+            let result = try await Extractor(into: FileSystem.parent(of: root), timeout: timeout)
+                .unpackSquashFS(file, offset: sif.offset, as: FileSystem.name(of: root))
             if saysDiskIsFull(result.complaint) { throw diskFull("unpacking \(name)") }
             // 2 means that an owner or a device could not be set, as is usual without root.
             guard result.isSuccess || result.exit == .exited(code: 2) else { throw damaged(name, result.complaint) }

@@ -35,6 +35,7 @@ struct Tool: Sendable {
         environment: [String] = ProcessRunner.toolEnvironment,
         input: String = "",
         forContainers: Bool = false,
+        confinement: WriteConfinement? = nil,
         mayConnect: (@Sendable (String, UInt16) -> Bool)? = nil,
         timeout: Duration
     ) async throws -> ProgramResult {
@@ -45,7 +46,8 @@ struct Tool: Sendable {
                 forContainers ? command.withOpenUmask : command,
                 input: Array(input.utf8),
                 timeout: timeout,
-                mayConnect: mayConnect
+                mayConnect: mayConnect,
+                confinement: confinement
             )
         } catch let error as SystemError {
             throw ContainerError(error, while: "starting \(name)")

@@ -6,7 +6,7 @@ package final class HeldFile: Sendable {
     /// O_PATH of open(2), which Glibc's module hides: no device is opened, and no pipe waited for.
     private static let onlyPath: Int32 = 0o10_000_000
 
-    private let descriptor: OwnedDescriptor
+    let descriptor: OwnedDescriptor
 
     /// Follows all links.
     package init(_ path: String) throws(SystemError) {

@@ -140,7 +140,18 @@ extension NodeProbe {
                 remedy: "Install it (apt install skopeo)."
             ),
             tar(facts.tar),
+            landlock(),
         ]
+    }
+
+    private func landlock() -> CapabilityReport {
+        guard !WriteConfinement.isSupported else { return .present("landlock", "confines the unpacking of archives") }
+        return .absent(
+            "landlock",
+            "not enabled, or too old",
+            cost: "Only the checks of tar, unzip, umoci and unsquashfs keep a user's archive inside its folder.",
+            remedy: "Boot Linux 5.19 or newer, with landlock in the kernel parameter lsm=."
+        )
     }
 
     private func tar(_ tool: ToolFacts?) -> CapabilityReport {

@@ -145,6 +145,7 @@ package enum ProcessRunner {
     ///   - timeout: after this it is killed with its whole process group.
     ///   - outputLimit: bytes kept of standard output and of standard error, each.
     ///   - mayConnect: whether it may connect to an IP address and port; see ``ConnectionFilter``.
+    ///   - confinement: where it may write; nil for anywhere.
     /// - Returns: the result, whatever the exit status.
     /// - Throws: ``SystemError`` when it cannot be started; `CancellationError` after killing it.
     package static func run(
@@ -152,7 +153,8 @@ package enum ProcessRunner {
         input: [UInt8] = [],
         timeout: Duration,
         outputLimit: Int = 1 << 20,
-        mayConnect: (@Sendable (String, UInt16) -> Bool)? = nil
+        mayConnect: (@Sendable (String, UInt16) -> Bool)? = nil,
+        confinement: WriteConfinement? = nil
     ) async throws -> ProgramResult {
         let cancellation = try Cancellation()
         let result = try await withTaskCancellationHandler {
@@ -161,13 +163,15 @@ package enum ProcessRunner {
                     try SystemThread.start(name: "godwit-run") {
                         continuation.resume(
                             with: Result {
-                                try runBlocking(
+                                try confinement?.enter()
+                                return try runBlocking(
                                     command,
                                     input: input,
                                     timeout: timeout,
                                     outputLimit: outputLimit,
                                     cancellation: cancellation.readable,
-                                    filter: mayConnect.flatMap { ConnectionFilter(allows: $0) }
+                                    filter: mayConnect.flatMap { ConnectionFilter(allows: $0) },
+                                    inherited: confinement?.inputs ?? []
                                 )
                             }
                         )
@@ -200,7 +204,7 @@ package enum ProcessRunner {
         }
     }
 
-    /// Runs a program to its end on the calling thread; see ``run(_:input:timeout:outputLimit:mayConnect:)``.
+    /// Runs a program to its end on the calling thread; see ``run(_:input:timeout:outputLimit:mayConnect:confinement:)``.
     ///
     /// - Parameters:
     ///   - command: the program.
@@ -209,6 +213,7 @@ package enum ProcessRunner {
     ///   - outputLimit: bytes kept of standard output and of standard error, each.
     ///   - cancellation: a descriptor that becomes readable when the program is to be killed.
     ///   - filter: that of the calling thread.
+    ///   - inherited: its descriptors from 3 on.
     /// - Returns: the result, whatever the exit status.
     /// - Throws: ``SystemError`` when it cannot be started or waited for.
     package static func runBlocking(
@@ -217,7 +222,8 @@ package enum ProcessRunner {
         timeout: Duration,
         outputLimit: Int = 1 << 20,
         cancellation: Int32? = nil,
-        filter: ConnectionFilter? = nil
+        filter: ConnectionFilter? = nil,
+        inherited: [HeldFile] = []
     ) throws(SystemError) -> ProgramResult {
         let start = MonotonicClock.nanoseconds()
         var (inputRead, inputWrite): (Int32, Int32) = (-1, -1)
@@ -232,7 +238,8 @@ package enum ProcessRunner {
             command,
             standardInput: inputRead >= 0 ? inputRead : nil,
             standardOutput: outputWrite,
-            standardError: errorWrite
+            standardError: errorWrite,
+            inherited: inherited.map { $0.descriptor.rawValue }
         )
         closeIfOpen(inputRead, outputWrite, errorWrite)
         (inputRead, outputWrite, errorWrite) = (-1, -1, -1)

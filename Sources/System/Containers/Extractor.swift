@@ -1,0 +1,108 @@
+package import LinuxSystem
+
+/// Unpacks every archive that users supply: input files, images, and the files in checkpoints.
+///
+/// The programs that read them have the agent's privileges, so each one is confined to the target folder. The caller
+/// judges the result.
+package struct Extractor: Sendable {
+    private static let source = WriteConfinement.path(ofInput: 0)
+    /// Each layer takes a descriptor.
+    private static let layerLimit = 500
+
+    private let target: String
+    private let timeout: Duration
+
+    /// The folder is created if it is missing.
+    package init(into target: String, timeout: Duration) {
+        self.target = target
+        self.timeout = timeout
+    }
+
+    /// Unpacks a tar or zip file; its files become the agent's, and readable for all.
+    package func unpackInput(_ archive: HeldFile) async throws -> ProgramResult {
+        let result =
+            if try FileSystem.readHead(archive.path, count: 4) == [0x50, 0x4B, 3, 4] {
+                try await run(Tool("unzip"), ["-qqo", Self.source, "-d", target], on: [archive])
+            } else {
+                try await tar(archive, ["--no-same-owner", "--no-same-permissions"])
+            }
+        guard result.isSuccess else { return result }
+        return try await run(Tool("chmod", package: "coreutils"), ["-R", "u+w,a+rX,go-w,a-s", target], on: [])
+    }
+
+    /// Unpacks the tar of an image.
+    func unpackImage(_ archive: HeldFile) async throws -> ProgramResult {
+        let owners = Privileges.current.hasAllIDs ? [] : ["--no-same-owner"]
+        // Only the machine's root can make devices and set all attributes; a container has its own /dev.
+        let selection =
+            Privileges.current.isRoot
+            ? ["--xattrs-include=*"]
+            : ["--xattrs-include=user.*", "--anchored", "--exclude=dev/*", "--exclude=./dev/*"]
+        return try await tar(archive, ["--same-permissions", "--xattrs"] + owners + selection)
+    }
+
+    /// Unpacks the writable layer of a checkpoint.
+    ///
+    /// The files of a portable container all become root's, and keep only attributes that its user could have set.
+    func unpackLayer(_ archive: HeldFile, isPortable: Bool) async throws -> ProgramResult {
+        let options =
+            isPortable ? ["--no-same-owner", "--xattrs-include=user.*"] : ["--same-owner", "--xattrs-include=*"]
+        return try await tar(archive, ["--same-permissions", "--xattrs"] + options)
+    }
+
+    /// Unpacks a SquashFS into a new folder of the target.
+    func unpackSquashFS(
+        _ file: HeldFile,
+        offset: some BinaryInteger & Sendable,
+        as name: String
+    ) async throws -> ProgramResult {
+        let options = ["-quiet", "-no-progress", "-no-xattrs", "-offset", "\(offset)", "-dest", "\(target)/\(name)"]
+        return try await run(Tool("unsquashfs", package: "squashfs-tools"), options + [Self.source], on: [file])
+    }
+
+    /// Unpacks the image `image` of a layout of the agent's into a new folder of the target.
+    func unpackLayers(of layout: OCILayout, with umoci: Tool, as name: String) async throws -> ProgramResult {
+        let image = try layout.image("image")
+        guard image.manifest.layers.count <= Self.layerLimit else {
+            throw ContainerError(
+                .imageInvalid,
+                "\(layout.name) has more than \(Self.layerLimit) layers.",
+                remedy: "Build it with fewer layers."
+            )
+        }
+        // The layout may link to the agent's descriptors, so umoci gets one that links to its own.
+        let view = "\(layout.folder)/confined"
+        let blobs = try Set([image.digest, image.manifest.config.digest] + image.manifest.layers.map(\.digest)).map(
+            layout.blob
+        )
+        var inputs: [HeldFile] = []
+        for path in ["\(layout.folder)/index.json", "\(layout.folder)/oci-layout"] + blobs {
+            guard let file = try? HeldFile(path) else { throw layout.damaged(FileSystem.name(of: path)) }
+            let link = view + path.dropFirst(layout.folder.count)
+            try explaining("linking the image") { () throws(SystemError) in
+                try FileSystem.createFolder(FileSystem.parent(of: link))
+                try FileSystem.link(link, to: WriteConfinement.path(ofInput: inputs.count))
+            }
+            inputs.append(file)
+        }
+        let options = (Privileges.current.hasAllIDs ? [] : ["--rootless"]) + ["--image", "\(view):image"]
+        return try await run(umoci, ["raw", "unpack"] + options + ["\(target)/\(name)"], on: inputs)
+    }
+
+    private func tar(_ archive: HeldFile, _ options: [String]) async throws -> ProgramResult {
+        let common = ["--extract", "--file", Self.source, "--directory", target, "--numeric-owner"]
+        return try await run(Tool("tar"), common + options, on: [archive])
+    }
+
+    private func run(_ tool: Tool, _ arguments: [String], on inputs: [HeldFile]) async throws -> ProgramResult {
+        try explaining("making a folder for an archive") { () throws(SystemError) in
+            if !FileSystem.exists(target) { try FileSystem.createReadableFolder(target) }
+        }
+        return try await tool.run(
+            arguments,
+            forContainers: true,
+            confinement: WriteConfinement(to: target, inputs: inputs),
+            timeout: timeout
+        )
+    }
+}
