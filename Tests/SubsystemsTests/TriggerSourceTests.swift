@@ -113,6 +113,6 @@ struct TriggerSourceTests {
         )
         let listing = try await Self.list(.dicom(url: "http://orthanc.invalid"), from: server)
         #expect(listing.objects.map { "\($0.name) \($0.version) \($0.arrived)" } == ["a 2 2026-11-21T09:00:00.000Z"])
-        #expect(listing.summary.unfinished == 1 && listing.summary.skipped == 1)
+        #expect(listing.summary.unfinished == 1 && listing.summary.skipped.unusableCount == 1)
     }
 }

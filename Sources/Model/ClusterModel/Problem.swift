@@ -38,7 +38,7 @@ package struct Problem: Sendable, Hashable {
     /// By name, since higher layers declare some of them.
     private static let workloadCodes: Set<String> = [
         "deadlineAtRisk", "restoreStuck", "serviceNotReady", "serviceUpdatePaused", "functionStalled", "triggerFailing",
-        "mountMissing",
+        "mountMissing", "callsFailed", "filesSkipped",
     ]
 
     private static let criticalCodes: Set<Reason.Code> = [

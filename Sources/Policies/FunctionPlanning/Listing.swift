@@ -15,10 +15,11 @@ package struct Listing: Sendable {
     /// The most objects that are kept.
     package static let limit = 20_000
 
-    /// Objects with another suffix, or with a name that cannot be a path.
-    package private(set) var skipped = 0
+    /// Objects that get no call and are not known to have had one.
+    package private(set) var skipped = SkippedFiles()
     private let trigger: FunctionTrigger
     private let handled: HandledObjects
+    private let since: Timestamp
     private let limit: Int
     private var items: [Item] = []
     private var pending = 0
@@ -26,24 +27,37 @@ package struct Listing: Sendable {
     /// How many objects need a call and are not kept.
     var overflow: Int { max(0, pending - limit) }
 
-    /// Has seen nothing yet.
-    package init(of trigger: FunctionTrigger, handled: HandledObjects, limit: Int = limit) {
+    /// `since` is when the trigger got its source.
+    package init(of trigger: FunctionTrigger, handled: HandledObjects, since: Timestamp = .epoch, limit: Int = limit) {
         (self.trigger, self.handled, self.limit) = (trigger, handled, limit)
+        self.since = since
     }
 
     /// Takes one page.
     package mutating func add(_ objects: [SourceObject]) {
         for object in objects {
-            guard trigger.selects(object.name), FunctionCall.Input.isName(object.name) else {
-                skipped += 1
+            if let cause = objection(to: object.name) {
+                skipped.add(object.name, because: cause)
                 continue
             }
-            let key = HandledObjects.Key(object)
-            guard !handled.contains(key) else { continue }
-            pending += 1
-            items.append(Item(object: object, key: key))
-            if items.count >= 2 * limit { items = oldest }
+            switch handled.verdict(on: object) {
+            case .handled: break
+            case .touched: skipped.add(object.name, because: .sameVersion)
+            case .forgotten:
+                let isExisting = trigger.existing == .skip && object.arrived <= since
+                skipped.add(object.name, because: isExisting ? .existing : .forgotten)
+            case .new(let key):
+                pending += 1
+                items.append(Item(object: object, key: key))
+                if items.count >= 2 * limit { items = oldest }
+            }
         }
+    }
+
+    private func objection(to name: String) -> SkippedFiles.Cause? {
+        guard !trigger.selects(name) else { return FunctionCall.Input.isName(name) ? nil : .name }
+        let lowercased = name.lowercased()
+        return trigger.suffixes.contains { lowercased.hasSuffix($0.lowercased()) } ? .suffixCase : .suffix
     }
 
     /// The oldest objects that need a call, in that order; an object that was listed twice is there once.

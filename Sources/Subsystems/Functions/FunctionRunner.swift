@@ -75,7 +75,9 @@ actor FunctionRunner {
             let (listing, summary) = try await dependencies.listing(of: function, trigger)
             planner.receive(listing)
             (report.summary, report.lastListing, report.listingError) = (summary, dependencies.now(), nil)
-            report.summary.skipped += listing.skipped
+            for group in listing.skipped.groups {
+                report.summary.skipped.add(count: group.count, named: group.names, because: group.cause)
+            }
             calls.wake()
         } catch {
             guard !Task.isCancelled else { return .zero }
@@ -163,7 +165,11 @@ extension FunctionDependencies {
         of function: JobRecord,
         _ trigger: FunctionTrigger
     ) async throws -> (Listing, ListingSummary) {
-        var listing = Listing(of: trigger, handled: await replica.state.handledObjects(of: function.id))
+        var listing = Listing(
+            of: trigger,
+            handled: await replica.state.handledObjects(of: function.id),
+            since: function.function?.triggerSince ?? .epoch
+        )
         let summary = try await source.list(function) { listing.add($0) }
         return (listing, summary)
     }

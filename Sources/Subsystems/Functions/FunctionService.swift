@@ -131,7 +131,7 @@ package actor FunctionService: Service {
 }
 
 extension ClusterState {
-    /// What keeps a function from taking new files; nil when nothing does.
+    /// Why files of a function get no result; nil when all do.
     package func problem(of function: JobRecord, _ report: TriggerReport?) -> Problem? {
         let name = function.specification.name
         if isStalled(function) {
@@ -144,7 +144,23 @@ extension ClusterState {
         let cause =
             report?.listingError.map { "cannot list its source: \($0)" }
             ?? report?.callError.map { "cannot make calls: \($0)" }
-        return cause.map { Problem(Reason(.triggerFailing, job: function.id), message: "Function '\(name)' \($0)") }
+        if let cause {
+            return Problem(Reason(.triggerFailing, job: function.id), message: "Function '\(name)' \(cause)")
+        }
+        if case let failed = count(of: .failedCalls(of: function.id)), failed > 0 {
+            return Problem(
+                Reason(.callsFailed, job: function.id),
+                message:
+                    "Function '\(name)' has failed calls (\(failed)). See `godwit function show \(name) --failed`, "
+                    + "and then run `godwit function retry \(name)`, or add --discard."
+            )
+        }
+        guard let group = report?.summary.skipped.groups.first(where: \.cause.needsAttention) else { return nil }
+        return Problem(
+            Reason(.filesSkipped, job: function.id),
+            message: "Function '\(name)' skips files (\(group.count)): \(group.cause.explanation). "
+                + "`godwit function show \(name)` names them."
+        )
     }
 }
 
@@ -153,6 +169,10 @@ extension Reason.Code {
     static let triggerFailing = Self(rawValue: "triggerFailing")
     /// So many calls of a function have failed that it takes no new files.
     static let functionStalled = Self(rawValue: "functionStalled")
+    /// Calls of a function's trigger have failed, and were neither retried nor discarded.
+    static let callsFailed = Self(rawValue: "callsFailed")
+    /// A trigger skips files that its owner probably meant.
+    static let filesSkipped = Self(rawValue: "filesSkipped")
 }
 
 extension Subsystem {

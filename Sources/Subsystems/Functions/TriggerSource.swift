@@ -1,4 +1,5 @@
 package import ClusterState
+package import ControlMessages
 package import JobModel
 
 /// Lists the folders, buckets and DICOM servers that trigger functions; only the leader asks.
@@ -19,11 +20,25 @@ package protocol TriggerSource: Sendable {
 package struct ListingSummary: Sendable, Equatable {
     /// Files that are still being written, and studies that are not stable.
     package var unfinished = 0
-    /// Entries that can never be an input, such as links and names that are not UTF-8.
-    package var skipped = 0
+    /// Entries that get no call.
+    package var skipped = SkippedFiles()
     /// When the first unfinished one may count; the next listing is no later.
     package var settlesIn: Duration?
 
     /// Nothing was left out.
     package init() {}
+}
+
+extension SkippedFiles {
+    /// For the leader and for the function's owner, since it has names.
+    package var wire: [WireSkippedFiles] {
+        groups.map { group in
+            var wire = WireSkippedFiles()
+            wire.cause = group.cause.rawValue
+            wire.count = UInt64(group.count)
+            wire.names = group.names
+            wire.explanation = group.cause.explanation
+            return wire
+        }
+    }
 }

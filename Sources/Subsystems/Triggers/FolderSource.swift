@@ -137,9 +137,16 @@ final class FolderSource: Sendable {
         walk.entriesLeft -= entries.count
         let marked = [above, entries.first { marker != nil && $0.name == marker }?.changed].compactMap(\.self).min()
         for entry in entries {
-            if let name = entry.name, name == marker || SourceListing.isTemporary(name) { continue }
+            func skip(_ cause: SkippedFiles.Cause) {
+                walk.listing.summary.skipped.add(prefix + entry.shownName, because: cause)
+            }
+            if entry.shownName == marker { continue }
+            if SourceListing.isTemporary(entry.shownName) {
+                skip(.temporary)
+                continue
+            }
             guard let name = entry.name, FunctionCall.Input.isName(prefix + name) else {
-                walk.listing.summary.skipped += 1
+                skip(.name)
                 continue
             }
             if entry.status.kind == .file {
@@ -149,32 +156,42 @@ final class FolderSource: Sendable {
                     changed: entry.changed
                 )
                 (file.isEmpty, file.isShared, file.marked) = (entry.status.size == .zero, isShared, marked)
-                add(file, size: entry.status.size, to: &walk) { folder.isBeingWritten(name) }
+                // Only a file whose time was set afterwards can share its version with an earlier one.
+                let created = entry.changed == entry.status.modified ? nil : folder.creationTime(of: name)
+                add(file, size: entry.status.size, created: created, to: &walk) { folder.isBeingWritten(name) }
             } else if entry.status.kind == .folder, depth < Self.depthLimit {
                 do {
                     let inner = try OpenFolder(name, in: folder)
                     guard walk.device == nil || inner.device == walk.device else {
-                        walk.listing.summary.skipped += 1
+                        skip(.unlistedFolder)
                         continue
                     }
                     try visit(inner, at: "\(prefix)\(name)/", marked: marked, depth: depth + 1, &walk)
                 } catch let error as SystemError where [EACCES, ENOENT, ENOTDIR, ELOOP].contains(error.code) {
-                    walk.listing.summary.skipped += 1
+                    if error.code == EACCES { skip(name == "lost+found" ? .special : .unlistedFolder) }
                 }
             } else {
-                walk.listing.summary.skipped += 1
+                skip(entry.status.kind == .folder ? .unlistedFolder : .special)
             }
         }
     }
 
-    private func add(_ file: SettlingFiles.File, size: ByteCount, to walk: inout Walk, isOpen: () -> Bool) {
+    private func add(
+        _ file: SettlingFiles.File,
+        size: ByteCount,
+        created: Timestamp?,
+        to walk: inout Walk,
+        isOpen: () -> Bool
+    ) {
         guard marker == nil || file.marked != nil else { return walk.listing.addUnfinished(settlingIn: nil) }
         let closed = memory.withLock { $0.closings[file.path] }
         if let delay = walk.files.delay(of: file, closed: closed, now: WallClock.now(), isOpen: isOpen) {
             return walk.listing.addUnfinished(settlingIn: delay)
         }
         let (name, arrived) = (String(decoding: file.path, as: UTF8.self), max(file.changed, file.marked ?? .epoch))
-        walk.listing.objects.append(SourceObject(name: name, version: file.version, size: size, arrived: arrived))
+        var object = SourceObject(name: name, version: file.version, size: size, arrived: arrived)
+        if let created, created <= file.changed { object.created = created }
+        walk.listing.objects.append(object)
     }
 
     /// Before the folder is read, so that no file arrives unnoticed in between.

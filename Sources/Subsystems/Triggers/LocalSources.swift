@@ -81,13 +81,13 @@ final class LocalSources: Sendable {
             for object in page {
                 let parts = object?.name.unicodeScalars.split(separator: "/", omittingEmptySubsequences: false) ?? []
                 // A key that ends with a slash stands for a folder.
-                if parts.last?.isEmpty == true || parts.contains(where: { SourceListing.isTemporary(Substring($0)) }) {
-                    continue
-                }
-                if let object, FunctionCall.Input.isName(object.name) {
+                if parts.last?.isEmpty == true { continue }
+                if parts.contains(where: { SourceListing.isTemporary(Substring($0)) }) {
+                    listing.summary.skipped.add(object?.name, because: .temporary)
+                } else if let object, FunctionCall.Input.isName(object.name) {
                     listing.objects.append(object)
                 } else {
-                    listing.summary.skipped += 1
+                    listing.summary.skipped.add(object?.name, because: .name)
                 }
             }
         }

@@ -65,7 +65,9 @@ actor OrthancSource {
     ) async throws {
         // The ID becomes part of URLs and paths.
         let isID = (1...64).contains(study.id.utf8.count) && study.id.utf8.allSatisfy("0123456789abcdef-".utf8.contains)
-        guard isID, let arrived = Self.time(study.lastUpdate) else { return listing.summary.skipped += 1 }
+        guard isID, let arrived = Self.time(study.lastUpdate) else {
+            return listing.summary.skipped.add(study.id, because: .name)
+        }
         guard study.isStable else {
             counts[study.id] = nil
             return listing.addUnfinished(settlingIn: nil)

@@ -145,7 +145,9 @@ package final class TriggerLister: TriggerSource {
             try await replies.send(.with { $0.objects = objects })
         }
         var last = WireTriggerListReply()
-        (last.unfinished, last.skipped) = (UInt64(listing.summary.unfinished), UInt64(listing.summary.skipped))
+        last.unfinished = UInt64(listing.summary.unfinished)
+        last.skipped = UInt64(listing.summary.skipped.unusableCount)
+        last.skippedFiles = listing.summary.skipped.wire
         if let delay = listing.summary.settlesIn { last.settlesInSeconds = delay.inSeconds }
         try await replies.send(last)
     }
@@ -173,15 +175,28 @@ private final class ReceivedListing: Sendable {
             }
             // Names become paths on other nodes, so the word of this one is not enough.
             listing.objects += reply.objects.filter { FunctionCall.Input.isName($0.name) }.map {
-                SourceObject(
+                var object = SourceObject(
                     name: $0.name,
                     version: $0.version,
                     size: .bytes(max(0, $0.sizeBytes)),
                     arrived: Timestamp(rawValue: max(0, $0.arrivedUnixNanoseconds))
                 )
+                if $0.createdUnixNanoseconds > 0 { object.created = Timestamp(rawValue: $0.createdUnixNanoseconds) }
+                return object
             }
             listing.summary.unfinished = Int(UInt32(clamping: reply.unfinished))
-            listing.summary.skipped = Int(UInt32(clamping: reply.skipped))
+            for group in reply.skippedFiles {
+                let cause = SkippedFiles.Cause(rawValue: group.cause) ?? .special
+                listing.summary.skipped.add(
+                    count: Int(UInt32(clamping: group.count)),
+                    named: group.names,
+                    because: cause
+                )
+            }
+            // A 0.5.0 agent only counts them.
+            if reply.skippedFiles.isEmpty, reply.skipped > 0 {
+                listing.summary.skipped.add(count: Int(UInt32(clamping: reply.skipped)), named: [], because: .special)
+            }
             let isTimed = reply.hasSettlesInSeconds && (0...1e9).contains(reply.settlesInSeconds)
             listing.summary.settlesIn = isTimed ? .seconds(reply.settlesInSeconds) : nil
         }
@@ -208,6 +223,7 @@ extension WireTriggerObject {
         self.init()
         (name, version) = (object.name, object.version)
         (sizeBytes, arrivedUnixNanoseconds) = (object.size.rawValue, object.arrived.rawValue)
+        createdUnixNanoseconds = object.created?.rawValue ?? 0
     }
 }
 

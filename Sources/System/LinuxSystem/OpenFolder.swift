@@ -8,6 +8,8 @@ package final class OpenFolder {
     package struct Entry {
         /// Nil if it is not UTF-8.
         package let name: String?
+        /// For messages; bytes that are not UTF-8 are replaced.
+        package let shownName: String
         /// A link is not followed.
         package let status: FileSystem.Status
         /// When the entry last changed in any way, also by a rename; a user cannot set it.
@@ -57,18 +59,26 @@ package final class OpenFolder {
             }
             guard entries.count < limit else { throw SystemError("list a folder", "", code: E2BIG) }
             var raw = stat()
-            let (name, failure) = unsafe withUnsafePointer(to: &found.pointee.d_name) {
+            let (name, shown, failure) = unsafe withUnsafePointer(to: &found.pointee.d_name) {
                 unsafe $0.withMemoryRebound(to: CChar.self, capacity: 256) { name in
                     let isKnown = unsafe fstatat(descriptor.rawValue, name, &raw, AT_SYMLINK_NOFOLLOW) == 0
                     let failure = isKnown ? 0 : errno
-                    return (unsafe String(validatingCString: name), failure)
+                    let valid = unsafe String(validatingCString: name)
+                    return (valid, unsafe valid ?? String(cString: name), failure)
                 }
             }
             if failure == ENOENT || failure == ESTALE || name == "." || name == ".." { continue }
             guard failure == 0 else { throw SystemError("list a folder", "", code: failure) }
             let changed = Timestamp(fileSeconds: raw.st_ctim.tv_sec, nanoseconds: raw.st_ctim.tv_nsec)
-            entries.append(Entry(name: name, status: .converting(raw), changed: changed))
+            entries.append(Entry(name: name, shownName: shown, status: .converting(raw), changed: changed))
         }
+    }
+
+    /// When an entry was created; nil where the file system does not say.
+    package func creationTime(of name: String) -> Timestamp? {
+        var time = timespec()
+        guard unsafe godwit_birth_time(descriptor.rawValue, name, &time) == 0 else { return nil }
+        return Timestamp(fileSeconds: time.tv_sec, nanoseconds: time.tv_nsec)
     }
 
     /// Whether a program has a file open for writing; false where the file system cannot tell.

@@ -50,8 +50,10 @@ extension Presentation {
         fields.add("description", oneLine(function.description_p))
         fields.add("state", function.state, tone(of: function))
         fields.add("note", oneLine(function.message), .bad)
+        fields.add("warning", oneLine(function.warning), .warning)
         fields.add("trigger", function.trigger.source)
         if function.hasTrigger { fields.add("listing", listing(function.trigger)) }
+        for group in function.trigger.skippedFiles { fields.add("skipped", oneLine(text(of: group))) }
         fields.add("output", function.output)
         fields.add("service", function.service)
         if function.mayManage { fields.add("calls", "\(calls(function.counts)); at most \(function.atOnce) at once") }
@@ -80,7 +82,7 @@ extension Presentation {
                 .init(call.name, .strong), .init(call.state, call.state == "failed" ? .bad : .plain),
                 .init(moment(call.arrivedUnixSeconds)), .init(took), .init(call.caller),
                 .init(oneLine(call.inputs.first ?? "") + more),
-                .init(["completed", "running"].contains(call.state) ? "" : oneLine(call.message)),
+                .init(oneLine(["completed", "running"].contains(call.state) ? call.warning : call.message)),
             ]
         }
         let rest = Int(list.total) - list.calls.count
@@ -92,10 +94,10 @@ extension Presentation {
         let (name, trigger, counts) = (function.name, function.trigger, function.counts)
         let notes: [(Bool, String)] = [
             (!function.message.isEmpty, function.message),
+            (!function.warning.isEmpty, "The latest warning is from \(function.warning)"),
             (function.state == "paused", "It starts no calls until 'godwit function resume \(name)'."),
             (function.hasTrigger, "\(trigger.source): \(listing(trigger))."),
             (trigger.unfinished > 0, "Unfinished files count once they have stopped changing, or have their marker."),
-            (trigger.skipped > 0, "Skipped files have another suffix, or are not plain files with usable names."),
             (counts.running >= function.atOnce, "It runs as many calls as `atOnce` allows."),
             (
                 counts.waiting > 0 && counts.running < function.atOnce && function.state != "paused",
@@ -104,6 +106,9 @@ extension Presentation {
             (counts.failed > 0, "'godwit function show \(name) --failed' lists the failed calls."),
         ]
         return [functionLine(function)] + notes.filter(\.0).map { printable(oneLine($0.1)) }
+            + trigger.skippedFiles.map { printable(oneLine("It skips \(count($0.count, "file")): \($0.explanation).")) }
+            + (trigger.skippedFiles.isEmpty
+                ? [] : [printable("'godwit function show \(name)' names the skipped files.")])
     }
 
     private func tone(of function: WireFunction) -> Tone {
@@ -119,6 +124,11 @@ extension Presentation {
         func ago(_ time: Double) -> String { time > 0 ? "\(length(max(0, now - time))) ago" : "none" }
         return "listed \(ago(trigger.lastListingUnixSeconds)), last event \(ago(trigger.lastEventUnixSeconds)); "
             + "\(count(trigger.backlog, "file")) without a call, \(trigger.unfinished) unfinished, \(trigger.skipped) skipped"
+    }
+
+    private func text(of group: WireSkippedFiles) -> String {
+        let names = group.names.joined(separator: ", ") + (group.count > group.names.count ? ", ..." : "")
+        return "\(count(group.count, "file"))\(group.names.isEmpty ? "" : " (\(names))"): \(group.explanation)"
     }
 
     private func text(of parameter: WireFunction.Parameter) -> String {

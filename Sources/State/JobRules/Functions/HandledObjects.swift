@@ -32,6 +32,9 @@ package struct HandledObjects: Sendable, Equatable {
     /// How many fingerprints it holds.
     package var count: Int { arrivals.count }
 
+    /// Whether it has dropped fingerprints.
+    package var hasWatermark: Bool { watermark != nil }
+
     /// Whether a version has been handled.
     package func contains(_ key: Key) -> Bool {
         watermark.map { key <= $0 } == true || arrivals[key.fingerprint] != nil

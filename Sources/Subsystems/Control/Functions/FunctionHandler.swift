@@ -95,6 +95,12 @@ struct FunctionHandler: Sendable {
         do {
             let (count, objects) = try await sources.triggers.survey(JobRecord(submission))
             (reply.existingFiles, reply.skipsExisting) = (UInt64(count), trigger.existing == .skip)
+            if reply.skipsExisting, objects.hasWatermark {
+                reply.warnings.append(
+                    "there are too many existing files to remember each, so files in an older folder that is moved in "
+                        + "later are skipped too; copy such folders instead"
+                )
+            }
             return reply.skipsExisting ? objects : nil
         } catch {
             try Task.checkCancellation()
@@ -135,7 +141,12 @@ struct FunctionHandler: Sendable {
 
     func show(_ request: WireFunctionShowRequest, _ call: RPCCall) async throws -> WireFunctionReply {
         let state = await replica.state
-        let function = await wire(try state.function(request.function, for: call), for: call, state)
+        let record = try state.function(request.function, for: call)
+        let report = await sources.triggers.report(of: record.id)
+        var function = record.wireFunction(for: call, report: report, in: state)
+        if function.mayManage, function.hasTrigger {
+            function.trigger.skippedFiles = report?.summary.skipped.wire ?? []
+        }
         return .with { $0.function = function }
     }
 

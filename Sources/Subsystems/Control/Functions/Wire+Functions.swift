@@ -22,6 +22,7 @@ extension JobRecord {
         guard wire.mayManage else { return wire }
         if wire.state == "active", cluster.isStalled(self) { wire.state = "stalled" }
         wire.message = lockSentence ?? cluster.problem(of: self, report)?.message ?? ""
+        wire.warning = outputWarning ?? ""
         (wire.version, wire.atOnce) = (UInt32(clamping: status.version), UInt32(clamping: settings.atOnce))
         (wire.service, wire.callers) = (settings.service ?? "", settings.callers)
         wire.output = specification.files.output?.destination.description ?? ""
@@ -39,7 +40,7 @@ extension JobRecord {
         wire.trigger.lastEventUnixSeconds = report.lastEvent?.seconds ?? 0
         (wire.trigger.error, wire.trigger.backlog) = (report.listingError ?? "", UInt64(clamping: report.backlog))
         wire.trigger.unfinished = UInt64(clamping: report.summary.unfinished)
-        wire.trigger.skipped = UInt64(clamping: report.summary.skipped)
+        wire.trigger.skipped = UInt64(clamping: report.summary.skipped.unusableCount)
         return wire
     }
 
@@ -58,6 +59,7 @@ extension JobRecord {
             wire.message = messageForCaller
             return wire
         }
+        wire.warning = outputWarning ?? ""
         (wire.message, wire.node) = (message, node?.rawValue ?? "")
         wire.output = specification.files.output?.destination.appending(opened?.resultFolder ?? "").description ?? ""
         return wire
