@@ -115,25 +115,30 @@ extension FileService {
     }
 
     /// Stores what a call has written to `folder` at its function's output, or keeps it for the caller.
-    package func storeResult(_ folder: String, of id: JobID) async throws {
+    package func storeResult(_ folder: String, of id: JobID) async throws -> [String] {
         let job = try await record(id)
         var specification = job.specification
         // Only a destination needs the names of the inputs.
         if specification.files.output != nil {
             specification = try await outlastingElections { try await secrets.specification(of: job) }
         }
-        try await storeResult(folder, of: job, specification)
+        return try await storeResult(folder, of: job, specification)
     }
 
     /// Stores it once, however often the agent is restarted before the call's end is in the log.
-    private func storeResult(_ folder: String, of job: JobRecord, _ specification: JobSpecification) async throws {
+    private func storeResult(
+        _ folder: String,
+        of job: JobRecord,
+        _ specification: JobSpecification
+    ) async throws -> [String] {
         let (storing, stored) = (try path(of: .storing, for: job.id), try path(of: .stored, for: job.id))
-        guard !FileSystem.exists(stored) else { return }
+        guard !FileSystem.exists(stored) else { return [] }
         // On a full disk the result matters more than the markers.
         try? FileSystem.createFolder(FileSystem.parent(of: storing), mode: 0o700)
         if !FileSystem.exists(storing) { _ = try? FileSystem.create(storing, mode: 0o600) }
-        try await deliver(folder, of: job, specification, modified: FileSystem.status(storing)?.modified)
+        let warnings = try await deliver(folder, of: job, specification, modified: FileSystem.status(storing)?.modified)
         try? FileSystem.move(storing, to: stored)
+        return warnings
     }
 
     /// A file that is delivered again has the same time or ETag, so it is no new version for the next function.
@@ -142,35 +147,22 @@ extension FileService {
         of job: JobRecord,
         _ specification: JobSpecification,
         modified: Timestamp?
-    ) async throws {
-        let (host, below) = (try containerHost, specification.resultFolder)
+    ) async throws -> [String] {
         do {
             guard let output = specification.files.output else {
                 try await requireRoom(for: job.id, keeping: folder)
                 let sites = job.specification.allowedSites
-                return try await host.keptOutputs.keep(
+                try await containerHost.keptOutputs.keep(
                     folder,
                     asResultOf: job.id,
                     of: job.submitter,
                     in: sites,
                     at: now()
                 )
+                return []
             }
-            // The program has removed or replaced its output folder.
-            guard FileSystem.status(folder)?.kind == .folder else { return }
-            switch output.destination {
-            case .folder(let path):
-                let (names, state) = (below.utf8.split(separator: UInt8(ascii: "/")), await replica.state)
-                try await host.deliverResult(
-                    folder,
-                    to: path,
-                    below: names.map { String(decoding: $0, as: UTF8.self) },
-                    modified: modified,
-                    under: state.securityContext(of: job)
-                )
-            case .dataset: throw FileProblem("the result of a call cannot become a data set")
-            case .storage(let place): _ = try await store(folder, at: place.appending(below), for: job.id)
-            }
+            let delivery = ResultDelivery(files: self, call: job, specification: specification, folder: folder)
+            return try await delivery.store(at: output.destination, modified: modified)
         } catch let error as SystemError {
             throw FileProblem("cannot \(error.operation) a file of it: \(error.reason)")
         }
@@ -179,14 +171,14 @@ extension FileService {
     // MARK: Warm calls
 
     /// Posts the input of a warm call to its function's service, and stores the answer as its result.
-    package func callService(for id: JobID) async throws {
+    package func callService(for id: JobID) async throws -> [String] {
         let job = try await record(id)
         let specification = try await outlastingElections { try await secrets.specification(of: job) }
         let folder = "\(try containerHost.callsFolder)/\(id)/result"
         if try ![Marker.storing, .stored].contains(where: { try FileSystem.exists(path(of: $0, for: id)) }) {
             try await collectAnswers(for: job, specification, in: folder)
         }
-        try await storeResult(folder, of: job, specification)
+        return try await storeResult(folder, of: job, specification)
     }
 
     private func collectAnswers(for job: JobRecord, _ specification: JobSpecification, in folder: String) async throws {

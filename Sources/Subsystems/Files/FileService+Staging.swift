@@ -156,6 +156,7 @@ extension FileService {
         through http: any HTTPClient
     ) async throws {
         try await persistence.run {
+            try await WritePermit.current?.require()
             var request = HTTPRequest("PUT", url)
             request.source = try ObjectStorage.source(file, 0..<size.rawValue)
             request.login = login.map { String(decoding: $0.prefix { $0 != 10 && $0 != 13 }, as: UTF8.self) }

@@ -47,17 +47,22 @@ extension FileService {
                 try await store.settle(entry, of: owner, expecting: request.sha256)
             }
         }
+        try await replicate(request.sha256, of: owner)
         try await replies.send(.with { ($0.offsetBytes, $0.isComplete) = (request.sizeBytes, true) })
     }
 
     /// Stores a user's upload as another user's too, and returns its size; nil if this node lacks it.
     package func shareUpload(_ digest: String, of user: UserID, with other: UserID) async throws -> ByteCount? {
-        try await failing { try await store.share(digest, of: user, with: other) }
+        await recover(digest, of: user)
+        let size = try await failing { try await store.share(digest, of: user, with: other) }
+        if size != nil, user != other { try await replicate(digest, of: other) }
+        return size
     }
 
     // MARK: Giving
 
     func find(_ request: WireFileFetchRequest, _ call: RPCCall) async throws -> WireFileFetchReply {
+        if request.replicate { try await takeReplica(request, call) }
         let size = try await content(for: request, call).size
         return .with { $0.sizeBytes = UInt64(size) }
     }
@@ -72,14 +77,19 @@ extension FileService {
 
     private func content(for request: WireFileFetchRequest, _ call: RPCCall) async throws -> (path: String, size: Int64)
     {
-        let job = try await suppliedJob(request.job, call)
-        let entry = store.entry(request.sha256, of: job.submitter)
-        let isNamed = job.specification.files.digests.contains(request.sha256)
-        guard JobFiles.isDigest(request.sha256), await isPacked(request.sha256, for: job) || isNamed,
-            let size = FileSystem.status(entry.content)?.size
+        let entry =
+            request.user.isEmpty ? try await entry(ofJobIn: request, call) : try await entry(ofUserIn: request, call)
+        guard let entry, let size = FileSystem.status(entry.content)?.size
         else { throw RPCFailure(.notFound, "node \(node) does not have this file of the job") }
         store.touch(entry)
         return (entry.content, size.rawValue)
+    }
+
+    private func entry(ofJobIn request: WireFileFetchRequest, _ call: RPCCall) async throws -> FileStore.Entry? {
+        let job = try await suppliedJob(request.job, call)
+        let isNamed = job.specification.files.digests.contains(request.sha256)
+        guard JobFiles.isDigest(request.sha256), await isPacked(request.sha256, for: job) || isNamed else { return nil }
+        return store.entry(request.sha256, of: job.submitter)
     }
 
     /// The job that a node asks for, if that node needs its files or votes.
@@ -141,14 +151,27 @@ extension FileService {
         tries: Persistence,
         holder: () async throws -> NodeID
     ) async throws -> FileStore.Entry {
-        let entry = store.entry(digest, of: job.submitter)
+        var request = WireFileFetchRequest()
+        request.job = job.id.rawValue
+        request.sha256 = digest
+        return try await fetch(request, of: job.submitter, progress, tries: tries, holder: holder)
+    }
+
+    /// The same for the file that a request names.
+    func fetch(
+        _ file: WireFileFetchRequest,
+        of owner: UserID,
+        _ progress: Progress,
+        tries: Persistence,
+        holder: () async throws -> NodeID
+    ) async throws -> FileStore.Entry {
+        let entry = store.entry(file.sha256, of: owner)
         try await store.holding(entry) {
             guard !entry.hasContent else { return }
             try await tries.run(reached: { entry.partSize }) {
                 let (holder, writer) = (try await holder(), try store.writer(to: entry))
-                let request = WireFileFetchRequest.with {
-                    ($0.job, $0.sha256, $0.offsetBytes) = (job.id.rawValue, digest, UInt64(writer.size))
-                }
+                var request = file
+                request.offsetBytes = UInt64(writer.size)
                 do {
                     try await link.stream(.fileFetch, request, from: holder) {
                         try writer.append(Array($0.data))
@@ -158,7 +181,7 @@ extension FileService {
                     try Task.checkCancellation()
                     throw FileProblem("node \(holder) did not send it: \(failure.message)", mayPass: true)
                 }
-                do { try await store.settle(entry, of: job.submitter, expecting: digest) } catch let problem
+                do { try await store.settle(entry, of: owner, expecting: file.sha256) } catch let problem
                     as FileProblem
                 {
                     throw FileProblem("it came damaged from node \(holder): \(problem)", mayPass: true)

@@ -153,13 +153,14 @@ extension Subsystem {
 }
 
 extension Method<WireFileFetchRequest, WireFileFetchReply> {
-    /// Whether a node has a file of a job.
+    /// Whether a node has a file of a job; a voter can be asked to copy it first.
     static let fileFind = Self(
         .fileFind,
         place: .here,
         right: .node,
         on: .heldJob,
         lineage: .field(\.lineage),
+        isEndless: { $0.replicate },
         timeout: { _ in .seconds(8) }
     )
     /// Its content.

@@ -1,4 +1,5 @@
 import JobModel
+import Containers
 import Digests
 import FoundationEssentials
 import Glibc
@@ -95,6 +96,7 @@ struct ObjectStorage: Sendable {
         _ make: () throws -> HTTPRequest
     ) async throws -> HTTPAnswer {
         func ask(_ request: HTTPRequest) async throws -> HTTPAnswer {
+            try await WritePermit.current?.require()
             do throws(HTTPError) { return try await http.send(request) } catch {
                 try Task.checkCancellation()
                 throw FileProblem(error)
@@ -199,7 +201,14 @@ struct ObjectStorage: Sendable {
         _ part: Range<Int64>
     ) throws -> (byteCount: Int64, read: @Sendable (Int) -> [UInt8]?) {
         let reader = try PartReader(path, part)
-        return (part.upperBound - part.lowerBound, { try? reader.read(upTo: $0) })
+        let permit = WritePermit.current
+        @Sendable func read(_ count: Int) throws -> [UInt8] {
+            let bytes = try reader.read(upTo: count)
+            // The object appears with its last bytes, which may be long after the request began.
+            if !bytes.isEmpty, reader.isAtEnd { try permit?.requireBlocking() }
+            return bytes
+        }
+        return (part.upperBound - part.lowerBound, { try? read($0) })
     }
 }
 
@@ -213,6 +222,8 @@ final class PartReader: Sendable {
         left = Mutex(part.upperBound - part.lowerBound)
         try file.seek(to: part.lowerBound)
     }
+
+    var isAtEnd: Bool { left.withLock { $0 == 0 } }
 
     /// Empty at the end.
     func read(upTo count: Int) throws -> [UInt8] {

@@ -123,7 +123,7 @@ actor ProviderOperationService: Service {
                     endpoint.with(term) { $0.reports[step] = report ?? $0.reports[step] }
                     break
                 } catch {
-                    // Output is not worth a machine's price for ever.
+                    // Logs are not worth a machine's price for ever.
                     if record.power == .draining, attempt >= 3, .now > shutdownDeadline, await !holdsResults(record) {
                         endpoint.with(term) { $0.reports[step] = .emptied(keeper: nil) }
                         break
@@ -144,10 +144,9 @@ actor ProviderOperationService: Service {
         operations[record.name] = (step, record.power == .draining, task)
     }
 
-    /// Results that exist nowhere else are worth a day of a machine, in which users can fetch them themselves.
+    /// Results that exist nowhere else hold their machine until they are moved, stored or discarded.
     private func holdsResults(_ record: MachineRecord) async -> Bool {
         await means.replica.state.node(record.name)?.labels.contains(NodeRecord.keptOutputLabel) == true
-            && means.now() < (record.drained ?? record.since) + .seconds(86400)
     }
 
     private func isCurrent(_ step: MachineStep, in term: Term) async -> Bool {

@@ -1,3 +1,4 @@
+internal import CLinux
 internal import Glibc
 
 // Folders with all that is in them, for who must not follow what others have linked there.
@@ -98,6 +99,18 @@ extension FileSystem {
             if name != [46, 0], name != [46, 46, 0] { names.append(name) }
         }
         return names
+    }
+
+    /// Moves a folder to `target`, and whatever is there to the folder's path.
+    package static func swap(_ folder: String, with target: String) throws(SystemError) {
+        guard status(target) != nil else { return try move(folder, to: target, durably: false) }
+        if unsafe godwit_exchange(folder, target) == 0 { return }
+        // NFS cannot exchange names, so the target is missing for a moment.
+        let aside = folder + ".old"
+        try removeAll(aside)
+        try move(target, to: aside, durably: false)
+        try move(folder, to: target, durably: false)
+        try move(aside, to: folder, durably: false)
     }
 
     /// Gives a file a second name; false where that cannot be, as across file systems.

@@ -27,7 +27,7 @@ let scenarios: [any Scenario.Type] = [
     GPULimitsAndHealth.self, GPUSharing.self, GPUWorkloads.self, GPUCheckpoints.self, GPUMigrationCrashes.self,
     Volumes.self, WebData.self, RecoveredFiles.self, RecoveredPrograms.self, TrackingBenchmark.self,
     FunctionFolders.self, FunctionsOfOSCAR.self, FunctionBurst.self, DatasetContent.self, DatasetBenchmark.self,
-    FunctionRestarts.self, FunctionSites.self, FunctionAutoscaling.self,
+    FunctionRestarts.self, Results.self, FunctionSites.self, FunctionAutoscaling.self,
     Workspaces.self, WorkspacePrograms.self, WorkspaceBenchmark.self,
     ServiceUpdates.self, ServiceFailures.self, ServiceFeatures.self, ServiceScaling.self,
     ServiceLatency.self, ServiceAutoscaling.self, ServiceBenchmark.self,

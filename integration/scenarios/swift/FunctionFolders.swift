@@ -24,6 +24,18 @@ struct FunctionRestarts: PythonScenario {
     static let isLong = true
 }
 
+/// Results, uploads and a trigger's files through the faults that could lose them.
+struct Results: PythonScenario {
+    static let name = "Results"
+    static let promise = "no result is overwritten or mixed, no file skipped in silence, and no upload lost"
+    static let folder = "functions"
+    static let module = "results"
+    static let nodes = FunctionFolders.nodes
+    static let settings = FunctionFolders.settings
+    static let ownSettings = FunctionFolders.ownSettings
+    static let isLong = true
+}
+
 /// The figures of bursts on the page of performance.
 struct FunctionBurst: PythonScenario {
     static let name = "FunctionBurst"

@@ -174,6 +174,9 @@ struct MachineLook {
                 break
             }
             if record.power == .draining, order.reason != .lost, order.action == .drain || !mayGo(record) { return }
+            if order.reason == .lost, state.node(record.name)?.labels.contains(NodeRecord.keptOutputLabel) == true {
+                audit(record, "The output that \(record.name) could not store is lost with it.")
+            }
             (record.power, record.since, record.suspends) = (.stopping, now, order.action == .suspend)
         }
         if case .jobs(let first, let count, let ready) = order.reason {

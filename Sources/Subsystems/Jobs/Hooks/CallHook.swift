@@ -2,6 +2,8 @@ import ClusterState
 import JobModel
 import ResourceSamples
 
+import class Containers.WritePermit
+
 /// Stores the result of a function's call that has succeeded; if that fails, the attempt has failed.
 struct CallHook: JobHook {
     func exited(
@@ -13,20 +15,20 @@ struct CallHook: JobHook {
         guard exit.isSuccess, let host = runner.host as? any CallHost,
             let record = await call(of: key, in: runner)
         else { return [] }
+        let permit = runner.writePermit(for: key)
         let storing = Task(name: "call.result") {
-            // Without a lease, as after a restart, this node cannot know whether another has run the call meanwhile.
-            while record.specification.files.output != nil, !runner.fence.mayRun {
-                try await Task.sleep(for: .milliseconds(100))
+            try await permit.run {
+                // It may have been cancelled during the wait for a lease.
+                await call(of: key, in: runner) == nil ? [] : try await host.storeResult(of: key, for: record)
             }
-            if await call(of: key, in: runner) != nil { try await host.storeResult(of: key, for: record) }
         }
         runner.container?.abandonOutput = { storing.cancel() }
         do {
-            try await withTaskCancellationHandler(
+            let warnings = try await withTaskCancellationHandler(
                 operation: { try await storing.value },
                 onCancel: { storing.cancel() }
             )
-            return []
+            return runner.commands(warningOf: warnings ?? [], aboutResultOf: key)
         } catch {
             let reason = error is CancellationError ? "it was cancelled meanwhile" : "\(error)"
             let sentence = "Its result was not stored: \(reason)\(reason.hasSuffix(".") ? "" : ".")"
@@ -47,5 +49,14 @@ struct CallHook: JobHook {
             record.state != .stopping
         else { return nil }
         return record
+    }
+}
+
+extension JobRunner {
+    /// Gives a call the warnings about its result.
+    func commands(warningOf warnings: [String], aboutResultOf key: ContainerKey) -> [Command] {
+        guard !warnings.isEmpty else { return [] }
+        let sentence = warnings.joined(separator: " ")
+        return [.flow(.warnOfOutput(job: key.job, incarnation: key.incarnation, sentence: sentence, time: now()))]
     }
 }

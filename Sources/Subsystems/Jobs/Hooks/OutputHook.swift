@@ -2,6 +2,8 @@ import JobModel
 package import ClusterState
 import ResourceSamples
 
+import class Containers.WritePermit
+
 /// Stores a job's output when its last container has ended.
 struct OutputHook: JobHook {
     func update(_ record: JobRecord, in runner: JobRunner) {
@@ -23,15 +25,17 @@ struct OutputHook: JobHook {
         if isDataset, !exit.isSuccess || record.state == .stopping || record.member?.number ?? 0 > 0 { return [] }
         let output = record.specification.files.output
         let place = record.outputPlace + (record.specification.outputFolder == nil ? "" : " of node \(node)")
+        let permit = runner.writePermit(for: key)
         let storing = Task(name: "job.output") {
-            await host.storeOutput(of: key, for: record, under: state.securityContext(of: record))
+            await permit.run { await host.storeOutput(of: key, for: record, under: state.securityContext(of: record)) }
         }
         // A job that was cancelled before its end still gets its output.
         if record.state != .stopping { runner.container?.abandonOutput = { storing.cancel() } }
-        var report = await withTaskCancellationHandler(
+        let stored = await withTaskCancellationHandler(
             operation: { await storing.value },
             onCancel: { storing.cancel() }
         )
+        guard var report = stored else { return [] }
         if record.specification.allowedSites != nil || record.specification.datasets != nil {
             report = report.redactingPaths
         }

@@ -16,10 +16,10 @@ package protocol JobSupplier: Sendable {
     func store(_ folder: String, at place: StoragePlace, for job: JobID) async throws -> [String]
     /// Copies what was taken out of a container into `folder` to the destinations in the job's `stageOut`.
     func stageOut(_ matches: [OutputPlan.Match], from folder: String, for job: JobID) async throws -> StagingReport
-    /// Stores the content of a folder as the result of a call, or keeps it for the caller.
-    func storeResult(_ folder: String, of call: JobID) async throws
-    /// Posts the inputs of a warm call to its service, and stores the answers as its result.
-    func callService(for call: JobID) async throws
+    /// Stores the content of a folder as the result of a call, or keeps it for the caller, and returns warnings.
+    func storeResult(_ folder: String, of call: JobID) async throws -> [String]
+    /// Posts the inputs of a warm call to its service, stores the answers as its result, and returns warnings.
+    func callService(for call: JobID) async throws -> [String]
     /// Throws if the job's owner stores too much on this node, with a `folder` that is to be kept for them.
     func requireRoom(for job: JobID, keeping folder: String?) async throws
 }
@@ -55,9 +55,9 @@ struct NoSupplier: JobSupplier {
         throw lack
     }
 
-    func storeResult(_ folder: String, of call: JobID) async throws { throw lack }
+    func storeResult(_ folder: String, of call: JobID) async throws -> [String] { throw lack }
 
-    func callService(for call: JobID) async throws { throw lack }
+    func callService(for call: JobID) async throws -> [String] { throw lack }
 
     func requireRoom(for job: JobID, keeping folder: String?) async throws {}
 }

@@ -3,8 +3,23 @@ import ClusterState
 import Logging
 import Replication
 
-// Freezing and thawing one container as the node's lease says.
+import class Containers.WritePermit
+
+// What the node's lease means for one container: whether it runs, and whether its output is stored.
 extension JobRunner {
+    /// The permit under which a container's output, result or data set is stored.
+    func writePermit(for key: ContainerKey) -> WritePermit {
+        WritePermit(name: "\(key)") { [self] in
+            // In this order, the state is at least as new as the lease.
+            let hadLease = fence.mayRun
+            let record = await newestState.job(key.job)
+            guard hadLease, fence.mayRun else { return .unknown }
+            guard let record, record.node == node, record.incarnation == key.incarnation, record.state.mayHaveContainer
+            else { return .superseded }
+            return .owned
+        }
+    }
+
     /// Freezes the container because the lease has expired; its shim does the same, also without this agent.
     func freezeForLease(_ state: ClusterState) {
         guard let status = container, status.exit == nil, state.job(job)?.specification.onPartition != .continue

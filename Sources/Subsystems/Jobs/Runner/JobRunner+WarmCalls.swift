@@ -1,6 +1,8 @@
 import ClusterState
 import JobModel
 
+import class Containers.WritePermit
+
 extension JobRunner {
     /// The time limit of a warm call that has none.
     private static let warmCallLimit = Duration.seconds(3600)
@@ -19,7 +21,11 @@ extension JobRunner {
             let host = host as? any CallHost
             let calling = Task(name: "call.warm") {
                 guard let host else { throw WarmCallFailure(description: "this node cannot call services") }
-                try await host.callService(for: record)
+                guard let warnings = try await writePermit(for: key).run({ try await host.callService(for: record) })
+                else {
+                    throw WarmCallFailure(description: "the call no longer belongs to this node")
+                }
+                return warnings
             }
             let timer = Task(name: "call.warm.limit") {
                 try await Task.sleep(for: limit)
@@ -30,7 +36,9 @@ extension JobRunner {
             timer.cancel()
             var commands: [Command] = [.job(.started(job: job, incarnation: key.incarnation, time: began))]
             var exit = ContainerExit.exited(code: 0)
-            if case .failure(let error) = outcome {
+            switch outcome {
+            case .success(let warnings): commands += self.commands(warningOf: warnings, aboutResultOf: key)
+            case .failure(let error):
                 let isLate = (try? await timer.value) != nil
                 let reason = calling.isCancelled ? "it was being stopped" : "\(error)"
                 commands = []

@@ -2,7 +2,7 @@ package import AccessRules
 package import JobModel
 internal import FoundationEssentials
 internal import Glibc
-internal import LinuxSystem
+package import LinuxSystem
 
 // What a container has written, on its way to a folder of the user's.
 extension ContainerRuntime {
@@ -58,17 +58,22 @@ extension ContainerRuntime {
     /// The folder above `path` must be there: on a node that lacks a shared one, the output would stay unseen. `names`
     /// are folders below it. With `hidesNames`, an error names nothing below `path`. With `modified`, the copies get
     /// that modification time, and a repetition leaves the finished ones alone. A `source` that is a file gets the last
-    /// of `names`.
+    /// of `names`. With `asWhole`, the last of `names` is replaced with all that it holds.
+    ///
+    /// - Returns: how many single files were overwritten.
+    @discardableResult
     package func deliver(
         _ source: String?,
         to path: String,
         below names: [String] = [],
         hidesNames: Bool = false,
         modified: Timestamp? = nil,
+        asWhole: Bool = false,
         under securityContext: SecurityContext?
-    ) async throws {
+    ) async throws -> Int {
         let pathGuard = pathGuard(securityContext)
-        try await tryOnThread {
+        let permit = WritePermit.current
+        return try await tryOnThread {
             guard FileSystem.exists(FileSystem.parent(of: path)) else {
                 throw ContainerError(
                     .settingInvalid,
@@ -77,37 +82,16 @@ extension ContainerRuntime {
                 )
             }
             let account = securityContext?.account ?? Self.owner(of: path)
+            var delivery = FolderDelivery(account: account, modified: modified, permit: permit)
             var held = path
             do {
-                try Self.makeFolder(path, mode: 0o755, as: account)
+                try delivery.makeFolder(path, mode: 0o755)
                 let target = try pathGuard.require(path, for: .mount(isWritten: true))
                 defer { withExtendedLifetime(target) {} }
                 held = target.path
                 try account.withRights { try target.require(W_OK | X_OK) }
-                guard let source else { return }
-                var folders = [held]
-                let file = FileSystem.status(source).flatMap { $0.kind == .file ? $0 : nil }
-                for name in names.dropLast(file == nil ? 0 : 1) {
-                    folders.append(folders[folders.count - 1] + "/" + name)
-                    try Self.copy(source, .folder, mode: 0o755, to: folders[folders.count - 1], as: account)
-                }
-                let root = folders[folders.count - 1]
-                if let file, let name = names.last {
-                    try Self.copy(source, .file, mode: file.mode, to: "\(root)/\(name)", as: account)
-                }
-                for entry in try FileSystem.tree(at: source).dropFirst() {
-                    try Self.copy(
-                        source + entry.path,
-                        entry.status.kind,
-                        mode: entry.status.mode,
-                        modified: modified,
-                        to: root + entry.path,
-                        as: account
-                    )
-                    if entry.status.kind == .folder { folders.append(root + entry.path) }
-                }
-                // The agent's copy goes next.
-                try account.withRights { for folder in folders { try FileSystem.synchronizeFolder(of: folder + "/x") } }
+                if let source { try delivery.deliver(source, to: held, below: names, asWhole: asWhole) }
+                return delivery.overwritten
             } catch let error as SystemError {
                 let place = hidesNames ? "a file in \(path)" : error.path.replacing(held, with: path)
                 throw ContainerError(
@@ -115,6 +99,23 @@ extension ContainerRuntime {
                     "The account \(account) cannot \(error.operation) \(place): \(error.reason).",
                     remedy: "Fix that, or name another folder in `output`."
                 )
+            }
+        }
+    }
+
+    /// What a folder below one of the user's holds; empty if there is none.
+    package func content(
+        of name: String,
+        in path: String,
+        under securityContext: SecurityContext?
+    ) async throws -> [FileSystem.TreeEntry] {
+        let pathGuard = pathGuard(securityContext)
+        return try await tryOnThread {
+            guard let root = try pathGuard.open(path, for: .mount(isWritten: true)) else { return [] }
+            defer { withExtendedLifetime(root) {} }
+            return try (securityContext?.account ?? Self.owner(of: path)).withRights {
+                let folder = "\(root.path)/\(name)"
+                return FileSystem.status(folder)?.kind == .folder ? try FileSystem.tree(at: folder) : []
             }
         }
     }
@@ -165,67 +166,5 @@ extension ContainerRuntime {
             if status.kind == .symbolicLink { break }
         }
         return owner
-    }
-
-    /// With this mode whatever the agent's umask; one that is there stays as it is.
-    private static func makeFolder(_ path: String, mode: UInt32, as account: Account) throws {
-        try account.withRights {
-            if FileSystem.status(path, followingLinks: true)?.kind == .folder { return }
-            try FileSystem.createFolder(path)
-            let folder = try OwnedDescriptor(opening: path, O_RDONLY | O_DIRECTORY | O_NOFOLLOW)
-            // A folder of a group passes that on by its set-group-ID bit.
-            _ = fchmod(folder.rawValue, mode | (FileSystem.status(path)?.mode ?? 0) & 0o2000)
-        }
-    }
-
-    private static func copy(
-        _ source: String,
-        _ kind: FileSystem.Status.Kind,
-        mode: UInt32,
-        modified: Timestamp? = nil,
-        to path: String,
-        as account: Account
-    ) throws {
-        // A file appears whole or not at all, and takes the place of a link instead of following it.
-        let part = FileSystem.parent(of: path) + "/.godwit-\(stableHash(source))"
-        // An agent that was killed during this copy has left it.
-        if kind != .folder { try account.withRights { _ = unsafe unlink(part) } }
-        switch kind {
-        case .other: return
-        case .folder:
-            try account.withRights { if FileSystem.status(path)?.kind == .symbolicLink { _ = unsafe unlink(path) } }
-            return try makeFolder(path, mode: mode & 0o755 | 0o700, as: account)
-        case .symbolicLink:
-            let target = FileSystem.linkTarget(source) ?? ""
-            try account.withRights { try FileSystem.link(part, to: target) }
-        case .file:
-            if let modified, let there = try account.withRights({ FileSystem.status(path) }), there.kind == .file,
-                there.modified == modified, there.size == FileSystem.status(source)?.size
-            {
-                return
-            }
-            let file = try OwnedDescriptor(opening: source, O_RDONLY | O_NOFOLLOW)
-            try account.withRights {
-                do {
-                    let copy = try FileSystem.create(part, mode: mode & 0o755 | 0o600)
-                    try file.copy(to: copy, path: path)
-                    if let (seconds, rest) = modified?.rawValue.quotientAndRemainder(dividingBy: 1_000_000_000) {
-                        let time = timespec(tv_sec: Int(seconds), tv_nsec: Int(rest))
-                        // Some network file systems refuse it, and the file matters more than its time.
-                        _ = unsafe futimens(copy.rawValue, [time, time])
-                    }
-                    try copy.synchronize(path: path)
-                } catch {
-                    _ = unsafe unlink(part)
-                    throw error
-                }
-            }
-        }
-        try account.withRights {
-            guard unsafe rename(part, path) != 0 else { return }
-            let error = SystemError.last("replace", path)
-            _ = unsafe unlink(part)
-            throw error
-        }
     }
 }

@@ -1,7 +1,7 @@
 package import ClusterState
 import Containers
 package import JobModel
-import LinuxSystem
+package import LinuxSystem
 
 extension SystemContainerHost: CallHost {
     /// Has a folder for each call that is active here, with its inputs and how far its result is stored.
@@ -9,7 +9,7 @@ extension SystemContainerHost: CallHost {
     /// Other jobs' inputs from folders of the node pass through it too.
     package var callsFolder: String { "\(runtime.configuration.stateFolder)/calls" }
 
-    package func storeResult(of key: ContainerKey, for call: JobRecord) async throws {
+    package func storeResult(of key: ContainerKey, for call: JobRecord) async throws -> [String] {
         let (folder, files) = (outputFolder(of: key), call.specification.files)
         let paths = files.output?.paths ?? []
         let plan: OutputPlan
@@ -27,10 +27,12 @@ extension SystemContainerHost: CallHost {
             throw ContainerError(.settingInvalid, "It wrote nothing at \(path), which is required.", remedy: "")
         }
         let result = paths.isEmpty ? "\(folder)/\(FunctionCall.outputFolder.split(separator: "/").last ?? "")" : folder
-        try await supplier.storeResult(result, of: call.id)
+        return try await supplier.storeResult(result, of: call.id)
     }
 
-    package func callService(for call: JobRecord) async throws { try await supplier.callService(for: call.id) }
+    package func callService(for call: JobRecord) async throws -> [String] {
+        try await supplier.callService(for: call.id)
+    }
 
     package func discardInputs(of call: JobID) async {
         let folder = "\(callsFolder)/\(call)"
@@ -45,20 +47,29 @@ extension SystemContainerHost: CallHost {
         under securityContext: SecurityContext?
     ) async throws { try await runtime.copyIn(name, from: folder, to: target, under: securityContext) }
 
-    /// Copies a call's result into a folder of this node, with the same rights.
+    /// What the folder of a call's result holds so far, read with the same rights.
+    package func earlierResult(
+        _ name: String,
+        in path: String,
+        under securityContext: SecurityContext?
+    ) async throws -> [FileSystem.TreeEntry] { try await runtime.content(of: name, in: path, under: securityContext) }
+
+    /// Copies a call's result into a folder of this node, with the same rights; returns how many files it overwrote.
     package func deliverResult(
         _ source: String,
         to path: String,
         below names: [String],
         modified: Timestamp?,
+        asWhole: Bool,
         under securityContext: SecurityContext?
-    ) async throws {
+    ) async throws -> Int {
         try await runtime.deliver(
             source,
             to: path,
             below: names,
             hidesNames: true,
             modified: modified,
+            asWhole: asWhole,
             under: securityContext
         )
     }

@@ -110,6 +110,8 @@ extension SystemContainerHost {
                 )
             }
         } catch {
+            // Another attempt's output counts, and this one goes with its container.
+            if WritePermit.current?.isSuperseded == true { return report }
             let reason = error is CancellationError ? "it was cancelled meanwhile" : "\(error)"
             let description = WireKeptOutput.with {
                 ($0.id, $0.job, $0.incarnation) = (id, key.job.rawValue, key.incarnation.rawValue)

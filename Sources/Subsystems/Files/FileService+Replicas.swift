@@ -1,0 +1,98 @@
+import ClusterState
+import ControlMessages
+import JobModel
+import Methods
+import Peers
+import Replication
+import SwiftProtobuf
+import Transport
+
+// An upload is acknowledged only when a quorum of the voters has it, like an entry of the log.
+extension FileService {
+    /// Agents of older state formats copy an upload only after its job was submitted.
+    private static let replicatesSince = 11
+
+    /// Returns when enough other voters have a copy of an upload that is here.
+    func replicate(_ digest: String, of owner: UserID) async throws {
+        let voters = await otherVoters()
+        guard voters.allSatisfy({ $0.speaks >= Self.replicatesSince }) else { return }
+        var request = WireFileFetchRequest(digest, of: owner)
+        request.replicate = true
+        request.isLimited = store[shareOf: owner] != nil
+        // A minute, and the time that the file takes at 100 kB/s.
+        let size = store.entry(digest, of: owner).contentSize
+        let timeout = Duration.seconds(60 + size / 100_000)
+        try await withThrowingTaskGroup(of: Void.self) { [request] group in
+            for voter in voters {
+                group.addTask(name: "file.replicate") {
+                    _ = try await self.link.call(.fileFind, request, on: voter.node, timeout: timeout)
+                }
+            }
+            // The others resume their copies when a job needs the file.
+            defer { group.cancelAll() }
+            var missing = (voters.count + 1) / 2
+            var reason = ""
+            while missing > 0, let result = await group.nextResult() {
+                switch result {
+                case .success: missing -= 1
+                case .failure(let error): reason = (error as? RPCFailure)?.message ?? "\(error)"
+                }
+            }
+            guard missing == 0 else { throw RPCFailure(.unavailable, "too few voters could store a copy: \(reason)") }
+        }
+    }
+
+    /// Copies an upload from the leader that asks for it.
+    func takeReplica(_ request: WireFileFetchRequest, _ call: RPCCall) async throws {
+        let owner = try await entry(ofUserIn: request, call).owner
+        await limitStorage(of: owner, isLimited: request.isLimited)
+        try await failing {
+            try store.requireRoom(for: 0, of: owner)
+            try await fetch(request.sha256, of: owner, from: call.request.callingNode())
+        }
+    }
+
+    /// Fetches an upload that an earlier leader has acknowledged, if another voter has it.
+    func recover(_ digest: String, of owner: UserID) async {
+        guard !store.entry(digest, of: owner).hasContent else { return }
+        let request = WireFileFetchRequest(digest, of: owner)
+        let voters = await otherVoters().filter { $0.state == .active && $0.speaks >= Self.replicatesSince }
+        let found = await holders(among: voters.map(\.node)) {
+            _ = try await self.link.call(.fileFind, request, on: $0)
+        }
+        // After a failure, the caller is told to upload it again.
+        if let holder = found.first { try? await fetch(digest, of: owner, from: holder) }
+    }
+
+    /// The upload that another voter names by its user.
+    func entry(ofUserIn request: WireFileFetchRequest, _ call: RPCCall) async throws -> FileStore.Entry {
+        let caller = try call.request.callingNode()
+        guard await replica.votes(caller) else {
+            throw RPCFailure(.forbidden, "node \(caller) does not vote, so it gets only the files of its jobs")
+        }
+        guard JobFiles.isDigest(request.sha256), FunctionCall.Input.isName(request.user),
+            !request.user.utf8.contains(UInt8(ascii: "/"))
+        else { throw RPCFailure(.invalid, "an upload is named by its user and its SHA-256") }
+        return store.entry(request.sha256, of: UserID(rawValue: request.user))
+    }
+
+    private func fetch(_ digest: String, of owner: UserID, from holder: NodeID) async throws {
+        let request = WireFileFetchRequest(digest, of: owner)
+        _ = try await fetch(request, of: owner, Progress(), tries: Persistence(pauses: [.seconds(1)])) { holder }
+    }
+
+    /// None unless this node votes: an owned node keeps its owner's uploads.
+    private func otherVoters() async -> [NodeRecord] {
+        let state = await replica.state
+        let voters = await replica.voters(among: Array(state.members))
+        return voters.contains(node) ? voters.filter { $0 != node }.compactMap(state.node) : []
+    }
+}
+
+extension WireFileFetchRequest {
+    fileprivate init(_ digest: String, of owner: UserID) {
+        self.init()
+        sha256 = digest
+        user = owner.rawValue
+    }
+}

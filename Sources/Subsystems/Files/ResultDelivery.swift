@@ -1,0 +1,153 @@
+import ClusterState
+import HTTPClient
+import JobModel
+import Jobs
+import LinuxSystem
+import Replication
+
+/// Stores the result of a trigger's call in place of the result of its input's earlier version.
+///
+/// It deletes nothing that may belong to another input or function, and warns instead. No warning names a file.
+struct ResultDelivery {
+    /// Paths below a result's folder, each with its slash, and when they were stored.
+    private typealias Content = [String: Timestamp]
+
+    /// Storage may round times down to seconds.
+    private static let timeResolution = Duration.seconds(1)
+    private static let pageLimit = 1000
+
+    let files: FileService
+    let call: JobRecord
+    /// With the names of the inputs.
+    let specification: JobSpecification
+    /// What the call has written.
+    let folder: String
+
+    private var name: String { specification.resultFolder }
+
+    /// Returns the warnings for the call.
+    func store(at destination: JobOutput.Destination, modified: Timestamp?) async throws -> [String] {
+        let own = try await tryOnThread { [folder] in
+            // The program has removed or replaced its output folder.
+            if FileSystem.status(folder)?.kind != .folder {
+                try FileSystem.removeAll(folder)
+                try FileSystem.createFolder(folder)
+            }
+            return Self.content(try FileSystem.tree(at: folder))
+        }
+        let place = specification.files.output?.paths.isEmpty == false ? "`output.paths`" : "$TMP_OUTPUT_DIR"
+        let lack = own.isEmpty ? ["It has no result, because it wrote no file to \(place)."] : []
+        switch destination {
+        case .folder(let path): return try await lack + store(own, inFolder: path, modified: modified)
+        case .storage(let bucket): return try await lack + store(own, inBucket: bucket.appending(name))
+        case .dataset: throw FileProblem("the result of a call cannot become a data set")
+        }
+    }
+
+    private func store(_ own: Content, inFolder path: String, modified: Timestamp?) async throws -> [String] {
+        let host = try files.containerHost
+        let context = await files.replica.state.securityContext(of: call)
+        let earlier = name.isEmpty ? [:] : try? await Self.content(host.earlierResult(name, in: path, under: context))
+        let others = earlier?.filter { own[$0.key] == nil }
+        let obstacle = await obstacle(toDeleting: others)
+        // New files would start the next function of a chain again.
+        let isRepeated = others?.isEmpty == true && earlier?.values.contains { $0 == modified } == true
+        let overwritten = try await host.deliverResult(
+            folder,
+            to: path,
+            below: name.unicodeScalars.split(separator: "/").map { String($0) },
+            modified: modified,
+            asWhole: obstacle == nil && !isRepeated,
+            under: context
+        )
+        return warnings(obstacle, overwritten: overwritten, others: others)
+    }
+
+    private func store(_ own: Content, inBucket place: StoragePlace) async throws -> [String] {
+        let login = specification.files.output?.login ?? ""
+        let secret = try await files.outlastingElections { try await files.secret(login, of: call) }
+        let storage = try ObjectStorage(secret: secret, named: login)
+        let http = await files.http(storingFor: call)
+        func send(_ method: String, _ path: String, accepting statuses: [Int]) async throws -> Bool {
+            try await storage.send(through: http, files.persistence, accepting: statuses) {
+                storage.request(method, place.appending(String(path.unicodeScalars.dropFirst())))
+            }.isSuccess
+        }
+        var earlier: Content? = [:]
+        if name.isEmpty {
+            // All results share this prefix, so a listing would be long.
+            for path in own.keys where try await send("HEAD", path, accepting: [400, 403, 404, 405, 501]) {
+                earlier?[path] = .epoch
+            }
+        } else {
+            earlier = try? await content(of: BucketListing(of: place, secret: secret, named: login), through: http)
+        }
+        let links = try await files.upload(folder, to: place, in: storage, for: call)
+        let others = earlier?.filter { own[$0.key] == nil }
+        var obstacle = await obstacle(toDeleting: others)
+        for path in (others ?? [:]).keys where obstacle == nil {
+            if try await !send("DELETE", path, accepting: [403]) { obstacle = "its key may not delete objects" }
+        }
+        return warnings(obstacle, overwritten: own.keys.count { earlier?[$0] != nil }, others: others)
+            + (links.isEmpty ? [] : ["Storage cannot hold links; \(links.count) are left out."])
+    }
+
+    /// Why the result's folder is not this input's alone; `others` are its files that the new result lacks.
+    private func obstacle(toDeleting others: Content?) async -> String? {
+        guard !name.isEmpty else { return "with `results: flat`, all inputs share one folder" }
+        guard specification.function?.batchFiles == 1 else { return "batches with the same first file share a folder" }
+        guard let others else { return "its folder cannot be listed" }
+        let state = await files.replica.state
+        guard await !files.replica.isView, let function = call.parent.flatMap(state.job) else {
+            return "its node does not know whether other functions use that folder"
+        }
+        let place = specification.files.output?.destination.appending(name).description ?? ""
+        let isShared = state.jobs(in: .functions).contains {
+            $0.id != function.id && $0.specification.files.output?.destination.overlaps(place) == true
+        }
+        guard !isShared else { return "another function has the same `output.to`" }
+        guard others.values.allSatisfy({ $0 + Self.timeResolution >= function.submitted }) else {
+            return "its folder has files that are older than the function"
+        }
+        if !others.isEmpty, (try? await hasInputsBelow()) != false { return "other inputs may have results below it" }
+        return nil
+    }
+
+    /// In a bucket, `a` and `a/b` can both be inputs.
+    private func hasInputsBelow() async throws -> Bool {
+        guard let trigger = specification.files.trigger, case .storage(let place) = trigger.source else { return false }
+        let login = trigger.login ?? ""
+        var listing = try await BucketListing(
+            of: place.appending(name),
+            secret: files.secret(login, of: call),
+            named: login
+        )
+        return try await listing.next(through: files.http(for: call))?.isEmpty == false
+    }
+
+    private func warnings(_ obstacle: String?, overwritten: Int, others: Content?) -> [String] {
+        guard let obstacle else { return [] }
+        guard let others else { return ["Files of an earlier result may remain: \(obstacle)."] }
+        let effects =
+            (overwritten > 0 ? ["overwrote existing files (\(overwritten))"] : [])
+            + (others.isEmpty ? [] : ["is stored beside other files (\(others.count))"])
+        return effects.isEmpty ? [] : ["Its result \(effects.joined(separator: " and ")): \(obstacle)."]
+    }
+
+    private func content(of listing: BucketListing, through http: any HTTPClient) async throws -> Content? {
+        var listing = listing
+        var content = Content()
+        for _ in 0..<Self.pageLimit {
+            guard let page = try await listing.next(through: http) else { return content }
+            // Any other name is not from a result, and could lead a request out of the prefix.
+            for case let object? in page where FunctionCall.Input.isName(object.name) {
+                content["/" + object.name] = object.arrived
+            }
+        }
+        return nil
+    }
+
+    private static func content(_ entries: [FileSystem.TreeEntry]) -> Content {
+        Content(entries.filter { $0.status.kind != .folder }.map { ($0.path, $0.status.modified) }) { $1 }
+    }
+}
