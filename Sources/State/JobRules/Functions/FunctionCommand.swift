@@ -30,7 +30,10 @@ package enum FunctionCommand: SubsystemCommand {
         case applyFunction, callFunction, settleCalls, addCall
     }
 
-    package var requiredVersion: Int { 10 }
+    package var requiredVersion: Int {
+        if case .applyFunction(let submission, _, _) = self { return max(10, submission.specification.requiredVersion) }
+        return 10
+    }
 
     package var time: Timestamp? {
         switch self {
