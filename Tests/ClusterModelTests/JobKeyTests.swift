@@ -61,6 +61,7 @@ struct JobKeyTests {
         ["name": "a", "image": "/i", "resources": ["gpus": ["memory": "8GiB", "shared": true, "checkpoint": true]]],
         ["name": "a", "image": "/i", "resources": ["gpus": 1], "objective": ["runTime": "1h", "deadline": "2h"]],
         ["name": "a", "image": "/i", "volumes": [["name": "home", "to": "/home/a", "readOnly": true]]],
+        ["name": "a", "image": "/i", "volumes": [["name": "data", "to": "/data", "shared": true]]],
         ["name": "a", "image": "/i", "hold": true, "notBefore": "2090-01-01T00:00Z", "notAfter": "2091-01-01T00:00Z"],
         ["name": "a", "image": "/i", "checkpoint": ["onConflict": "wait"]],
         ["name": "a", "batchScript": "#!/bin/sh hunter2"],

@@ -8,12 +8,17 @@ extension JobKey {
         JobKey("volumes[].name", "the name of a volume").help("the volume to mount"),
         JobKey("volumes[].to", "absolute path in the container, not in another mount").help("the mount point"),
         JobKey("volumes[].readOnly", "`true` or `false`", default: "`false`").help("whether the mount is read-only"),
+        JobKey("volumes[].shared", "`true` or `false`", default: "`false`").since(11)
+            .help("whether a service with one instance allows further writers, such as jobs or its next version"),
     ]
 }
 
 extension VolumeMount {
     fileprivate var document: DocumentNode {
-        .mapping([("name", .text(name)), ("to", .text(target)), ("readOnly", isReadOnly ? .flag(true) : nil)])
+        .mapping([
+            ("name", .text(name)), ("to", .text(target)), ("readOnly", isReadOnly ? .flag(true) : nil),
+            ("shared", isShared.map { .flag($0) }),
+        ])
     }
 }
 
@@ -36,11 +41,14 @@ extension JobSpecificationParser {
             return nil
         }
         let isReadOnly = mapping["readOnly"].flatMap { reader.flag($0, path: "\(path).readOnly") } ?? false
+        let isShared = mapping["shared"].flatMap { reader.flag($0, path: "\(path).shared") } ?? false
         guard let name = reader.text(nameNode, path: "\(path).name"), let target = ownPath(targetNode, "\(path).to")
         else { return nil }
         if !isLabel(name) {
             reader.report(nameNode.place, "\(path).name", "a volume's name has 1 to 63 of a-z, 0-9 and -")
         }
-        return VolumeMount(name: name, target: target, isReadOnly: isReadOnly)
+        var mount = VolumeMount(name: name, target: target, isReadOnly: isReadOnly)
+        mount.isShared = isShared ? true : nil
+        return mount
     }
 }

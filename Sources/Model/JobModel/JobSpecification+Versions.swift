@@ -36,6 +36,7 @@ extension JobSpecification {
 
     /// Replicas of all releases must agree on this; `JobKeyTests` compares it with the declarations of the keys.
     private var versionOfFields: Int {
+        if volumes.contains(where: { $0.isShared != nil || $0.isExclusive != nil }) { return 11 }
         if checkpoint.onConflict != nil { return 11 }
         if service?.readiness?.headers != nil || service?.liveness?.headers != nil { return 11 }
         if files.secrets?.contains(where: { $0.mode != nil }) == true { return 11 }

@@ -9,6 +9,10 @@ package struct VolumeMount: Sendable, Codable, Equatable {
     package var target: String
     /// Whether the container may only read it.
     package var isReadOnly: Bool
+    /// True if the file of a service allows further writers; version 11.
+    package var isShared: Bool?
+    /// True if the instance of a service must be the only writer; set by admission, from version 11.
+    package var isExclusive: Bool?
     /// The nodes that have the volume's storage; set by admission, so that placement needs only the job.
     package var nodes: JobSpecification.Constraints?
 
@@ -23,4 +27,22 @@ extension JobSpecification {
         get { givenContainer?.volumes ?? [] }
         set { container.volumes = newValue.isEmpty ? nil : newValue }
     }
+
+    /// Whether it must be the only writer of one of its volumes.
+    package var hasExclusiveVolume: Bool { volumes.contains { $0.isExclusive == true } }
+
+    /// Whether it can write files that outlive its container.
+    package var hasWritableStorage: Bool {
+        volumes.contains { !$0.isReadOnly } || mounts.contains { !$0.isReadOnly }
+    }
+
+    /// The writable volumes of a service that its file does not call shared.
+    package var unsharedVolumes: [VolumeMount] {
+        service == nil || isWorkspace ? [] : volumes.filter { !$0.isReadOnly && $0.isShared != true }
+    }
+}
+
+extension ServiceSettings.Instances {
+    /// Whether the service may have more than one instance.
+    package var allowsSeveral: Bool { if case .range(_, let maximum) = self { maximum > 1 } else { true } }
 }

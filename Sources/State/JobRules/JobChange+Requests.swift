@@ -205,7 +205,10 @@ extension JobChange {
             throw record.templateRefusal
         }
         // A second request does not wait for the instance's requests.
-        if record.instance?.retirement?.purpose != .stop, drainInstance() { return }
+        if record.instance?.retirement?.purpose != .stop {
+            if owesStopSignal { return try retireInstance(to: .stop) }
+            if drainInstance() { return }
+        }
         switch record.state {
         case .completed, .failed, .cancelled: break
         case .queued where record.isParent: cancelParent(grace: grace, by: user)

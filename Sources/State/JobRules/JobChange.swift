@@ -420,6 +420,7 @@ extension JobChange {
         let event = record.datasets?.denial.map(JobEvent.denied) ?? event
         let state: JobState = event.kind == .completed ? .completed : event.kind == .cancelled ? .cancelled : .failed
         record.ended = time
+        record.awaitedWriter = nil
         record.allocation = .zero
         record.pinnedAllocation = nil
         record.request = nil

@@ -30,6 +30,12 @@ package enum JobGroup: Sendable, Comparable {
     case needingFiles
     /// Live ones that read or write data sets.
     case usingDatasets
+    /// Those that hold the volume with this key; see ``JobRecord/holdsVolumes``.
+    case holdingVolume(String)
+    /// Live ones that are to write that volume, and do not hold it yet.
+    case wantingVolume(String)
+    /// The instances in those two groups that must be its only writer.
+    case claimingVolume(String)
     /// The live tasks, turns or jobs of a parent.
     case children(of: JobID)
     /// Those of them that it does not let run yet.
@@ -114,6 +120,7 @@ extension JobRecord {
         guard !state.isFinal else { return groups + [.ended] + endedCallGroups }
         groups += [.live, onlyWaits ? .waiting : .active]
         groups += flowGroups
+        groups += volumeGroups
         if onlyWaits, !isGated, specification.objective != nil { groups.append(.waitingDeadline) }
         if tasks != nil, hasPromise { groups.append(.promisedArray) }
         if isQuarantined { groups.append(.quarantined) }

@@ -79,6 +79,8 @@ package struct JobRecord: Sendable, Codable, Equatable {
     /// A queued job is not started before this.
     package internal(set) var notBefore: Timestamp?
 
+    /// The job that keeps it from starting, because a volume of both can have only one writer; version 11.
+    @Rare package internal(set) var awaitedWriter: JobID?
     /// Who keeps it from starting.
     @Rare package internal(set) var hold: JobHalt?
     /// Who wants it to stand still.

@@ -23,6 +23,7 @@ extension JobTable {
         var gpus: GPUAllocation?
         if cluster.usesVersion10Rules, let record = records[job] ?? unborn(job) {
             try requireSharing(node, with: record)
+            try requireVolumes(of: record)
             gpus = try allocateGPUs(chosen, to: record, on: node, in: cluster)
         }
         return try change(job, at: time, in: cluster) { (change) throws(Refusal) in

@@ -54,6 +54,10 @@ extension JobRecord {
 extension JobChange {
     mutating func warnAboutFiles(_ text: String) throws(Refusal) {
         guard !record.state.isFinal else { throw Refusal(.stale, "Job \(record.id) has ended.") }
+        warn(text)
+    }
+
+    mutating func warn(_ text: String) {
         guard record.addFileWarning(text), let warning = record.fileWarnings?.last else { return }
         decide(.filesInDoubt(warning))
     }

@@ -170,6 +170,8 @@ extension JobEvent {
         return Self(.admitted, code: "workspaceOpened", user: user, "Opened by \(user).")
     }
 
+    static let wakesToStop = Self(.queued, code: "woken", "It is woken to get its stop signal.")
+
     static func woken(from generation: CheckpointGeneration) -> Self {
         Self(.queued, code: "woken", "It wakes from checkpoint \(generation).")
     }

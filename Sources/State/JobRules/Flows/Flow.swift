@@ -158,7 +158,8 @@ extension JobRecord {
     package var isTask: Bool { flow?.variables?.contains { $0.name == Self.indexVariable } == true && !isMember }
     /// Whether no node may begin it whatever the room.
     package var isGated: Bool {
-        flow != nil && (isParent || isThrottled || awaitsOthers || awaitsDatasets || isMember && !isPlaced)
+        if awaitedWriter != nil { return true }
+        return flow != nil && (isParent || isThrottled || awaitsOthers || awaitsDatasets || isMember && !isPlaced)
     }
 
     static let indexVariable = "GODWIT_TASK_INDEX"

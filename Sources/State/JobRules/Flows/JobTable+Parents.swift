@@ -39,6 +39,7 @@ extension JobTable {
             if job.isParent { tend(job.id, at: time, in: cluster, into: &acceptance) }
             endTokenIfExposed(of: job, into: &acceptance)
         }
+        if cluster.usesVersion11Rules { gateVolumeWriters(at: time, in: cluster, into: &acceptance) }
         if isTied || acceptance.changed.count > count { acceptance.changed = Set(acceptance.changed).sorted() }
     }
 

@@ -73,6 +73,10 @@ extension JobChange {
 
     /// Gives up an instance's checkpoints, since a request may be waiting for it.
     mutating func startCold(because why: String) {
+        if owesStopSignal {
+            warnOfDiscardedMemory(because: why)
+            if record.instance?.retirement?.purpose == .stop { return finish(.instanceStopped) }
+        }
         (record.resumption, record.restoreObstacle, record.failedRestores) = (nil, nil, [])
         retireAll()
         requeueCold(.startsCold(because: why))
@@ -105,7 +109,7 @@ extension JobChange {
     /// Retires an instance that may have requests, in place of stopping it; false for any other job.
     mutating func drainInstance() -> Bool {
         guard record.isReplaceable, let instance = record.instance, instance.wasReady, !instance.isStopping,
-            hasRunningContainer
+            hasRunningContainer || owesStopSignal && record.state == .restoring
         else {
             return false
         }
@@ -115,6 +119,7 @@ extension JobChange {
     mutating func stopInstance() throws(Refusal) {
         let instance = try liveInstance()
         guard let retirement = instance.retirement else { throw Refusal(.stale, "Job \(record.id) is not retired.") }
+        if owesStopSignal { warnOfDiscardedMemory(because: "It could not be woken. \(record.message)") }
         guard record.state.mayHaveContainer else { return finish(.instanceStopped) }
         guard !instance.isStopping else { return }
         let sleeps = retirement.purpose == .sleep && hasRunningContainer && !instance.isNotAlive
@@ -133,7 +138,8 @@ extension JobChange {
 
     /// Suspends an instance that a checkpoint has stopped, or ends it if it was retired for good meanwhile.
     mutating func fallAsleep(with entry: CatalogEntry) {
-        guard record.instance?.retirement?.purpose == .sleep else { return finish(.instanceStopped) }
+        let wakesAgain = usesVersion11Rules && record.isReplaceable && record.specification.hasWritableStorage
+        guard record.instance?.retirement?.purpose == .sleep || wakesAgain else { return finish(.instanceStopped) }
         for index in record.catalog.indices where record.catalog[index].generation != entry.generation { retire(index) }
         record.flow?.instance?.isStopping = false
         enter(.suspended, .asleep(with: entry))
@@ -151,9 +157,28 @@ extension JobChange {
                 return waitForNode(with: absent, because: "It was opened.")
             }
         }
+        queueWake()
+    }
+
+    private mutating func queueWake() {
         guard let entry = restorable(before: nil) else { return startCold(because: "Its checkpoint is not available.") }
         record.resumption = Resumption(generation: entry.generation, origin: .newest)
         requeue(.woken(from: entry.generation))
+    }
+
+    /// Whether the instance must run again before it ends, so that its program gets the stop signal.
+    var owesStopSignal: Bool { usesVersion11Rules && record.needsWakeToStop }
+
+    /// Ends a sleeping instance, or wakes it so that the leader can stop it.
+    private mutating func discardSleeper() {
+        guard owesStopSignal else { return finish(.instanceStopped) }
+        record.flow?.instance?.retirement?.since = time
+        decide(.wakesToStop)
+        queueWake()
+    }
+
+    private mutating func warnOfDiscardedMemory(because why: String) {
+        warn("Its memory was discarded without a stop signal, so data that it had not written is lost. \(why)")
     }
 
     /// Deletes the checkpoint that an instance was woken from: a second restore would repeat its random numbers.
@@ -186,7 +211,7 @@ extension JobChange {
     mutating func alignInstance() {
         guard let instance = record.instance else { return }
         if instance.isStopping, record.state == .running, record.request == nil { sleepFailed() }
-        if record.isAsleep, instance.retirement?.purpose == .stop { finish(.instanceStopped) }
+        if record.isAsleep, instance.retirement?.purpose == .stop { discardSleeper() }
         guard !hasRunningContainer else { return }
         record.flow?.instance?.readySince = nil
         record.flow?.instance?.isNotAlive = false

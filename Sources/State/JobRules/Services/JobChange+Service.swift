@@ -18,7 +18,11 @@ extension JobChange {
         (record.sealedEnvironment, record.account) = (template.sealedEnvironment, template.account)
         record.sealedEnvironment?.job = template.sealedEnvironment?.job ?? template.id
 
-        let hasCanaries = !isRollback && status.stable != nil && record.specification.service?.update.canaries ?? 0 > 0
+        if record.specification.hasExclusiveVolume, status.scaledTo?.allowsSeveral == true { status.scaledTo = nil }
+        // No canary could start beside the only writer of a volume.
+        let hasCanaries =
+            !isRollback && !own.hasExclusiveVolume && status.stable != nil
+            && record.specification.service?.update.canaries ?? 0 > 0
         status.target = version
         status.update = .init(
             phase: hasCanaries ? .canary : .rolling,
@@ -99,6 +103,14 @@ extension JobChange {
             throw Refusal(.conflict, "A work space cannot be scaled. Use `godwit workspace open` or `stop`.")
         }
         try record.specification.service?.check(bounds)
+        if bounds.allowsSeveral, let mount = record.specification.volumes.first(where: { $0.isExclusive == true }) {
+            throw Refusal(
+                .conflict,
+                "Volume '\(mount.name)' can have only one writer. If several instances can use the same files, apply "
+                    + "the service with `shared: true` for that volume.",
+                reason: Reason(.volumeInUse)
+            )
+        }
         record.flow?.service?.scaledTo = bounds
         clampDesired()
         decide(.bounded(to: bounds, by: user))

@@ -71,7 +71,10 @@ package enum ServiceCommand: SubsystemCommand {
         case retireInstance, stopInstance, wakeInstance, finishUpdate, failUpdate, reportHealth, setWorkspaceAwake
     }
 
-    package var requiredVersion: Int { 10 }
+    package var requiredVersion: Int {
+        guard case .applyService(let submission, _) = self else { return 10 }
+        return max(10, submission.requiredVersion)
+    }
 
     package var time: Timestamp? {
         switch self {

@@ -155,4 +155,9 @@ extension JobRecord {
     package var isServing: Bool { instance?.readySince != nil && instance?.retirement == nil && lock == nil }
     /// Whether it is an instance that waits with a checkpoint for the next request.
     package var isAsleep: Bool { instance != nil && state == .suspended }
+    /// Whether it is an instance that sleeps or wakes, and that may write data from its memory when it is stopped.
+    package var needsWakeToStop: Bool {
+        isReplaceable && specification.hasWritableStorage && datasets?.denial == nil
+            && (isAsleep || resumption?.origin == .newest)
+    }
 }

@@ -151,7 +151,9 @@ package struct AdmissionChain: Sendable {
                 _ = try state.admitDatasets(of: [job], for: owner, at: now())
                 job.allowedSites = try state.pins(of: job, for: owner, at: now()).sites
             case .volumes:
-                if !job.volumes.isEmpty { job = try await replica.state.admitVolumes(of: job, for: owner) }
+                guard !job.volumes.isEmpty else { continue }
+                let state = await replica.state
+                job = try state.admitVolumeWriter(state.admitVolumes(of: job, for: owner), of: owner)
             case .network:
                 if let refusal = await replica.state.refusal(ofNetworkOf: job) { throw RPCFailure(.conflict, refusal) }
             }

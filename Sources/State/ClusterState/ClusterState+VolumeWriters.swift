@@ -1,0 +1,84 @@
+package import JobModel
+
+// Which volumes are exclusive, and the refusal of work that would wait for one for ever.
+extension ClusterState {
+    /// Makes the writable volumes of a service with one instance exclusive, and refuses a second writer of such a volume.
+    package func admitVolumeWriter(_ job: JobSpecification, of user: UserID) throws(Refusal) -> JobSpecification {
+        let existing = job.service == nil ? nil : holder(ofName: job.name, for: user).flatMap { service($0.id) }
+        var admitted = job
+        for (index, mount) in job.volumes.enumerated() where !mount.isReadOnly {
+            let id = VolumeID(mount.name, of: user)
+            try requireUnclaimed(id, beside: existing)
+            admitted.volumes[index].isExclusive = nil
+            guard job.unsharedVolumes.contains(mount), !hasSeveralInstances(job, replacing: existing) else { continue }
+            try requireNoOverlap(of: job, on: mount.name)
+            if let other = lastingWriter(of: id, beside: existing) {
+                // Services from before version 11 keep the writers that they have.
+                let before = existing?.record.specification.unsharedVolumes.first { $0.name == mount.name }
+                if let before, before.isExclusive == nil { continue }
+                throw .secondWriter(
+                    of: mount.name,
+                    "'\(other.specification.name)' writes it too. Mount it with `readOnly: true` in one of them"
+                )
+            }
+            if objection(toVersion: 11) == nil { admitted.volumes[index].isExclusive = true }
+        }
+        return admitted
+    }
+
+    private func hasSeveralInstances(_ job: JobSpecification, replacing existing: ServiceView?) -> Bool {
+        // What `service scale` has set lasts until the file's own bounds change.
+        let scaled = existing?.settings.instances == job.service?.instances ? existing?.status.scaledTo : nil
+        return job.service?.instances.allowsSeveral == true || scaled?.allowsSeveral == true
+    }
+
+    private func requireNoOverlap(of job: JobSpecification, on name: String) throws(Refusal) {
+        if job.service?.update.canaries ?? 0 > 0 {
+            throw .secondWriter(of: name, "a canary runs beside the old instance. Remove `update.canaries`")
+        }
+        if job.onPartition == .continue {
+            throw .secondWriter(of: name, "a cut-off instance would run beside its replacement. Remove `onPartition`")
+        }
+    }
+
+    private func requireUnclaimed(_ id: VolumeID, beside own: ServiceView?) throws(Refusal) {
+        guard id.name != VolumeMount.home else { return }
+        for other in jobs(in: .services) where other.submitter == id.owner && other.id != own?.record.id {
+            guard other.specification.volumes.contains(where: { $0.name == id.name && $0.isExclusive == true }),
+                !isStopped(other)
+            else { continue }
+            let name = other.specification.name
+            throw .secondWriter(
+                of: id.name,
+                "service '\(name)' writes it. Mount it with `readOnly: true`, or first run "
+                    + "`godwit service scale \(name) 0`"
+            )
+        }
+    }
+
+    /// Another service, a function or a schedule that writes a volume.
+    private func lastingWriter(of id: VolumeID, beside own: ServiceView?) -> JobRecord? {
+        guard id.name != VolumeMount.home else { return nil }
+        return jobs(mounting: [id]).first { other in
+            guard other.writtenVolumes.contains(id) else { return false }
+            if other.service != nil { return other.id != own?.record.id && !isStopped(other) }
+            let isScheduled = other.flow?.turns != nil || other.isTemplate && other.specification.service == nil
+            return other.function != nil || isScheduled
+        }
+    }
+
+    private func isStopped(_ record: JobRecord) -> Bool {
+        service(record.id).map { $0.isRemoving || $0.bounds == .range(minimum: 0, maximum: 0) } ?? true
+    }
+}
+
+extension Refusal {
+    fileprivate static func secondWriter(of name: String, _ conflict: String) -> Refusal {
+        Refusal(
+            .conflict,
+            "Volume '\(name)' can have only one writer, but \(conflict). If several writers are safe, give the volume "
+                + "`shared: true` in the service's file.",
+            reason: Reason(.volumeInUse)
+        )
+    }
+}

@@ -1,0 +1,100 @@
+package import JobModel
+import StateCore
+
+// An exclusive volume has one writer: no other job that writes it gets a node until its holder has ended.
+extension JobTable {
+    /// Refuses a job whose volume another has; this also covers a task that has no record to be gated yet.
+    func requireVolumes(of job: JobRecord) throws(Refusal) {
+        guard let event = volumeConflict(of: job) else { return }
+        throw Refusal(.stale, "Job \(job.id) cannot start yet. \(event.sentence)")
+    }
+
+    /// Updates ``JobRecord/awaitedWriter`` of all that want an exclusive volume which a changed job writes.
+    mutating func gateVolumeWriters(at time: Timestamp, in cluster: JobContext, into acceptance: inout Acceptance) {
+        var keys = Set<String>()
+        for id in acceptance.changed {
+            for use in records[id]?.volumeUses ?? [] where use.isExclusive || count(of: .claimingVolume(use.key)) > 0 {
+                keys.insert(use.key)
+            }
+        }
+        for key in keys.sorted() {
+            for job in Array(jobs(in: .wantingVolume(key))) {
+                var change = JobChange(job, at: time, in: cluster)
+                change.record.awaitedWriter = nil
+                // A job that waits for something else keeps that message.
+                let isReady = job.state == .queued && !change.record.isGated && !job.isOnHold
+                if isReady, let event = volumeConflict(of: job) {
+                    change.record.awaitedWriter = event.reason?.job
+                    if job.message != event.sentence { change.enter(.queued, event) }
+                    change.report(wait: event.reason)
+                } else if isReady, job.awaitedWriter != nil {
+                    change.enter(.queued, "Waits for its first start.")
+                }
+                take(change, into: &acceptance)
+            }
+        }
+    }
+
+    /// Says for which writer a job must wait; a volume that nobody holds goes to the oldest instance that claims it.
+    private func volumeConflict(of job: JobRecord) -> JobEvent? {
+        guard !job.holdsVolumes else { return nil }
+        for use in job.volumeUses {
+            // An exclusive holder is alone, so it is enough to look at the first.
+            guard let other = first(in: .holdingVolume(use.key)) ?? first(in: .claimingVolume(use.key)),
+                other.id != job.id,
+                use.isExclusive || other.volumeUses.contains(where: { $0.key == use.key && $0.isExclusive })
+            else { continue }
+            return JobEvent(
+                .queued,
+                reason: Reason(.volumeInUse, job: other.id),
+                "Waits until '\(other.specification.name)' has ended: volume '\(use.name)' can have only one writer."
+            )
+        }
+        return nil
+    }
+
+    private func first(in group: JobGroup) -> JobRecord? { jobs(in: group).first { _ in true } }
+}
+
+extension JobRecord {
+    /// A volume that a job's container can write.
+    fileprivate struct VolumeUse {
+        var name: String
+        /// Equal for all jobs that can be in each other's way.
+        var key: String
+        var isExclusive: Bool
+    }
+
+    /// Whether it counts as a writer: from its first assignment to its end, also asleep, migrating or between restarts.
+    package var holdsVolumes: Bool { !state.isFinal && (node != nil || assignment != nil || lease != nil) }
+
+    fileprivate var volumeUses: [VolumeUse] {
+        specification.volumes.compactMap { mount in
+            guard !mount.isReadOnly, !isParent else { return nil }
+            var key = "\(submitter)/\(mount.name)"
+            // All of a user's work writes the home, so there only the instances of one service exclude each other.
+            if mount.name == VolumeMount.home {
+                guard instance != nil, let parent else { return nil }
+                key += "/\(parent)"
+            }
+            return VolumeUse(name: mount.name, key: key, isExclusive: mount.isExclusive == true && instance != nil)
+        }
+    }
+
+    var volumeGroups: [JobGroup] {
+        var groups: [JobGroup] = []
+        for use in volumeUses {
+            let own: JobGroup = holdsVolumes ? .holdingVolume(use.key) : .wantingVolume(use.key)
+            // A volume can be mounted twice.
+            for group in use.isExclusive ? [own, .claimingVolume(use.key)] : [own] where !groups.contains(group) {
+                groups.append(group)
+            }
+        }
+        return groups
+    }
+}
+
+extension Reason.Code {
+    /// A volume of the job can have only one writer, and has another.
+    package static let volumeInUse = Self(rawValue: "volumeInUse")
+}
