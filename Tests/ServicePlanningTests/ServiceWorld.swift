@@ -125,7 +125,7 @@ struct ServiceWorld {
             must(.service(command), location: location)
             guard let service else { continue }
             switch command {
-            case .retireInstance(let id, _, _):
+            case .retireInstance(let id, _, _, _):
                 guard let job = before.first(where: { $0.id == id }), isReachable(job), !service.isRemoving,
                     service.bounds != .everyNode
                 else { break }

@@ -159,6 +159,10 @@ extension JobEvent {
         return Self(.suspended, code: "retired", "It gets no new requests, and \(next) when the others have finished.")
     }
 
+    static func replaced(because cause: String) -> Self {
+        Self(.suspended, code: "retired", "It is replaced, because \(cause).")
+    }
+
     static let instanceStopped = Self(.completed, "Stopped: its service no longer needs it.")
 
     static func asleep(with entry: CatalogEntry) -> Self {

@@ -94,7 +94,10 @@ extension JobChange {
 
     // MARK: Retirement, sleep and wake
 
-    mutating func retireInstance(to purpose: InstanceStatus.Retirement.Purpose?) throws(Refusal) {
+    mutating func retireInstance(
+        to purpose: InstanceStatus.Retirement.Purpose?,
+        because cause: String? = nil
+    ) throws(Refusal) {
         let instance = try liveInstance()
         guard purpose != instance.retirement?.purpose else { return }
         guard purpose == .stop || !instance.isStopping && !record.isAsleep else {
@@ -103,7 +106,7 @@ extension JobChange {
         record.flow?.instance?.retirement = purpose.map {
             .init(purpose: $0, since: instance.retirement?.since ?? time)
         }
-        decide(.retired(to: purpose))
+        decide((usesVersion11Rules ? cause : nil).map(JobEvent.replaced) ?? .retired(to: purpose))
     }
 
     /// Retires an instance that may have requests, in place of stopping it; false for any other job.

@@ -56,11 +56,11 @@ extension JobTable {
             }
         case .addInstance(let id, let index, let version, let node, let time):
             try addInstance(index, of: id, version: version, on: node, at: time, in: cluster)
-        case .retireInstance(let job, let purpose, let time):
+        case .retireInstance(let job, let purpose, let time, let cause):
             try change(job, at: time, in: cluster) { [self] (change) throws(Refusal) in
                 let isRemoving = change.record.parent.flatMap { records[$0] }?.request != nil
                 guard purpose == .stop || !isRemoving else { throw Refusal(.stale, "Its service is being removed.") }
-                try change.retireInstance(to: purpose)
+                try change.retireInstance(to: purpose, because: cause)
             }
         case .stopInstance(let job, let time):
             try change(job, at: time, in: cluster) { (change) throws(Refusal) in try change.stopInstance() }

@@ -49,8 +49,8 @@ package enum ServiceCommand: SubsystemCommand {
     )
     /// Queues an instance; stale unless `index` is the next one. `node` binds it to a node, for `everyNode`.
     case addInstance(service: JobID, index: Int, version: Int, node: NodeID?, time: Timestamp)
-    /// Takes an instance out of the proxies; nil puts it back.
-    case retireInstance(job: JobID, purpose: InstanceStatus.Retirement.Purpose?, time: Timestamp)
+    /// Takes an instance out of the proxies; nil puts it back. `cause` is only for its history.
+    case retireInstance(job: JobID, purpose: InstanceStatus.Retirement.Purpose?, time: Timestamp, cause: String? = nil)
     /// Stops a retired instance, with a checkpoint if it is to sleep.
     case stopInstance(job: JobID, time: Timestamp)
     /// Restores a sleeping instance, or starts it cold if that fails.
@@ -83,7 +83,7 @@ package enum ServiceCommand: SubsystemCommand {
         case .restartService(_, _, _, let time), .rollBackService(_, _, _, let time),
             .promoteService(_, _, _, let time), .boundService(_, _, _, let time),
             .scaleService(_, _, _, _, _, let time), .addInstance(_, _, _, _, let time),
-            .retireInstance(_, _, let time), .stopInstance(_, let time), .wakeInstance(_, let time),
+            .retireInstance(_, _, let time, _), .stopInstance(_, let time), .wakeInstance(_, let time),
             .finishUpdate(_, _, let time), .failUpdate(_, _, _, let time), .reportHealth(_, _, _, let time):
             time
         }

@@ -28,5 +28,6 @@ extension Replica {
 extension Decision {
     fileprivate var concernsService: Bool {
         [.restarted, .migrated, .warned, .completed, .failed, .cancelled].contains(kind)
+            || cause.code.rawValue == "retired"
     }
 }
