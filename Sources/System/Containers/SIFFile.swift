@@ -13,6 +13,7 @@ struct SIFFile {
     private static let descriptor = (bytes: 585, limit: 4096)
     private static let types: (partition: UInt64, json: UInt64) = (0x4004, 0x4006)
     private static let (squashFS, encrypted, primary): (UInt64, UInt64, UInt64) = (1, 5, 2)
+    private static let overlay: UInt64 = 4
 
     /// Where the SquashFS begins.
     var offset: UInt64
@@ -64,6 +65,14 @@ struct SIFFile {
                 root.map { Self.number($0, 201, 4) } == Self.encrypted
                     ? "is encrypted" : "has no SquashFS as its root file system, as an OCI-SIF has none",
                 "Build it again with `apptainer build`, without encryption."
+            )
+        }
+        if used.contains(where: {
+            Self.number($0, 0, 4) == Self.types.partition && Self.number($0, 205, 4) == Self.overlay
+        }) {
+            throw invalid(
+                "has an overlay, whose files the job would lack",
+                "Build them into the image, or remove the overlay with `apptainer sif del`."
             )
         }
         offset = Self.number(root, 17, 8)
