@@ -52,6 +52,11 @@ extension Invariant {
     ]
 
     private static let ofChanges: [Self] = [
+        .change("the right to store output goes to a node only with a new incarnation") { old, new in
+            // A failed migration returns it to the container that had it.
+            guard new.state.mayHaveContainer, new.node != nil, old.state != .migrating else { return true }
+            return old.state.mayHaveContainer && old.node == new.node || new.incarnation > old.incarnation
+        },
         .change("a job that has crashed an agent gets no further container") { old, new in
             !new.isQuarantined || old.state.mayHaveContainer || !new.state.mayHaveContainer
         },

@@ -108,7 +108,7 @@ def studies(cluster: Cluster) -> None:
 
     def await_images(*counts: int) -> None:
         def found() -> list[int]:
-            return sorted(len(zipfile.ZipFile(file).namelist()) for file in copier.results.glob("*/copy"))
+            return sorted(len(zipfile.ZipFile(file).namelist()) for file in copier.results.glob("[!.]*/copy"))
 
         eventually(f"results with {counts} images", lambda: found() == list(counts))
 

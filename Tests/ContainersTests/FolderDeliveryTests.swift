@@ -1,0 +1,51 @@
+import AccessRules
+import LinuxSystem
+import Synchronization
+import Testing
+
+@testable import Containers
+
+final class FolderDeliveryTests: Sendable {
+    private let root = "/tmp/godwit-delivery-\(UInt64.random(in: 0 ... .max))"
+    /// The answers to the permit's questions; the last one is repeated.
+    private let standings = Mutex<[WritePermit.Standing]>([])
+
+    init() throws {
+        for (path, text) in ["new/a": "new", "new/b": "new", "out/r/a": "old", "out/r/b": "old", "out/r/c": "old"] {
+            try FileSystem.createFolder(FileSystem.parent(of: "\(root)/\(path)"))
+            try FileSystem.writeAtomically(text, to: "\(root)/\(path)")
+        }
+    }
+
+    deinit { try? FileSystem.removeAll(root) }
+
+    /// Returns the content of all files at the destination, hidden ones included.
+    private func deliver(asWhole: Bool, while answers: [WritePermit.Standing]) async throws -> [String] {
+        standings.withLock { $0 = answers }
+        let permit = WritePermit(name: "job-1") { self.standings.withLock { $0.count > 1 ? $0.removeFirst() : $0[0] } }
+        do {
+            _ = try await permit.run { [root] in
+                try await tryOnThread {
+                    var delivery = FolderDelivery(account: Account(uid: 0, gid: 0), permit: permit)
+                    try delivery.deliver(root + "/new", to: root + "/out", below: ["r"], asWhole: asWhole)
+                }
+            }
+        } catch is WritePermit.Superseded {}
+        return try FileSystem.tree(at: root + "/out").filter { $0.status.kind == .file }.map {
+            try FileSystem.readText(root + "/out" + $0.path)
+        }
+    }
+
+    @Test func `A result is replaced as a whole when the lease is back`() async throws {
+        #expect(try await deliver(asWhole: true, while: [.owned, .unknown, .owned]) == ["new", "new"])
+    }
+
+    @Test(arguments: [true, false])
+    func `A node that is superseded during its copy changes nothing`(asWhole: Bool) async throws {
+        #expect(try await deliver(asWhole: asWhole, while: [.owned, .unknown, .superseded]) == ["old", "old", "old"])
+    }
+
+    @Test func `Each file needs the permit again`() async throws {
+        #expect(try await deliver(asWhole: false, while: [.owned, .owned, .superseded]) == ["new", "old", "old"])
+    }
+}
