@@ -9,7 +9,8 @@ extension ClusterState {
     ///
     /// Runs, calls, tasks and instances that are made later in that entry are copies of a reviewed record.
     mutating func reviewAccess(after command: Command, from oldVersion: Int, into acceptance: inout Acceptance) {
-        guard locksWork, let time = command.time else { return }
+        // The command with which a single node raises its version has no time.
+        guard locksWork, let time = command.time ?? (oldVersion < 11 ? audit.last?.time : nil) else { return }
         var changes: [(job: JobID, lock: AccessLock?)] = []
         if oldVersion < 11 || command.mayChangeRights {
             let before = self
@@ -25,6 +26,7 @@ extension ClusterState {
         }
         guard !changes.isEmpty else { return }
         for (job, lock) in changes { jobTable.setLock(lock, of: job, at: time, in: context, into: &acceptance) }
+        if command.time == nil { jobTable.settle(&acceptance, at: time, in: context) }
         acceptance.changed = Set(acceptance.changed).sorted()
     }
 
