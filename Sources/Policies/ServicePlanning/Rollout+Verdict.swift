@@ -43,12 +43,25 @@ extension Rollout {
         }
         if now - load.since >= Self.leaderGrace {
             let stuck = new.first {
-                !$0.isServing && now - max(update.progressed, $0.stateSince) >= policy.progressTimeout
+                !$0.isServing && now - max(update.progressed, $0.stateSince) >= timeout(of: $0)
             }
-            if let stuck { return .noProgress(after: policy.progressTimeout, cause: stuck.trouble) }
+            if let stuck {
+                let lacksRoom = [
+                    .insufficientMemory, .insufficientGPUs, .insufficientVCPUs, .insufficientDisk, .quotaReached,
+                ].contains(stuck.waitReason?.code)
+                let remedy = lacksRoom && policy.surge > 0 && fallback != nil ? " \(UpdatePolicy.surgeRemedy)." : ""
+                return .noProgress(after: timeout(of: stuck), cause: stuck.trouble + remedy)
+            }
         }
         // The errors before a rollback are those of the version that it removes.
         return update.isRollback || fallback == nil ? nil : errors()
+    }
+
+    /// How long a new instance may take to become ready; a start period that the file has chosen extends it.
+    private func timeout(of job: JobRecord) -> Duration {
+        guard job.state == .running else { return policy.progressTimeout }
+        let periods = [service.settings.readiness, service.settings.liveness].compactMap { $0?.startPeriod }
+        return periods.filter { $0 != HealthCheck(.tcp).startPeriod }.reduce(policy.progressTimeout, max)
     }
 
     /// Compares the last minute of the new version's requests with that of all others.

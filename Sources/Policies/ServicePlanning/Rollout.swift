@@ -8,15 +8,28 @@ import Placement
 struct Rollout {
     /// How long clients that have looked an instance up by name may still connect to it.
     private static let nameGrace = Duration.seconds(2)
+    /// How long open connections may delay the stop of an instance whose successor waits for it.
+    private static let outageDrainTimeout = Duration.seconds(2)
+    /// The least time that an instance gets to wake for its stop signal.
+    private static let wakeTimeout = Duration.seconds(300)
 
     let service: ServiceView
     let state: ClusterState
     let load: ServiceLoad
     let nodes: ServiceNodes
     let now: Timestamp
+    let policy: UpdatePolicy
 
     var status: ServiceStatus { service.status }
-    var policy: UpdatePolicy { service.settings.update }
+
+    init(service: ServiceView, state: ClusterState, load: ServiceLoad, nodes: ServiceNodes, now: Timestamp) {
+        self.service = service
+        self.state = state
+        self.load = load
+        self.nodes = nodes
+        self.now = now
+        policy = service.updatePolicy
+    }
 
     /// The next commands, to be proposed in order; none if the service is as it should be.
     func steps() -> [ServiceCommand] {
@@ -102,8 +115,11 @@ struct Rollout {
         let discard = ServiceCommand.retireInstance(job: job.id, purpose: .stop, time: now)
         // One that a user has stopped with a checkpoint cannot be woken.
         guard job.isDormant else { return job.isAsleep ? discard : stop(job) }
-        // While an update is open, the stable version's checkpoint is what answers the next request.
-        let isFallback = status.update != nil && instance.version == fallback && !service.isRemoving
+        // While an update is open, the stable version's checkpoint is what answers the next request, unless it
+        // must not overlap with the new version, or that may change its files.
+        let isFallback =
+            status.update != nil && instance.version == fallback && !service.isRemoving
+            && policy.surge > 0 && !job.specification.hasWritableStorage
         if isIdle, isFallback || instance.version == status.target { return job.isAsleep ? nil : stop(job) }
         return isFallback && status.desired > 0 && !service.instances.contains(where: \.isServing)
             ? revival(of: job) : discard
@@ -113,6 +129,9 @@ struct Rollout {
     private func stop(_ job: JobRecord) -> ServiceCommand? {
         guard let instance = job.instance, let since = instance.retirement?.since else { return nil }
         let command = ServiceCommand.stopInstance(job: job.id, time: now)
+        // Only a running program can act on its stop signal.
+        let isFrozen = job.needsWakeToStop || job.specification.hasWritableStorage && job.migration != nil
+        if isFrozen, now - since < max(policy.progressTimeout, Self.wakeTimeout) { return nil }
         guard instance.wasReady, job.state.mayHaveContainer, job.specification.service?.port != nil else {
             return command
         }
@@ -122,7 +141,16 @@ struct Rollout {
         // A proxy that has not confirmed may still send requests, and could not wake the instance again.
         if job.isDormant, !isDrained { return nil }
         let isUnused = load.hasNoConnections(job.id, since: job.isDormant ? since : since + Self.nameGrace)
-        return isDrained && isUnused || now - since >= policy.drainTimeout ? command : nil
+        // Only HTTP tells a request from an idle connection.
+        let hasRequests = !isDrained && service.settings.routes.contains { if case .http = $0 { true } else { false } }
+        let timeout = isDownUntilStop && !hasRequests ? Self.outageDrainTimeout : policy.drainTimeout
+        return isDrained && isUnused || now - since >= timeout ? command : nil
+    }
+
+    /// Whether draining prolongs an outage, and the file has not chosen how long it may take.
+    private var isDownUntilStop: Bool {
+        policy.surge == 0 && policy.drainTimeout == UpdatePolicy().drainTimeout && status.desired > 0
+            && !service.isRemoving && !service.instances.contains(where: \.isServing)
     }
 
     /// Brings back an instance that sleeps or was about to; one that is being checkpointed is woken afterwards.
@@ -143,7 +171,7 @@ struct Rollout {
         // ending or out of reach do not hold up their successors, up to as many again.
         let room =
             policy.surge == 0
-            ? limit - staying.count - leaving
+            ? limit - service.instances.count
             : min(limit - staying.count { !isOnSilentNode($0) }, 2 * limit - staying.count - leaving)
         return roster.missing.prefix(max(0, min(room, Self.batchLimit))).enumerated().map { offset, slot in
             .addInstance(

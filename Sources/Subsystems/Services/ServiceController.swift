@@ -10,6 +10,7 @@ struct ServiceController: LeaderController {
     let name = "service"
     private let loads: ServiceLoads
     private var planner = ServicePlanner()
+    private var spread = SpreadPlan()
 
     init(loads: ServiceLoads) { self.loads = loads }
 
@@ -24,8 +25,14 @@ struct ServiceController: LeaderController {
             return load
         }
         guard let load, !services.isEmpty else { return [] }
-        return planner.commands(view.state, load: load, doubted: view.doubted, now: view.now).map {
-            .propose(.service($0))
+        // Only from version 11 is a sleeping instance woken for its stop signal.
+        if let raise = view.state.version11Raise,
+            view.state.services.contains(where: { $0.instances.contains(where: \.needsWakeToStop) })
+        {
+            return [.propose(raise)]
         }
+        let commands = planner.commands(view.state, load: load, doubted: view.doubted, now: view.now)
+        guard commands.isEmpty else { return commands.map { .propose(.service($0)) } }
+        return spread.command(view.state, doubted: view.doubted, now: view.now).map { [.propose($0)] } ?? []
     }
 }

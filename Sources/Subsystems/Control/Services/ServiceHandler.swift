@@ -115,7 +115,9 @@ struct ServiceHandler: Sendable {
             _ = try await replica.commit(command)
             state = await replica.state
         }
-        return reply.about(try Self.service(written.name, in: state), existing == nil ? "created" : "updated", state)
+        let service = try Self.service(written.name, in: state)
+        reply.warnings += service.updateWarnings(in: state, now: jobs.now())
+        return reply.about(service, existing == nil ? "created" : "updated", state)
     }
 
     /// Refuses a file of another project; returns a warning if the service has had no project so far.
@@ -198,6 +200,10 @@ struct ServiceHandler: Sendable {
         // A version has no dependencies: those count only when the service is created.
         (old.name, old.after, old.ifNever) = (new.name, new.after, new.ifNever)
         old.allowedSites = new.allowedSites
+        // An unchanged file must not restart a service that an earlier release has admitted.
+        for (index, mount) in zip(old.volumes.indices, new.volumes) {
+            old.volumes[index].isExclusive = mount.isExclusive
+        }
         guard old != new else { return template.account == account ? [] : ["user"] }
         func entries(_ specification: JobSpecification) -> [String: DocumentNode.Content] {
             guard case .mapping(let pairs) = specification.document.content else { return [:] }

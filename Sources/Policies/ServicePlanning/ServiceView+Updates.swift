@@ -1,0 +1,58 @@
+package import ClusterState
+package import JobModel
+import Placement
+
+// How the volumes and the size of a service affect its updates.
+extension ServiceView {
+    /// The policy of the file, except that the only writer of a volume stops before its successor starts.
+    package var updatePolicy: UpdatePolicy {
+        // The first condition also covers versions that were applied before the state knew exclusive volumes.
+        let hasOneWriter =
+            !bounds.allowsSeveral && !record.specification.unsharedVolumes.isEmpty
+            || instances.contains(where: \.specification.hasExclusiveVolume)
+        var policy = settings.update
+        if hasOneWriter {
+            policy.surge = 0
+            policy.unavailable = ServiceStatus.instanceLimit
+        }
+        return policy
+    }
+
+    /// What the owner should know about the version that has just become the target.
+    package func updateWarnings(in state: ClusterState, now: Timestamp) -> [String] {
+        let job = record.specification
+        var warnings = job.unsharedVolumes.filter { $0.isExclusive == nil }.map { mount in
+            let writers = bounds.allowsSeveral ? "several instances" : "other jobs and services"
+            return "\(writers) can write volume '\(mount.name)' at the same time, which corrupts a database; if that "
+                + "is safe, give the volume `shared: true`"
+        }
+        if !bounds.allowsSeveral, updatePolicy.surge > 0, let mount = job.mounts.first(where: { !$0.isReadOnly }) {
+            warnings.append(
+                "during an update, two instances write \(mount.target), which corrupts a database. "
+                    + UpdatePolicy.surgeRemedy
+            )
+        }
+        if job.hasWritableStorage, job.checkpoint.recovery == .restore, !job.isWorkspace {
+            warnings.append(
+                "after a crash, an instance continues from its checkpoint on files that are newer, which corrupts a "
+                    + "database; `checkpoint: {recovery: restart}` prevents that"
+            )
+        }
+        if lacksRoomForSurge(in: state, now: now) {
+            warnings.append("no node can take a new instance beside the old ones now. " + UpdatePolicy.surgeRemedy)
+        }
+        return warnings
+    }
+
+    private func lacksRoomForSurge(in state: ClusterState, now: Timestamp) -> Bool {
+        guard updatePolicy.unavailable == 0, instances.contains(where: \.isServing) else { return false }
+        return Placement.choose(
+            PlacementCandidate(record, now: now),
+            among: NodeView.all(of: state, suspects: [], now: now)
+        ).node == nil
+    }
+}
+
+extension UpdatePolicy {
+    static let surgeRemedy = "With `update: {surge: 0, unavailable: 1}`, an old instance stops first"
+}
