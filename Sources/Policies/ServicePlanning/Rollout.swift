@@ -41,7 +41,14 @@ struct Rollout {
         let sleeper = retired.first { shouldSleep($0) }?.id
         return roster.kept.compactMap(revival)
             + additions(roster, retiring: retired)
-            + retired.map { .retireInstance(job: $0.id, purpose: $0.id == sleeper ? .sleep : .stop, time: now) }
+            + retired.map {
+                .retireInstance(
+                    job: $0.id,
+                    purpose: $0.id == sleeper ? .sleep : .stop,
+                    time: now,
+                    cause: displacement(of: $0)
+                )
+            }
             + service.instances.filter { !roster.keeps($0) }.compactMap(disposal)
     }
 
@@ -191,6 +198,13 @@ struct Rollout {
 
     private func isOnSilentNode(_ job: JobRecord) -> Bool {
         job.state.mayHaveContainer && job.node.map(nodes.silent.contains) == true
+    }
+
+    /// Why an instance has to leave its node; nil if it does not.
+    private func displacement(of job: JobRecord) -> String? {
+        guard let node = job.node, isDisplaced(job) else { return nil }
+        if isOnSilentNode(job) { return "node \(node) does not answer" }
+        return "node \(node) is \(nodes.reservedInstances.contains(job.id) ? "reserved" : "being drained")"
     }
 
     /// Whether an instance must be replaced because its node is silent, or is drained or reserved without a migration.
