@@ -20,6 +20,13 @@ struct ServiceWorld {
     var settings = ServiceSettings()
     var secrets: [SecretUse]?
     var gpus = 0
+    var volumes: [VolumeMount] = []
+    /// Whether files are applied as by a release that knows no exclusive volumes.
+    var skipsAdmission = false
+    /// The instances whose programs have got their stop signal.
+    private(set) var signalled: [JobID] = []
+    /// The most instances that had a container or slept.
+    private(set) var mostWriters = 0
     /// Whether clients send requests.
     var hasTraffic = true
     /// The connections that each instance has from clients that use no proxy.
@@ -83,6 +90,10 @@ struct ServiceWorld {
         (job.service, job.checkpoint.recovery, job.files.secrets, job.resources.gpus) = (
             settings, .restart, secrets, gpus
         )
+        job.volumes = volumes
+        do { if !skipsAdmission { job = try state.admitVolumeWriter(job, of: Self.user) } } catch {
+            Issue.record("\(error)", sourceLocation: location)
+        }
         applied += 1
         let id = JobID(rawValue: "shop\(1000 + applied)aaaa")
         must(
@@ -129,7 +140,7 @@ struct ServiceWorld {
                 guard let job = before.first(where: { $0.id == id }), isReachable(job), !service.isRemoving,
                     service.bounds != .everyNode
                 else { break }
-                let promised = service.status.desired - service.settings.update.unavailable
+                let promised = service.status.desired - service.updatePolicy.unavailable
                 #expect(instances.count(where: isReachable) >= promised, "\(command)", sourceLocation: location)
             case .stopInstance(let id, _):
                 guard let job = before.first(where: { $0.id == id }), job.state.mayHaveContainer else { break }
@@ -144,6 +155,7 @@ struct ServiceWorld {
             }
         }
         let active = instances.count { $0.instance?.retirement == nil && $0.node.map(silent.contains) != true }
+        mostWriters = max(mostWriters, instances.count { $0.state.mayHaveContainer || $0.isAsleep })
         mostInstances = max(mostInstances, active)
     }
 
@@ -162,7 +174,9 @@ struct ServiceWorld {
             // The node may have been drained or lost since the assignment.
             _ = state.apply(.job(.begin(job: id, node: node, time: now)))
         case .starting, .restoring: must(.job(.started(job: id, incarnation: incarnation, time: now)))
-        case .stopping: exit(job, .signalled(number: 15, isOutOfMemory: false))
+        case .stopping:
+            if job.incarnationStarted != nil { signalled.append(id) }
+            exit(job, .signalled(number: 15, isOutOfMemory: false))
         case .running where job.instance?.isStopping == true: checkpoint(job, on: node)
         case .running where program(of: job) == .crashes: exit(job)
         case .running where job.instance?.readySince == nil && job.instance?.retirement == nil:

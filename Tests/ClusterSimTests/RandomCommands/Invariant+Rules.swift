@@ -2,10 +2,12 @@ import ClusterState
 import JobModel
 
 extension Invariant {
-    static let all: [Self] = [ofCluster, ofJobs, ofChanges, ofPlacement, ofCheckpoints, ofParents, ofData, ofUsers]
-        .flatMap(
-            \.self
-        )
+    static let all: [Self] = [
+        ofCluster, ofJobs, ofChanges, ofPlacement, ofCheckpoints, ofParents, ofData, ofVolumeWriters, ofUsers,
+    ]
+    .flatMap(
+        \.self
+    )
 
     private static let ofCluster: [Self] = [
         .cluster("the version never falls") { $0.state.version >= $0.before.version },

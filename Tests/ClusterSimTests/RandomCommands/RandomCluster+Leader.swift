@@ -12,6 +12,7 @@ struct Leader {
     var scaling = ScalingPlan()
     var machines = MachineObservation()
     var services = ServicePlanner()
+    var spread = SpreadPlan()
     var load: ServiceLoad
     var calls: [JobID: CallPlanner] = [:]
 
@@ -52,7 +53,9 @@ extension RandomCluster {
         case .services:
             leader.load.prune(keeping: Set(state.services.map(\.record.id)), now: now)
             let load = leader.load
+            let migration = leader.spread.command(state, doubted: silent, now: now)
             return leader.services.commands(state, load: load, doubted: silent, now: now).map(Command.service)
+                + [migration].compactMap(\.self)
         case .functions: return state.jobs(in: .functions).flatMap(calls)
         case .placement:
             guard state.jobCount(in: .queued) > 0 else { return [] }

@@ -81,6 +81,8 @@ extension RandomCluster {
         if job.usesDatasets, job.after == nil, job.schedule == nil {
             job.allowedSites = try state.pins(of: job, for: user, at: now).sites
         }
+        // Other jobs skip this check, as if they had been admitted just before the service.
+        if job.service != nil { job = try state.admitVolumeWriter(job, of: user) }
         var submission = submission(of: try state.admitVolumes(of: job, for: user), by: user)
         submission.flow = try flow(of: job, after: earlier)
         return submission

@@ -89,6 +89,10 @@ enum Workload: CaseIterable {
             keys += ["name: \(name)", Self.gangKey]
             keys.append(dice.pick(["", "", Self.arrayKey, "objective: {runTime: <30s!1s|365d>, \(Self.deadlineKey)}"]))
             optional += Self.startKeys
+        case .service where dice.oneIn(3):
+            keys = ["service: \(name)", "image: /i", "port: 80", "route: {host: \(name).example.org}"]
+            keys += ["instances: <1|{min: 0, max: 1}>", "sleep: {after: 1s}", "volumes: [{name: <a|home>, to: /v}]"]
+            optional = []
         case .service: keys += ["service: \(name)", "route: {host: \(name).example.org}"] + Self.serviceKeys
         case .workspace: keys += ["workspace: \(name)", "port: 80", "sleep: {after: <10s!1s|365d>}"]
         case .function:

@@ -251,6 +251,7 @@ def kinds_of_work(cluster: Cluster) -> None:
     cluster.admin("access", "hosts", "add", "keeper.example.org")
     command = ["/bin/sh", "-c", f"({COUNT}) & exec /web serve"]
     sleepy = {"instances": {"min": 0, "max": 1}, "sleep": {"after": "2s"}}
+    common["volumes"] = [volume.mount | {"shared": True}]
     service = cluster.service("keeper", command=command, **sleepy, **common)
     cluster.godwit("service", "apply", "-", "--wait", text=json.dumps(service.document), user="ada")
 
