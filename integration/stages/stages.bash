@@ -67,7 +67,7 @@ slow_checks() {
     local stage parts part kind
     local -A minutes=(
         [release]=30 [library]=15 [simulations]=15 [fuzz]=10 [engines]=20 [programs]=45 [gpu]=1 [thread]=20 [address]=20
-        [upgrades]=15 [acts]=3 [machines]=25 [long]=3 [long/GangManyFaults]=30
+        [upgrades]=15 [acts]=3 [machines]=25 [long]=3 [long/GangManyFaults]=30 [long/DatabaseFaults]=25
     )
     for stage in "${further[@]}"; do
         parts=$(parts_of "$stage")

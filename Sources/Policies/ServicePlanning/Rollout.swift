@@ -138,7 +138,7 @@ struct Rollout {
         let command = ServiceCommand.stopInstance(job: job.id, time: now)
         // Only a running program can act on its stop signal.
         let isFrozen = job.needsWakeToStop || job.specification.hasWritableStorage && job.migration != nil
-        if isFrozen, now - since < max(policy.progressTimeout, Self.wakeTimeout) { return nil }
+        if isFrozen, job.lock == nil, now - since < max(policy.progressTimeout, Self.wakeTimeout) { return nil }
         guard instance.wasReady, job.state.mayHaveContainer, job.specification.service?.port != nil else {
             return command
         }

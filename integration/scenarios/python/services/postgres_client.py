@@ -7,6 +7,7 @@ import struct
 import threading
 import time
 from collections.abc import Iterator
+from typing import Self
 
 from expectations import Failure, eventually, expect
 
@@ -75,7 +76,7 @@ class Writers:
         self._has_ended = False
         self._threads = [threading.Thread(target=self._write, args=(rows,)) for rows in (10**9, 5)]
 
-    def __enter__(self) -> "Writers":
+    def __enter__(self) -> Self:
         query(self.address, "create table if not exists numbers (n int primary key)")
         for thread in self._threads:
             thread.start()
