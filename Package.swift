@@ -220,9 +220,8 @@ let layers: [[Target]] = [
             module(
                 "Datasets",
                 [
-                    "Digests", "DatasetFiles", "Storage", "Containers", "HTTPClient", "Secrets", "Jobs", "Records",
-                    "Notifications",
-                    "Files",
+                    "Checkpointing", "Digests", "DatasetFiles", "Storage", "Containers", "HTTPClient", "Secrets",
+                    "Copies", "Jobs", "Records", "Notifications", "Files",
                 ]
             ),
             module("Functions", ["FunctionPlanning", "Secrets"]),

@@ -104,6 +104,7 @@ extension AgentProgram {
         let period = configuration.checkpoints.scrubPeriod
         settings.scrubPeriod = period > .zero ? period : nil
         settings.scrubRate = configuration.checkpoints.scrubRate.rawValue
+        settings.unknownJobsPath = configuration.folders.state + "/unknown-jobs.json"
         return settings
     }
 

@@ -46,6 +46,8 @@ struct MaintenanceService: Service {
     let now: @Sendable () -> Timestamp
     /// Jobs that the archive holds at most.
     var archivedJobs = Int.max
+    /// The jobs that the state has never had, whose logs stay; nil while that cannot be told.
+    var unknownJobs: @Sendable () async -> Set<JobID>? = { [] }
 
     func run() async throws {
         await cancelWhenGracefulShutdown {
@@ -123,8 +125,9 @@ struct MaintenanceService: Service {
 
     /// Deletes the output of jobs that another agent pruned, or that a crash or a failed deletion left.
     private func sweep() async throws {
+        guard let unknown = await unknownJobs() else { return }
         // Listed before the state is read: a job that comes meanwhile is known by then.
-        let kept = try await host.archivedJobs()
+        let kept = try await host.archivedJobs().filter { !unknown.contains($0) }
         let state = await replica.state
         // Those that are still to be fetched are not forgotten.
         guard try await replica.archiveGaps().isEmpty else { return }

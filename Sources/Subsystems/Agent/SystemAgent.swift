@@ -140,7 +140,9 @@ struct SystemAgent: Sendable {
         )
         dependencies.contentStore = ContentStore(
             folder: configuration.folders.state + "/datasets",
-            cacheLimit: configuration.limits.datasetCache
+            cacheLimit: configuration.limits.datasetCache,
+            scrubPeriod: configuration.checkpoints.scrubPeriod > .zero ? configuration.checkpoints.scrubPeriod : nil,
+            scrubRate: configuration.checkpoints.scrubRate.rawValue
         )
         dependencies.systemHost = host
         dependencies.uplink = { [relay] in relay.ownedLinks.uplink }

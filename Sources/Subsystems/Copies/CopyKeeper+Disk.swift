@@ -18,7 +18,7 @@ extension CopyKeeper {
         }
     }
 
-    /// Deletes files that nobody counts to this node, and tells of those that are gone.
+    /// Deletes files that the state has deleted, and tells of those that are gone.
     ///
     /// Either only when it was so at the last pass too: what is under way between disk and catalog is set straight by
     /// then.
@@ -30,11 +30,11 @@ extension CopyKeeper {
         }
         let isFull = await images.isNearlyFull()
         full.withLock { $0 = isFull }
+        await deleteStrays(among: stored)
         let state = await replica.state
         guard state.keepsCopies, await images.absence() == nil else { return }
         let here = Set(stored.map { Key(job: $0.job, generation: $0.generation) })
         scrub.follow(here.map { "\($0.job)/\($0.generation)" }, now: .now)
-        await deleteStrays(here, state)
         await tellMissing(here, state)
         await makeRoom(state)
     }
@@ -46,21 +46,12 @@ extension CopyKeeper {
         for command in plan { await propose(command) }
     }
 
-    private func deleteStrays(_ here: Set<Key>, _ state: ClusterState) async {
-        var found: Set<Key> = []
-        for key in here where fetches[key] == nil {
-            let job = state.job(key.job)
-            let entry = job?.checkpoint(key.generation)
-            if let entry, entry.holders.contains(node) || entry.wantedCopies.contains(node) { continue }
-            // A checkpoint that is being taken is on the disk before it is in the catalog.
-            if entry == nil, let job, job.node == node, !job.state.isFinal, key.generation >= job.lastGeneration {
-                continue
-            }
-            found.insert(key)
-        }
+    private func deleteStrays(among stored: [CheckpointRecord]) async {
+        let deleted = await checkpoints(.deleted, among: stored) ?? []
+        let found = Set(deleted.map { Key(job: $0.job, generation: $0.generation) })
         for key in found.intersection(strays).sorted(by: { ($0.job, $0.generation) < ($1.job, $1.generation) }) {
             logger.info(
-                "checkpoint.unknown.removed",
+                "checkpoint.stray.removed",
                 metadata: ["job": "\(key.job)", "generation": "\(key.generation)"]
             )
             try? await images.remove(job: key.job, generation: key.generation)

@@ -41,6 +41,10 @@ package struct CopySettings: Sendable {
     var earlyTimeout: Duration = .seconds(30)
     /// Throws if a job's owner stores too much on this node.
     package var requireRoom: @Sendable (JobID) async throws -> Void = { _ in }
+    /// The file of ``UnknownJobs``; nil in memory.
+    package var unknownJobsPath: String?
+    /// The jobs that have logs on this node.
+    package var jobsWithLogs: @Sendable () async throws -> [JobID] = { [] }
 
     package init() {}
 }
@@ -70,7 +74,7 @@ package actor CopyKeeper: CopySource, Service {
     /// What is here is damaged and about to be deleted: until then it is not taken for a copy, though one may be wanted
     /// again already.
     var condemned: Set<Key> = []
-    /// Files that nobody knew at the last pass.
+    /// Files that the state had deleted at the last pass.
     var strays: Set<Key> = []
     /// Files that were missing at the last pass.
     var missing: Set<Key> = []
@@ -80,6 +84,8 @@ package actor CopyKeeper: CopySource, Service {
     nonisolated let full = Mutex(false)
     /// What comes of checkpoints that are still being written where they are taken.
     let early: EarlyCopies
+    /// The jobs with data on this node that the state has never had.
+    package nonisolated let unknownJobs: UnknownJobs
 
     package init(
         node: NodeID,
@@ -94,6 +100,12 @@ package actor CopyKeeper: CopySource, Service {
     ) {
         (self.node, self.replica, self.images, self.link, self.hub) = (node, replica, images, link, hub)
         (self.settings, self.metrics, self.logger, self.now) = (settings, metrics, logger, now)
+        unknownJobs = UnknownJobs(
+            node: node,
+            replica: replica,
+            path: settings.unknownJobsPath,
+            jobsWithLogs: settings.jobsWithLogs
+        )
         scrub = ScrubPlan(period: settings.scrubPeriod)
         retries = CopyRetries(pause: settings.retry, timeout: settings.retryTimeout)
         early = EarlyCopies(
@@ -142,6 +154,7 @@ package actor CopyKeeper: CopySource, Service {
                 || state.job(id)?.catalog.contains { $0.wantedCopies.contains(node) } == true
         }
         if isAsked { await reconcile() }
+        await noteTitles(of: changed, in: state)
     }
 
     /// Begins to fetch what this node is asked to keep, and gives up what it is not asked for any more.
@@ -172,8 +185,11 @@ package actor CopyKeeper: CopySource, Service {
         Task(name: "copy.keep") {
             let outcome: CopyTransferOutcome
             // It may have come, and the report of that not.
-            let isHere = await isHereAndGood(key)
-            outcome = isHere ? .held(from: []) : await runIfRoom(fetch, for: key.job)
+            if let conflict = await conflict(with: key) {
+                outcome = await abandon(fetch, because: conflict)
+            } else {
+                outcome = await isHereAndGood(key) ? .held(from: []) : await runIfRoom(fetch, for: key.job)
+            }
             // Until that is known to all it is wanted still, and would be begun again.
             await report(outcome, key)
             fetches[key] = nil
@@ -182,13 +198,15 @@ package actor CopyKeeper: CopySource, Service {
     }
 
     private func runIfRoom(_ fetch: CopyFetch, for job: JobID) async -> CopyTransferOutcome {
-        do { try await settings.requireRoom(job) } catch {
-            // So that what came early is discarded.
-            await fetch.cancel()
-            _ = await fetch.run()
-            return .failed(.declined(reason: "\(error)"))
-        }
+        do { try await settings.requireRoom(job) } catch { return await abandon(fetch, because: "\(error)") }
         return await fetch.run()
+    }
+
+    /// Discards what came early.
+    private func abandon(_ fetch: CopyFetch, because reason: String) async -> CopyTransferOutcome {
+        await fetch.cancel()
+        _ = await fetch.run()
+        return .failed(.declined(reason: reason))
     }
 
     /// Whether the files are here with every byte as it was written; what is here otherwise is deleted.
@@ -343,6 +361,7 @@ package actor CopyKeeper: CopySource, Service {
         let key = Key(job: job, generation: generation)
         // What is on its way already is waited for: two could not write the same.
         while fetches[key] != nil { try await Task.sleep(for: .milliseconds(20)) }
+        if let conflict = await conflict(with: key) { throw RestoreProblem.unavailable(reason: conflict) }
         if await images.contains(job: job, generation: generation) { return }
         if let absence = await images.absence() { throw RestoreProblem.unavailable(reason: absence) }
         let state = await replica.state

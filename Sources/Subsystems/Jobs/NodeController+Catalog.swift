@@ -38,13 +38,11 @@ extension NodeController {
         }
     }
 
-    /// Sets catalog and store straight: files nobody knows are deleted, entries without files are damaged.
+    /// Sets catalog and store straight: files that the state has deleted go, entries without files are damaged.
     func compareCatalog(_ state: ClusterState, stored: [CheckpointRecord]) async {
-        for one in stored {
-            let entry = state.job(one.job)?.checkpoint(one.generation)
-            if let entry, entry.holders.contains(node) || entry.wantedCopies.contains(node) { continue }
+        for one in stored where state.verdict(on: one, on: node, wasKnown: false) == .deleted {
             logger.info(
-                "checkpoint.unknown.removed",
+                "checkpoint.stray.removed",
                 metadata: ["job": "\(one.job)", "generation": "\(one.generation)"]
             )
             try? await images.remove(job: one.job, generation: one.generation)

@@ -58,8 +58,13 @@ package struct TargetFolder: Sendable {
         return Selection(indices: rest)
     }
 
-    /// Whether every file has its digest.
-    package var isIntact: Bool { manifest.entries.allSatisfy { $0.size == 0 || hasContent($0) } }
+    /// Whether every file has its digest; `didRead` gets the size of each piece, and can wait or end the check.
+    package func isIntact(didRead: (Int64) throws -> Void = { _ in }) throws -> Bool {
+        let result = manifest.entries.allSatisfy { $0.size == 0 || hasContent($0, didRead: didRead) }
+        // A check that was ended has found no damage.
+        try didRead(0)
+        return result
+    }
 
     /// Deletes what has arrived of a file.
     package func remove(_ entry: Manifest.Entry) { _ = unsafe unlink(path(of: entry)) }
@@ -81,11 +86,11 @@ package struct TargetFolder: Sendable {
         FileSystem.status(existing)?.size.rawValue == entry.size && FileSystem.hardLink(path(of: entry), to: existing)
     }
 
-    private func hasContent(_ entry: Manifest.Entry) -> Bool {
+    private func hasContent(_ entry: Manifest.Entry, didRead: (Int64) throws -> Void = { _ in }) -> Bool {
         guard FileSystem.status(path(of: entry))?.size.rawValue == entry.size,
             let file = try? OwnedDescriptor(opening: path(of: entry), O_RDONLY | O_NOFOLLOW)
         else { return false }
-        return (try? file.digest(of: entry.size).text()) == entry.content
+        return (try? file.digest(of: entry.size, didRead: didRead).text()) == entry.content
     }
 
     /// What an earlier transfer has left of a file; anything useless is deleted.

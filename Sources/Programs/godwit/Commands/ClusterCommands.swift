@@ -32,7 +32,7 @@ struct ClusterGroup: ParsableCommand {
         abstract: "Inspect the cluster: members, voters, audit log and gossip keys.",
         subcommands: [
             ClusterStatus.self, ClusterMembers.self, ClusterVoters.self, ClusterEvents.self, KeyringGroup.self,
-            ClusterBackup.self,
+            ClusterBackup.self, UnknownGroup.self,
         ]
     )
 }

@@ -135,15 +135,21 @@ struct VolumeRemove: GodwitCommand {
 
     func run(in context: CommandContext) async throws -> ExitStatus {
         let owner: String = volume.user.map { " of \($0)" } ?? ""
-        let what = "all files of volume \(volume.name)\(owner)"
-        guard let answer = yes ? "y" : context.ask("Delete \(what)? [y/N] ") else {
+        if !yes { try context.confirmDeletion(of: "all files of volume \(volume.name)\(owner)") }
+        return try await options.ask(.volumeRemove, volume.request, in: context) { _, reply in
+            ["volume \(reply.volume.name) is being removed"]
+        }
+    }
+}
+
+extension CommandContext {
+    /// Asks on the terminal, and throws unless the answer is yes.
+    func confirmDeletion(of what: String) throws {
+        guard let answer = ask("Delete \(what)? [y/N] ") else {
             throw CommandFailure(.usage, "this would delete \(what), and there is no terminal to ask on; add --yes")
         }
         guard ["y", "yes"].contains(trimmed(answer).lowercased()) else {
             throw CommandFailure(.failure, "nothing was deleted")
-        }
-        return try await options.ask(.volumeRemove, volume.request, in: context) { _, reply in
-            ["volume \(reply.volume.name) is being removed"]
         }
     }
 }
@@ -217,12 +223,16 @@ struct VolumeStorageSet: GodwitCommand {
     )
     var home: Int64?
 
+    @Flag(help: "Change the path or nodes although it has volumes, because their files are there now.")
+    var repoint = false
+
     @OptionGroup(title: "Global options") var options: ClusterOptions
 
     func run(in context: CommandContext) async throws -> ExitStatus {
         var request = WireVolumeStorageSetRequest()
         (request.name, request.path, request.labels) = (name, path ?? "", label.byKey)
         (request.site, request.node) = (site ?? "", node ?? "")
+        request.repoint = repoint
         if let userLimit { request.userLimitBytes = userLimit }
         if let home { request.homeQuotaBytes = home }
         return try await options.ask(.volumeStorageSet, request, in: context) { $0.storages($1) }

@@ -155,7 +155,7 @@ struct Assembly: Sendable {
                 )
             ),
             parts.owners(),
-            parts.upkeep(),
+            parts.upkeep(keeper),
             trust.map(parts.certificates),
             .enrolment(parts.certifier),
             .ingressCertificates(parts.ingressCertificates),
@@ -177,7 +177,8 @@ struct Assembly: Sendable {
         serviceSources.load = { await serviceLoads.current }
         serviceSources.noteActivity = { await serviceLoads.noteActivity(of: $0) }
         serviceSources.pin = { try await files.pinned($0, for: $1, of: $2) }
-        let others = listed.compactMap(\.self) + networking.subsystems.map(onMembers)
+        let others =
+            listed.compactMap(\.self) + parts.unknownData(keeper, content) + networking.subsystems.map(onMembers)
         problems = AgentProblems(node: settings.facts, replica: base.replica, controller: controller) {
             await others.problems()
         }

@@ -50,6 +50,7 @@ struct Parts: Sendable {
 
     func keeper(_ files: FileService) -> CopyKeeper {
         var copies = settings.copies
+        copies.jobsWithLogs = { [host = dependencies.host] in try await host.archivedJobs() }
         if dependencies.systemHost != nil {
             copies.requireRoom = { try await files.requireRoom(for: $0, keeping: nil) }
         }
@@ -309,14 +310,15 @@ struct Parts: Sendable {
         )
     }
 
-    func upkeep() -> Subsystem {
+    func upkeep(_ keeper: CopyKeeper) -> Subsystem {
         let maintenance = MaintenanceService(
             replica: base.replica,
             store: base.store,
             host: dependencies.host,
             logger: base.logger,
             now: base.now,
-            archivedJobs: base.settings.archivedJobs
+            archivedJobs: base.settings.archivedJobs,
+            unknownJobs: { await keeper.unknownJobs.all }
         )
         return Subsystem("upkeep", services: [maintenance, dependencies.monitor])
     }

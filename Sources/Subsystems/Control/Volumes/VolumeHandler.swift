@@ -78,7 +78,11 @@ struct VolumeHandler: Sendable {
         }
         if request.hasUserLimitBytes { storage.userLimit = .bytes(request.userLimitBytes) }
         if request.hasHomeQuotaBytes { storage.homeQuota = .bytes(request.homeQuotaBytes) }
-        try await commit(.setVolumeStorage(storage: storage, by: call.user, time: now()))
+        if request.repoint {
+            try await commit(.repointVolumeStorage(storage: storage, by: call.user, time: now()))
+        } else {
+            try await commit(.setVolumeStorage(storage: storage, by: call.user, time: now()))
+        }
         return await storages(call)
     }
 

@@ -96,6 +96,13 @@ struct DatasetCatalog: Sendable {
             let jobs = count == 1 ? "one job" : "\(count) jobs"
             throw RPCFailure(.conflict, "removing \(reference) would stop \(jobs); wait, or give --force")
         }
+        // From version 11 its readers keep the logs of their jobs.
+        let state = await replica.state
+        if reference.number == nil, state.datasets[reference.name]?.grants.isEmpty == false,
+            let raise = state.version11Raise
+        {
+            _ = try await replica.propose(raise)
+        }
         return try await manage(change, name: reference.name, call: call)
     }
 

@@ -1,15 +1,18 @@
+import Checkpointing
 import ClusterState
 import DatasetFiles
+import Glibc
 import JobModel
 import LinuxSystem
 import Logging
 import Replication
 import Synchronization
 
-// A node checks its copy when a receiver has rejected it.
+// A node checks its copies regularly, and when a receiver has rejected it.
 extension ContentService {
     /// So that complaints cannot keep the disk busy.
     private static let verificationPause = Duration.seconds(3600)
+    static let damageRemedy = "uploading the same files with `godwit dataset update` repairs it"
 
     /// Hashes a version in the background, and has a damaged copy replaced if there is another.
     func beginVerification(of version: DatasetVersion) {
@@ -21,23 +24,92 @@ extension ContentService {
             return true
         }
         guard isDue else { return }
-        Task(name: "dataset.verify") { try? await store.holding(entry) { try await verify(version) } }
+        Task(name: "dataset.verify") { await verify(version, bytesPerSecond: 0) }
     }
 
-    private func verify(_ version: DatasetVersion) async throws {
+    /// Reads each version on this node once in a period.
+    func scrubUntilCancelled() async {
+        guard let period = store.scrubPeriod else { return }
+        var plan = ScrubPlan(period: period)
+        while !Task.isCancelled {
+            try? await Task.sleep(for: min(max(period / 10, .seconds(1)), .seconds(60)))
+            let entries = await onThread { [store] in store.entries().filter(\.hasTree) }
+            plan.follow(entries.map(\.path), now: .now)
+            let moment = ContinuousClock.now
+            while !Task.isCancelled, let path = plan.next(now: moment) {
+                guard let entry = entries.first(where: { $0.path == path }),
+                    let version = await replica.state.datasets.keptVersion(in: entry)
+                else { continue }
+                await verify(version, bytesPerSecond: store.scrubRate)
+            }
+            // Another holder may have come back.
+            guard upkeep.withLock(\.damagedCount) > 0 else { continue }
+            for entry in entries where entry.isDamaged {
+                guard let version = await replica.state.datasets.keptVersion(in: entry) else { continue }
+                if await hasOtherSource(version) { await verify(version, bytesPerSecond: 0) }
+            }
+        }
+    }
+
+    private func verify(_ version: DatasetVersion, bytesPerSecond: Int64) async {
         let entry = entry(of: version)
-        if let manifest = try? await entry.manifest(),
-            await onThread({ TargetFolder(root: entry.tree, manifest: manifest).isIntact })
-        {
-            return
+        do {
+            // A slow read holds no lock, so what it finds is confirmed with one.
+            if bytesPerSecond > 0, !entry.isDamaged, try await isIntact(entry, bytesPerSecond: bytesPerSecond) {
+                return
+            }
+            defer { requestUpkeep() }
+            let isNews = try await store.holding(entry) { try await markIfDamaged(version) }
+            if isNews { try await warnReaders(of: version) }
+        } catch {
+            if Task.isCancelled { return }
+            let reason = (error as? SystemError)?.reason ?? "\(error)"
+            logger.warning("dataset.verify.failed", metadata: ["version": "\(version.id)", "error": "\(reason)"])
+        }
+    }
+
+    /// Returns whether it has found new damage.
+    private func markIfDamaged(_ version: DatasetVersion) async throws -> Bool {
+        let entry = entry(of: version)
+        let wasDamaged = entry.isDamaged
+        guard try await !isIntact(entry, bytesPerSecond: 0), entry.hasTree else {
+            try FileSystem.removeAll(entry.damageMark)
+            return false
         }
         logger.error("dataset.damaged", metadata: ["version": "\(version.id)"])
-        // The last copy keeps its other files readable.
+        // The last copy keeps its other files for downloads.
+        if await hasOtherSource(version) {
+            try entry.beginRepair()
+        } else {
+            try FileSystem.writeAtomically("", to: entry.damageMark, mode: 0o600)
+        }
+        return !wasDamaged
+    }
+
+    private func hasOtherSource(_ version: DatasetVersion) async -> Bool {
         let state = await replica.state
-        let others = state.datasets[version.id]?.holders.filter { $0 != node && state.node($0)?.state == .active } ?? []
-        guard !others.isEmpty || !version.isStored else { return }
-        // The next fetch resumes from it, and so gets only the damaged files.
-        try FileSystem.move(entry.tree, to: entry.part)
-        requestUpkeep()
+        let holders = state.datasets[version.id]?.holders ?? []
+        return !version.isStored || holders.contains { $0 != node && state.node($0)?.state == .active }
+    }
+
+    private func isIntact(_ entry: ContentStore.Entry, bytesPerSecond: Int64) async throws -> Bool {
+        guard let manifest = try? await entry.manifest() else { return false }
+        return try await withCancellationCheck { check in
+            try await tryOnThread {
+                try TargetFolder(root: entry.tree, manifest: manifest).isIntact { count in
+                    try check()
+                    if bytesPerSecond > 0 { usleep(UInt32(min(count * 1_000_000 / bytesPerSecond, 1_000_000))) }
+                }
+            }
+        }
+    }
+
+    private func warnReaders(of version: DatasetVersion) async throws {
+        let state = await replica.state
+        let text = "The copy of data set \(version.id) on node \(node) was damaged while the job could read it."
+        for job in state.activeJobs(on: node)
+        where job.state.mayHaveContainer && job.datasets?.inputs.contains(version.id) == true {
+            _ = try await replica.propose(.checkpoint(.warnAboutFiles(job: job.id, text: text, time: now())))
+        }
     }
 }

@@ -29,6 +29,7 @@ extension ContentService: DatasetSupplier {
             let entry = entry(of: version)
             entry.touch()
             do {
+                if entry.isDamaged { throw ContentError("its only copy is damaged; \(Self.damageRemedy)") }
                 let shared = try await sharedFolder(of: version)
                 try await shared?.requireUnchanged(entry.manifest())
                 mounts.append(

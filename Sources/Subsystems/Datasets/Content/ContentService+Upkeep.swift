@@ -1,10 +1,10 @@
 import ClusterState
+import Copies
 import Files
 import JobModel
 import Jobs
 import LinuxSystem
 import Logging
-import Raft
 import Replication
 import ServiceLifecycle
 import Synchronization
@@ -21,6 +21,10 @@ extension ContentService: Service {
         var verified: [ContentStore.Entry: ContinuousClock.Instant] = [:]
         /// Whether the last pass could not delete something.
         var hasFailed = false
+        /// The notes that are known to be on the disk.
+        var notes: [ContentStore.Entry: DatasetNote] = [:]
+        /// How many copies here are damaged and have no replacement.
+        var damagedCount = 0
     }
 
     private static let fetchLimit = 4
@@ -45,6 +49,7 @@ extension ContentService: Service {
         subscription.wake()
         await cancelWhenGracefulShutdown { [self] in
             await withDiscardingTaskGroup { group in
+                var isScrubbing = false
                 var (seen, timer) = (DatasetTable(), Task<Void, any Error>?.none)
                 defer { timer?.cancel() }
                 for await _ in subscription.changes {
@@ -52,6 +57,9 @@ extension ContentService: Service {
                     let table = await replica.state.datasets
                     if upkeep.withLock({ exchange(&$0.isDue, with: false) }) || table != seen {
                         seen = table
+                        if !table.all.isEmpty, !exchange(&isScrubbing, with: true) {
+                            group.addTask(name: "dataset.scrub") { await self.scrubUntilCancelled() }
+                        }
                         for version in beginFetches(in: table) {
                             group.addTask(name: "dataset.replica") { await self.replicate(version) }
                         }
@@ -87,6 +95,8 @@ extension ContentService: Service {
             pause = .seconds(30)
         }
         for version in table.all.flatMap(\.versions) where version.holders.contains(node) && !has(version) {
+            // A repair is under way.
+            if store.isBusy(entry(of: version)) { continue }
             guard await isCurrent else { return .seconds(5) }
             logger.warning("dataset.replica.missing", metadata: ["version": "\(version.id)"])
             guard await report(version.id, isHeld: false) else { return .seconds(5) }
@@ -94,14 +104,7 @@ extension ContentService: Service {
         return pause
     }
 
-    /// Whether this node's state can be trusted to list all that it holds.
-    private var isCurrent: Bool {
-        get async {
-            let status = await replica.status
-            return await replica.state.node(node)?.state == .active && status.leader != nil
-                && status.applied >= status.committed
-        }
-    }
+    private var isCurrent: Bool { get async { await replica.isCurrent(on: node) } }
 
     // MARK: Replicas
 
@@ -142,9 +145,11 @@ extension ContentService: Service {
             let mayEvict = await isCurrent
             let table = await replica.state.datasets
             let needed = Set(await replica.state.jobs(in: .on(node)).flatMap { $0.datasets?.inputs ?? [] })
+                .union(await replica.state.versionsWithoutHolder)
             return try await tryOnThread { [self] in
                 let pause = try discard(by: table, needed: needed, limit: mayEvict ? limit : nil)
                 try store.emptyTrash()
+                writeNotes(by: table)
                 return pause
             }
         }
@@ -158,20 +163,18 @@ extension ContentService: Service {
         var pause = Duration.seconds(limit == nil ? 60 : 600)
         for entry in entries {
             let used = store.isBusy(entry) ? moment : entry.lastUse ?? moment
-            switch Retention(
-                of: entry.digest,
-                purgeCount: entry.purgeCount,
-                in: table[entry.name],
-                on: node,
-                needed: needed
-            ) {
+            switch entry.retention(in: table, on: node, needed: needed) {
             case .keep: entry.touch()
             case .purge where linking.contains(entry.name): pause = .seconds(1)
             case .purge:
                 // Also during a transfer, which then fails.
                 try store.discard(entry.path)
                 logger.info("dataset.purged", metadata: ["dataset": "\(entry.name)", "manifest": "\(entry.digest)"])
-            case .unknown: if limit != nil, moment - used > Self.draftLifetime { try store.discard(entry.path) }
+            case .unknown:
+                guard limit != nil, moment - used > Self.draftLifetime, !entry.isUnknownVersion(in: table, on: node)
+                else { continue }
+                try store.discard(entry.path)
+                logger.info("dataset.draft.expired", metadata: ["dataset": "\(entry.name)"])
             case .cache(let size, let keepsManifest):
                 guard entry.hasTree || FileSystem.exists(entry.part) else { continue }
                 cached.append((keepsManifest ? [entry.tree, entry.part] : [entry.path], used, size))
@@ -187,6 +190,8 @@ extension ContentService: Service {
                 pause = min(pause, Self.spared)
             }
         }
+        let damagedCount = entries.count(where: \.isDamaged)
+        upkeep.withLock { $0.damagedCount = damagedCount }
         return entries.isEmpty ? nil : pause
     }
 
@@ -199,6 +204,12 @@ extension ContentService: Service {
             let message = "Files of data sets cannot be deleted here. See dataset.purge.failed in the agent's log."
             problems.append(Problem(Reason(.datasetStorage, node: node), message: message))
         }
+        if case let count = upkeep.withLock(\.damagedCount), count > 0 {
+            let message =
+                "Versions of data sets are damaged and have no other replica (\(count)). dataset.damaged in the "
+                + "agent's log names them; \(Self.damageRemedy)."
+            problems.append(Problem(Reason(.datasetStorage, node: node), message: message))
+        }
         guard await replica.leadingTerm != nil, case let count = await replica.state.underReplicatedCount, count > 0
         else { return problems }
         let message =
@@ -209,6 +220,13 @@ extension ContentService: Service {
 }
 
 extension ClusterState {
+    /// The stored versions of which a cache may be the last copy.
+    fileprivate var versionsWithoutHolder: [DatasetVersionID] {
+        datasets.all.flatMap(\.versions).filter { version in
+            version.isStored && !version.holders.contains { node($0)?.state == .active }
+        }.map(\.id)
+    }
+
     /// The usable versions without a live holder, or with fewer than the nodes of their sites could give them.
     fileprivate var underReplicatedCount: Int {
         let lasting = members.filter(\.keepsReplicas)

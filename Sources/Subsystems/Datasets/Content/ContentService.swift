@@ -146,6 +146,7 @@ package final class ContentService: Sendable {
         let entry = store.entry(manifest.digest, of: dataset.name)
         defer { requestUpkeep() }
         try await store.holding(entry) {
+            if fill != nil, entry.isDamaged { try entry.beginRepair() }
             let inodes = Int64(fill == nil || entry.hasTree ? 0 : manifest.entries.count)
             _ = try await makeRoom(for: DiskUse(bytes: Int64(manifest.bytes.count), files: inodes), of: dataset)
             try await entry.save(manifest, purgeCount: dataset.purgeCount(for: manifest.digest))

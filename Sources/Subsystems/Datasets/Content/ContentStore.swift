@@ -1,5 +1,7 @@
 package import JobModel
+import ClusterState
 import DatasetFiles
+import FoundationEssentials
 import Glibc
 import Jobs
 import LinuxSystem
@@ -25,6 +27,29 @@ package final class ContentStore: Sendable {
         /// The data set's `purgeCount` when this was last written.
         var purgeCount: Int { (try? FileSystem.readLine(path + "/purges")).flatMap { Int($0) } ?? 0 }
 
+        /// Exists while the files have never been a version; only such an upload expires.
+        var draftMark: String { path + "/draft" }
+        /// Exists while the tree is known to differ from its manifest.
+        var damageMark: String { path + "/damaged" }
+        var isDamaged: Bool { hasTree && FileSystem.exists(damageMark) }
+        /// Whether it holds nothing that the cluster has acknowledged.
+        var isDraft: Bool { FileSystem.exists(draftMark) || !hasTree && note?.version.isStored != false }
+        /// The version that it was last seen to be; agents before 0.6.0 wrote none.
+        var note: DatasetNote? {
+            try? JSONDecoder().decode(DatasetNote.self, from: Data(FileSystem.read(path + "/version.json")))
+        }
+
+        func write(_ note: DatasetNote) throws {
+            try FileSystem.removeAll(draftMark)
+            try FileSystem.writeAtomically([UInt8](JSONEncoder().encode(note)), to: path + "/version.json", mode: 0o600)
+        }
+
+        /// Makes a damaged tree the part, from which the next transfer resumes.
+        func beginRepair() throws {
+            try FileSystem.move(tree, to: part)
+            try FileSystem.removeAll(damageMark)
+        }
+
         func touch() { _ = unsafe utimes(path, nil) }
 
         func manifest() async throws -> Manifest {
@@ -39,6 +64,7 @@ package final class ContentStore: Sendable {
         func save(_ manifest: Manifest, purgeCount: Int) async throws {
             try await tryOnThread {
                 try FileSystem.createFolder(path, mode: 0o700)
+                if !hasManifest { try FileSystem.replace(draftMark, with: "") }
                 try FileSystem.writeAtomically("\(purgeCount)", to: path + "/purges", mode: 0o600)
                 try FileSystem.writeAtomically(manifest.bytes, to: path + "/manifest", mode: 0o600)
                 for folder in [path, FileSystem.parent(of: path)] { try FileSystem.synchronizeFolder(of: folder) }
@@ -56,6 +82,7 @@ package final class ContentStore: Sendable {
         /// Makes the part the tree.
         func complete() async throws {
             try await tryOnThread {
+                try FileSystem.removeAll(damageMark)
                 try TargetFolder.flush(part)
                 try FileSystem.move(part, to: tree)
             }
@@ -70,7 +97,17 @@ package final class ContentStore: Sendable {
     let cacheLimit: ByteCount
     private let busy = Mutex<[Entry: (lock: AsyncMutex, users: Int)]>([:])
 
-    package init(folder: String, cacheLimit: ByteCount) { (self.folder, self.cacheLimit) = (folder, cacheLimit) }
+    /// In which each version is read once; nil is never.
+    let scrubPeriod: Duration?
+    /// Bytes a second that are read for that; 0 means no bound.
+    let scrubRate: Int64
+
+    package init(folder: String, cacheLimit: ByteCount, scrubPeriod: Duration? = nil, scrubRate: Int64 = 0) {
+        self.folder = folder
+        self.cacheLimit = cacheLimit
+        self.scrubPeriod = scrubPeriod
+        self.scrubRate = scrubRate
+    }
 
     private var trash: String { folder + "/.trash" }
 
@@ -108,7 +145,7 @@ package final class ContentStore: Sendable {
     /// Fills a target with what the first few complete `siblings` have, and returns what is missing.
     func prepare(_ target: TargetFolder, siblings: [Entry]) async throws -> Selection {
         var others: [TargetFolder] = []
-        for sibling in siblings where others.count < Self.siblingLimit && sibling.hasTree {
+        for sibling in siblings where others.count < Self.siblingLimit && sibling.hasTree && !sibling.isDamaged {
             guard let manifest = try? await sibling.manifest() else { continue }
             others.append(TargetFolder(root: sibling.tree, manifest: manifest))
         }

@@ -7,7 +7,7 @@ enum Retention: Equatable {
     case keep
     /// Its files may be evicted; the holder of a version in S3 keeps the manifest.
     case cache(size: ByteCount, keepsManifest: Bool)
-    /// No version has it: an upload is not committed yet, or this node's state is behind.
+    /// No version has it: an upload is not committed yet, or the state is behind or was restored.
     case unknown
     /// It must go at once.
     case purge
@@ -23,6 +23,20 @@ enum Retention: Equatable {
         } else {
             self = dataset?.purgeCount(for: digest) ?? 0 > purgeCount ? .purge : .unknown
         }
+    }
+}
+
+extension ContentStore.Entry {
+    /// The same as ``Retention`` says, except that no other version's removal purges one that the state has missed.
+    func retention(in table: DatasetTable, on node: NodeID, needed: Set<DatasetVersionID> = []) -> Retention {
+        let retention = Retention(of: digest, purgeCount: purgeCount, in: table[name], on: node, needed: needed)
+        guard retention == .purge || retention == .unknown, !isDraft, let note else { return retention }
+        return table[name]?.knows(note) == true ? retention : .unknown
+    }
+
+    /// Whether it holds a version of which the state has no record.
+    func isUnknownVersion(in table: DatasetTable, on node: NodeID) -> Bool {
+        retention(in: table, on: node) == .unknown && !isDraft && note.flatMap { table[name]?.knows($0) } != true
     }
 }
 

@@ -171,20 +171,7 @@ extension JobRunner {
     }
 
     private nonisolated func catalogEntry(_ stored: CheckpointRecord, completedIterations: Int) -> CatalogEntry {
-        CatalogEntry(
-            generation: stored.generation,
-            taken: stored.taken,
-            node: node,
-            incarnation: stored.incarnation,
-            frozen: stored.frozen,
-            total: stored.total,
-            raw: stored.rawBytes,
-            stored: stored.storedBytes,
-            consumed: stored.ledger,
-            completedIterations: completedIterations,
-            seal: stored.seal,
-            shared: stored.sharedBytes > .zero ? stored.sharedBytes : nil
-        )
+        CatalogEntry(stored, on: node, completedIterations: completedIterations)
     }
 
     // MARK: After a restart

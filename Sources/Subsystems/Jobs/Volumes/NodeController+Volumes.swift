@@ -4,6 +4,8 @@ import LinuxSystem
 import Logging
 import Replication
 
+import struct Containers.ContainerID
+
 /// What a node is doing with volumes; each entry has a task, which removes it.
 struct VolumeTasks {
     /// The volumes whose quotas are watched, and whether a writer has started since the last check.
@@ -48,9 +50,10 @@ extension NodeController {
                 try? await Task.sleep(for: .seconds(10))
                 continue
             }
+            let deleted = await deletedBytes(in: id)
             // The quota may have changed meanwhile.
             guard let volume = await newestState.volumes[id], volume.number == folder.volume.number else { continue }
-            let used = QuotaWatch.weight(of: use)
+            let used = QuotaWatch.weight(of: use) + deleted
             if watch.isExceeded(by: used, of: volume, cost: steady() - began, now: steady()) {
                 await killWriters(of: id, as: .volumeFull(name: id.name, used: used, quota: volume.quota))
                 // The next job may be one that deletes files.
@@ -64,6 +67,18 @@ extension NodeController {
                 report(.volumeMeasured(id: id, number: volume.number, measurement: measurement))
             }
         }
+    }
+
+    /// The files that the writers have deleted and keep open, which `du` does not see.
+    private func deletedBytes(in id: VolumeID) async -> ByteCount {
+        guard let host = host as? SystemContainerHost else { return .zero }
+        let state = await newestState
+        var mounts: [(container: ContainerID, target: String)] = []
+        for key in writers(of: id).compactMap({ $0.container?.key }) {
+            let own = state.job(key.job)?.specification.volumes.filter { $0.name == id.name } ?? []
+            mounts += own.map { (host.id(key), $0.target) }
+        }
+        return await host.runtime.deletedBytes(in: mounts)
     }
 
     private func killWriters(of id: VolumeID, as exit: ContainerExit) async {

@@ -28,6 +28,18 @@ struct VolumeFolder: Sendable {
         for made in [storage.root, FileSystem.parent(of: path), path] { try FileSystem.synchronizeFolder(of: made) }
     }
 
+    /// Refuses an empty folder while the user has an unknown one of that name, as after the restore of a backup.
+    func requireNoPredecessor(except known: Set<VolumeFolderName>) throws {
+        let own = storage.folders(of: volume.id.owner)
+        guard let old = own.first(where: { $0.id == volume.id && !known.contains($0) }) else { return }
+        throw ContainerError(
+            .settingInvalid,
+            "An earlier volume '\(volume.id.name)' has left files that the cluster has no record of.",
+            remedy:
+                "An administrator must run `godwit cluster unknown adopt volume/\(storage.name)/\(old)`, or delete them."
+        )
+    }
+
     /// A missing folder is never created anew, because a job would then take the empty one for its data.
     func open() throws -> HeldFile {
         try requirePrivateRoot()

@@ -11,7 +11,11 @@ struct VolumeHook: JobHook {
         }
         plan.volumes = await runner.newestState.volumeFolders(of: record, on: runner.node)
         for folder in try plan.volumes.get() where folder.volume.measurement == nil {
-            try await tryOnThread { try folder.create() }
+            let known = await runner.newestState.volumes.folderNames
+            try await tryOnThread {
+                try folder.requireNoPredecessor(except: known)
+                try folder.create()
+            }
             let (volume, empty) = (
                 folder.volume, Volume.Measurement(used: .zero, node: runner.node, time: runner.now())
             )

@@ -21,16 +21,21 @@ extension ContainerRuntime {
     package func diskUse(of id: ContainerID) async throws -> ByteCount {
         let folder = try existingFolder(of: id)
         let total = await DiskUse.bytes(of: [folder.upper, folder.logs])
-        let processes = (try? group(of: id).processes()) ?? []
         // Output that is also in the log counts once.
         let streams = max(.zero, folder.streams.size - Self.sizeOfFiles(in: folder.logs))
-        return await .bytes(total ?? 0) + streams + onThread { Self.deletedBytes(heldBy: processes) }
+        return await .bytes(total ?? 0) + streams + deletedBytes(in: [(id, "")])
     }
 
-    private static func deletedBytes(heldBy processes: [Int32]) -> ByteCount {
+    /// The space of deleted files that containers keep open in these mounts; a file counts once.
+    package func deletedBytes(in mounts: [(container: ContainerID, target: String)]) async -> ByteCount {
+        let processes = mounts.flatMap { id, target in ((try? group(of: id).processes()) ?? []).map { ($0, target) } }
+        return await onThread { Self.deletedBytes(heldBy: processes) }
+    }
+
+    private static func deletedBytes(heldBy processes: [(Int32, String)]) -> ByteCount {
         var blocks: [UInt64: Int64] = [:]
-        for process in processes {
-            guard let root = try? HeldFile("/proc/\(process)/root").mount else { continue }
+        for (process, target) in processes {
+            guard let root = try? HeldFile("/proc/\(process)/root\(target)").mount else { continue }
             for folder in ["/proc/\(process)/fd", "/proc/\(process)/map_files"] {
                 for link in ((try? FileSystem.list(folder)) ?? []).map({ "\(folder)/\($0)" })
                 where FileSystem.linkTarget(link)?.hasSuffix(" (deleted)") != false {

@@ -1,0 +1,81 @@
+package import Checkpointing
+package import ClusterModel
+package import ClusterState
+import Logging
+import Replication
+
+// Checkpoints on this node that are in no catalog.
+extension CopyKeeper {
+    /// Those that stay until an administrator adopts or deletes them; nil while that cannot be told.
+    package func unknownCheckpoints() async throws -> [CheckpointRecord]? {
+        await checkpoints(.unknown, among: try await images.catalog())
+    }
+
+    /// Deletes the unknown checkpoints of a job.
+    package func deleteUnknownCheckpoints(of job: JobID) async throws {
+        for record in try await unknownCheckpoints() ?? [] where record.job == job {
+            try await images.remove(job: job, generation: record.generation)
+        }
+    }
+
+    /// The checkpoints with a verdict; nil while the disk is absent or the state is behind.
+    func checkpoints(_ verdict: DataVerdict, among stored: [CheckpointRecord]) async -> [CheckpointRecord]? {
+        guard await images.absence() == nil else { return nil }
+        do { try await unknownJobs.update(checkpointed: Set(stored.map(\.job))) } catch { logNotes(error) }
+        guard let unknown = await unknownJobs.all else { return nil }
+        let state = await replica.state
+        return stored.filter { record in
+            fetches[Key(job: record.job, generation: record.generation)] == nil
+                && state.verdict(on: record, on: node, wasKnown: !unknown.contains(record.job)) == verdict
+        }
+    }
+
+    func noteTitles(of changed: [JobID], in state: ClusterState) async {
+        let held = changed.compactMap { state.job($0) }.filter { $0.catalog.contains { $0.holders.contains(node) } }
+        guard !held.isEmpty else { return }
+        do { try await unknownJobs.noteTitles(of: held) } catch { logNotes(error) }
+    }
+
+    private func logNotes(_ error: any Error) {
+        logger.warning("unknown.notes.failed", metadata: ["error": "\(error)"])
+    }
+
+    /// Says so if an unknown checkpoint here has the number of one in the catalog, and must not be taken for it.
+    func conflict(with key: Key) async -> String? {
+        guard let entry = await replica.state.job(key.job)?.checkpoint(key.generation), !entry.holders.contains(node),
+            await images.contains(job: key.job, generation: key.generation),
+            let own = try? await images.catalog().first(where: { $0.job == key.job && $0.generation == key.generation }
+            ),
+            own.seal != nil, own.seal != entry.seal
+        else { return nil }
+        return "Node \(node) has an unknown checkpoint with that number. An administrator deletes it with `godwit "
+            + "cluster unknown delete checkpoint/\(key.job)`."
+    }
+}
+
+extension ClusterState {
+    /// Judges a checkpoint in a node's store.
+    package func verdict(on record: CheckpointRecord, on node: NodeID, wasKnown: Bool) -> DataVerdict {
+        verdict(onCheckpoint: record.generation, of: record.job, taken: record.taken, on: node, wasKnown: wasKnown)
+    }
+}
+
+extension CatalogEntry {
+    /// Describes a checkpoint in a node's store.
+    package init(_ stored: CheckpointRecord, on node: NodeID, completedIterations: Int) {
+        self.init(
+            generation: stored.generation,
+            taken: stored.taken,
+            node: node,
+            incarnation: stored.incarnation,
+            frozen: stored.frozen,
+            total: stored.total,
+            raw: stored.rawBytes,
+            stored: stored.storedBytes,
+            consumed: stored.ledger,
+            completedIterations: completedIterations,
+            seal: stored.seal,
+            shared: stored.sharedBytes > .zero ? stored.sharedBytes : nil
+        )
+    }
+}

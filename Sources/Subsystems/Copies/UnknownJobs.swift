@@ -1,0 +1,107 @@
+package import JobModel
+import ClusterState
+import FoundationEssentials
+import LinuxSystem
+import Raft
+package import Replication
+
+/// Tells the jobs that the state has never had from those that it has purged, which leave no record either.
+///
+/// When a node gets another state, it notes the jobs on its disk that this state lacks. Any other job on the disk has
+/// come through this state, so its absence from it means that it was purged.
+package actor UnknownJobs {
+    /// Whose job a checkpoint is, which its files do not say.
+    package struct Title: Sendable, Codable, Equatable {
+        package var name: String
+        package var user: UserID
+    }
+
+    private struct Notes: Codable, Equatable {
+        /// Identifies the state that `unknown` was compared with.
+        var state = ""
+        var unknown: Set<JobID> = []
+        var titles: [JobID: Title] = [:]
+    }
+
+    private let node: NodeID
+    private let replica: Replica
+    /// Nil keeps the notes in memory.
+    private let path: String?
+    private let jobsWithLogs: @Sendable () async throws -> [JobID]
+    private var notes: Notes
+    private var hasCompared = false
+
+    init(node: NodeID, replica: Replica, path: String?, jobsWithLogs: @escaping @Sendable () async throws -> [JobID]) {
+        self.node = node
+        self.replica = replica
+        self.path = path
+        self.jobsWithLogs = jobsWithLogs
+        // Without notes, everything is compared again.
+        let bytes = path.flatMap { try? FileSystem.read($0, limit: 1 << 28) }
+        notes = bytes.flatMap { try? JSONDecoder().decode(Notes.self, from: Data($0)) } ?? Notes()
+    }
+
+    /// The unknown jobs; nil while the disk has not been compared with the present state, and nothing may be deleted.
+    package var all: Set<JobID>? {
+        get async {
+            guard await replica.isCurrent(on: node), await stateName == notes.state, hasCompared else { return nil }
+            return notes.unknown
+        }
+    }
+
+    /// The name and owner of a job that has checkpoints here.
+    package func title(of job: JobID) -> Title? { notes.titles[job] }
+
+    /// A member gets a new number with each new database, and an owned node has no database.
+    private var stateName: String {
+        get async { await "\(replica.isView ? 0 : replica.member.rawValue)/\(replica.state.lineage)" }
+    }
+
+    /// Compares the disk with the state, if that is a new one; `checkpointed` are the jobs with checkpoints here.
+    func update(checkpointed: Set<JobID>) async throws {
+        guard await replica.isCurrent(on: node) else { return }
+        let name = await stateName
+        var found: Set<JobID>?
+        // The database of a single node may have been replaced by an older copy.
+        if await replica.isAlone && !hasCompared || name != notes.state {
+            guard try await replica.archiveGaps().isEmpty else { return }
+            let onDisk = checkpointed.union(try await jobsWithLogs())
+            let state = await replica.state
+            let absent = onDisk.filter { state.job($0) == nil }
+            found = Set(try await replica.forgotten(among: absent.sorted()))
+            // A view also lacks live jobs.
+            if await replica.isView { found?.formUnion(absent.intersection(checkpointed)) }
+        }
+        let state = await replica.state
+        var new = notes
+        new.state = name
+        new.unknown = (found ?? notes.unknown).filter { state.job($0) == nil }
+        new.titles = notes.titles.filter { checkpointed.contains($0.key) || state.job($0.key)?.state.isFinal == false }
+        try save(new)
+        hasCompared = true
+        try noteTitles(of: checkpointed.compactMap { state.job($0) })
+    }
+
+    func noteTitles(of jobs: [JobRecord]) throws {
+        var new = notes
+        for job in jobs where new.titles[job.id] == nil {
+            new.titles[job.id] = Title(name: job.specification.name, user: job.submitter)
+        }
+        try save(new)
+    }
+
+    private func save(_ new: Notes) throws {
+        guard new != notes else { return }
+        if let path { try FileSystem.writeAtomically([UInt8](JSONEncoder().encode(new)), to: path, mode: 0o600) }
+        notes = new
+    }
+}
+
+extension Replica {
+    /// Whether this node's state has caught up with the leader's, so that what it lacks is not merely still to come.
+    package func isCurrent(on name: NodeID) -> Bool {
+        if isAlone { return true }
+        guard let record = state.node(name), record.state == .active, leader != nil else { return false }
+        return isView || record.member == member.rawValue && status.applied >= status.committed
+    }
+}

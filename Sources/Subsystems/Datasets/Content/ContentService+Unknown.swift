@@ -1,0 +1,86 @@
+import ClusterState
+package import ControlMessages
+import DatasetFiles
+package import FoundationEssentials
+import JobModel
+package import Jobs
+import LinuxSystem
+import Logging
+import Replication
+import Synchronization
+
+// Versions on this node that the catalog has no record of.
+extension ContentService: UnknownDataStore {
+    package var kind: WireUnknownItem.Kind { .dataset }
+
+    /// Writes beside each version what its adoption would need; it blocks its thread.
+    func writeNotes(by table: DatasetTable) {
+        let before = upkeep.withLock(\.notes)
+        var notes: [ContentStore.Entry: DatasetNote] = [:]
+        for entry in store.entries() where entry.hasManifest {
+            guard let dataset = table[entry.name], let version = table.keptVersion(in: entry) else { continue }
+            let note = DatasetNote(version, of: dataset, in: table)
+            do {
+                if FileSystem.exists(entry.draftMark) || before[entry] ?? entry.note != note { try entry.write(note) }
+                notes[entry] = note
+            } catch {
+                logger.warning("dataset.note.failed", metadata: ["version": "\(version.id)", "error": "\(error)"])
+            }
+        }
+        upkeep.withLock { [notes] in $0.notes = notes }
+    }
+
+    private func unknownEntries() async -> [ContentStore.Entry] {
+        guard FileSystem.exists(store.folder) else { return [] }
+        let table = await replica.state.datasets
+        return await onThread { [store, node] in store.entries().filter { $0.isUnknownVersion(in: table, on: node) } }
+    }
+
+    package func unknownItems() async -> [WireUnknownItem] {
+        await unknownEntries().map { entry in
+            let note = entry.note
+            var item = WireUnknownItem(kind, entry.itemName)
+            item.user = note?.dataset.owner.rawValue ?? ""
+            item.detail = note?.version.id.description ?? ""
+            item.sizeBytes = note?.version.content.size.rawValue ?? 0
+            item.timeUnixSeconds = (note?.version.created ?? entry.written).seconds
+            return item
+        }
+    }
+
+    package func adoptionRecord(of item: WireUnknownItem) async throws -> Data {
+        guard let entry = await unknownEntries().first(where: { $0.itemName == item.name }) else {
+            throw ContentError("it is no longer unknown")
+        }
+        let manifest = try await entry.manifest()
+        let state = await replica.state
+        let known = state.datasets[entry.name]
+        do { try known?.refuseWithdrawnFiles(in: manifest) } catch {
+            throw ContentError("it may hold files that were withdrawn, so it can only be deleted")
+        }
+        if let note = entry.note { return try JSONEncoder().encode(note) }
+        // The leader fills in a missing owner.
+        let dataset = known ?? Dataset(name: entry.name, owner: UserID(rawValue: ""), created: entry.written)
+        let site = state.node(node).map { [$0.site] } ?? []
+        let sites = state.datasets.restrictsData(at: site) ? site : nil
+        let note = DatasetNote(DatasetContent(manifest), of: dataset, created: entry.written, sites: sites)
+        return try JSONEncoder().encode(note)
+    }
+
+    package func delete(_ item: WireUnknownItem) async throws {
+        for entry in await unknownEntries() where entry.itemName == item.name { try store.discard(entry.path) }
+        try await collect(evictingDownTo: store.cacheLimit)
+    }
+}
+
+extension ContentStore.Entry {
+    fileprivate var itemName: String { "\(name)/\(digest.prefix(12))" }
+    fileprivate var written: Timestamp { FileSystem.status(path + "/manifest")?.modified ?? .epoch }
+}
+
+extension DatasetTable {
+    /// The newest version whose files an entry holds, unless that is withdrawn or removed.
+    func keptVersion(in entry: ContentStore.Entry) -> DatasetVersion? {
+        self[entry.name]?.versions.last { $0.keepsFiles && $0.content.manifest == entry.digest }
+    }
+}

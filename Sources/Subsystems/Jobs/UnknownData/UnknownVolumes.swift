@@ -1,0 +1,95 @@
+package import ClusterState
+package import ControlMessages
+package import FoundationEssentials
+import Glibc
+package import JobModel
+import LinuxSystem
+package import Replication
+import Transport
+
+/// The folders on this node's storages that belong to no volume.
+package actor UnknownVolumes: UnknownDataStore {
+    /// How many nodes of a shared storage look at it; the mount may be missing on one.
+    private static let scannerLimit = 3
+
+    package nonisolated let kind = WireUnknownItem.Kind.volume
+    private let node: NodeID
+    private let replica: Replica
+    /// The roots that are being listed: a file server that does not answer blocks one thread, and no caller.
+    private var listing: Set<String> = []
+    private var folders: [String: [VolumeFolderName]] = [:]
+
+    package init(node: NodeID, replica: Replica) {
+        self.node = node
+        self.replica = replica
+    }
+
+    package func unknownItems() async throws -> [WireUnknownItem] {
+        let before = await replica.state
+        let storages = before.volumes.storages.filter { storage in
+            let able = before.nodes.filter { $0.state == .active && $0.hasStorage(of: storage.nodes) }
+            return able.prefix(Self.scannerLimit).contains { $0.node == node }
+        }
+        for storage in storages where listing.insert(storage.root).inserted {
+            Task(name: "volume.scan") {
+                let found = await onThread { storage.folders() }
+                folders[storage.root] = found
+                listing.remove(storage.root)
+            }
+        }
+        let end = ContinuousClock.now + .seconds(10)
+        while let slow = storages.first(where: { listing.contains($0.root) }) {
+            guard .now < end else { throw RPCFailure(.unavailable, "storage '\(slow.name)' does not answer") }
+            try await Task.sleep(for: .milliseconds(20))
+        }
+        // A volume may have been created or deleted meanwhile.
+        let known = await replica.state.volumes.folderNames.union(before.volumes.folderNames)
+        return storages.flatMap { storage in
+            (folders[storage.root] ?? []).filter { !known.contains($0) }.map { folder in
+                var item = WireUnknownItem(kind, "\(storage.name)/\(folder)")
+                item.user = folder.id.owner.rawValue
+                item.detail = "\(storage.root)/\(folder)"
+                return item
+            }
+        }
+    }
+
+    /// Its use, or null if it takes too long to measure.
+    package func adoptionRecord(of item: WireUnknownItem) async throws -> Data {
+        let use = await DiskUse.of([try await path(of: item)], timeout: .seconds(7))
+        return try JSONEncoder().encode(use.map(QuotaWatch.weight))
+    }
+
+    package func delete(_ item: WireUnknownItem) async throws {
+        let path = try await path(of: item)
+        try await tryOnThread { for folder in [path + ".recovery", path] { try FileSystem.removeAll(folder) } }
+    }
+
+    private func path(of item: WireUnknownItem) async throws -> String {
+        guard let volume = item.volume else { throw RPCFailure(.invalid, "\(item.id) is no volume") }
+        return "\(try await replica.state.volumes.existingStorage(volume.storage).root)/\(volume.folder)"
+    }
+}
+
+extension WireUnknownItem {
+    /// What its ID says, if it is a volume.
+    package var volume: (storage: String, folder: VolumeFolderName)? {
+        let parts = name.split(separator: "/", maxSplits: 1).map(String.init)
+        guard kind == .volume, parts.count == 2, let folder = VolumeFolderName(text: parts[1]) else { return nil }
+        return (parts[0], folder)
+    }
+}
+
+extension VolumeStorage {
+    /// The folders of volumes, of one user or of all; it blocks its thread.
+    func folders(of user: UserID? = nil) -> [VolumeFolderName] {
+        // In a root that others can write, a link could lead a deletion anywhere.
+        guard let status = FileSystem.status(root), status.kind == .folder, status.user == geteuid(),
+            status.mode & 0o077 == 0
+        else { return [] }
+        let users = user.map { [$0.rawValue] } ?? (try? FileSystem.list(root)) ?? []
+        return users.flatMap { user in
+            ((try? FileSystem.list("\(root)/\(user)")) ?? []).compactMap { VolumeFolderName(text: "\(user)/\($0)") }
+        }
+    }
+}
