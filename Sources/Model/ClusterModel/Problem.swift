@@ -37,7 +37,8 @@ package struct Problem: Sendable, Hashable {
 
     /// By name, since higher layers declare some of them.
     private static let workloadCodes: Set<String> = [
-        "deadlineAtRisk", "restoreStuck", "serviceNotReady", "serviceUpdatePaused", "functionStalled", "triggerFailing",
+        "deadlineAtRisk", "instanceUnreachable", "restoreStuck", "serviceNotReady", "serviceUpdatePaused",
+        "functionStalled", "triggerFailing",
         "mountMissing", "callsFailed", "filesSkipped",
     ]
 

@@ -31,6 +31,7 @@ let scenarios: [any Scenario.Type] = [
     FunctionRestarts.self, Results.self, FunctionSites.self, FunctionAutoscaling.self,
     Workspaces.self, WorkspacePrograms.self, WorkspaceBenchmark.self,
     ServiceUpdates.self, ServiceFailures.self, ServiceFeatures.self, ServiceScaling.self,
+    ServerImages.self, ServiceGuards.self,
     ServiceLatency.self, ServiceAutoscaling.self, ServiceBenchmark.self, ServiceState.self, DatabaseFaults.self,
     EverydayFeatures.self, FunctionModel.self, FunctionBenchmark.self, PageCostBenchmark.self, PageScaleBenchmark.self,
     Isolation.self, IsolatedNetworks.self, IsolatedWork.self, SharedDisk.self, IsolationBenchmark.self,
