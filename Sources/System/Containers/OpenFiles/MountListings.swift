@@ -11,7 +11,7 @@ struct MountListings: Codable {
     static let name = "godwit-mount-listings.json"
     private static let limit = 500
 
-    /// By source; hashed, since the dump may go to a user's node. A folder that cannot be listed is left out.
+    /// Of each source that can be listed; hashed, since the dump may go to a user's node.
     private var names: [String: Set<UInt64>] = [:]
 
     init(_ mounts: [JobSpecification.Mount]) {
