@@ -86,7 +86,8 @@ extension AgentProgram {
         of the other nodes have expired; then their jobs are queued again. If `godwit site set` has raised a partition timeout beyond \
         that, wait that long before you start it.
         On every other node, move the directory 'state' within folders.state aside, and start the agent with --join. It joins as a new \
-        member. Its checkpoints and logs can stay.
+        member. Leave its other files in place.
+        Then `godwit cluster unknown list` shows the newer checkpoints, data sets and volumes. Repeat later revocations and withdrawals.
 
         """
     }

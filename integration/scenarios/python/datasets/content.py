@@ -360,8 +360,7 @@ def small_disk(cluster: Cluster) -> None:
         ada.refused(f"dataset create wide {folder} --replicas 4 {at(cluster, 'south1')}", "too little")
         ada.run(f"dataset update wide {folder}")
         expect_failure(ada, "wide", "south1", "too little")
-        # Users are told only the code of this problem.
-        eventually("the warning", lambda: "lack replicas" in cluster.attempt("status", user=ADMINISTRATOR).stdout)
+        eventually("the warning", lambda: "lack replicas" in cluster.attempt("status", user="ada").stdout)
         eventually("its code", lambda: "datasetStorage" in cluster.attempt("status", "-o", "json", user="ada").stdout)
         ada.run("dataset remove wide")
         (folder / "large").write_text("small")

@@ -1,0 +1,171 @@
+"""UnknownData: data that the cluster has lost track of, on two nodes."""
+
+import json
+import shutil
+import subprocess
+from pathlib import Path
+from typing import Any
+
+from cluster import ADMINISTRATOR, Cluster
+from datasets.catalog import HOLD, MARKER, User
+from datasets.content import await_nodes, holders, stored
+from expectations import eventually, expect, expect_equal
+
+NETWORK = False
+# Prints a name that only its memory holds.
+REMEMBER = "read name </proc/sys/kernel/random/uuid; while true; do echo $name; sleep 1; done"
+HOME = [{"name": "home", "to": "/home"}]
+
+
+def submit(user: User, name: str, script: str, **keys: Any) -> str:
+    document = user.document("", script, name=name, **keys)
+    del document["datasets"]
+    user.cluster.jobs.append(user.ask("job submit -", json.dumps(document))["id"])
+    return user.cluster.jobs[-1]
+
+
+def status(cluster: Cluster) -> str:
+    """As an ordinary user sees it."""
+    return " ".join(cluster.attempt("status", user="ada").stdout.split())
+
+
+def unknown(cluster: Cluster) -> list[str]:
+    reply = cluster.ask("cluster", "unknown", "list", user=ADMINISTRATOR)
+    expect("warnings" not in reply, str(reply))
+    return [item["id"] for item in reply.get("items", [])]
+
+
+def add_storage(cluster: Cluster, name: str, *options: str) -> Path:
+    (folder := cluster.folder / name).mkdir()
+    cluster.admin("volume", "storage", "set", name, folder, "--user-limit", "1GiB", *options)
+    return folder
+
+
+def remembering(user: User, name: str) -> str:
+    job = submit(user, name, REMEMBER, checkpoint={"generations": 1})
+    user.await_log(job, "-")
+    user.run(f"job checkpoint {job}")
+    return job
+
+
+def expect_resumed(user: User, job: str, name: str) -> None:
+    user.await_state(job, "running")
+    count = len(user.run(f"job logs {job}").split())
+    names = eventually("new lines", lambda: user.run(f"job logs {job}").split()[count:])
+    expect_equal("what the job remembers", names[-1], name)
+
+
+def restore_backup(cluster: Cluster, file: Path) -> None:
+    for node in cluster.nodes.values():
+        node.kill()
+        shutil.rmtree(node.folder / "state/state")
+    # The outage is longer than an unfinished upload is kept.
+    subprocess.run(["touch", "-d", "2 days ago", *stored(cluster, "*/*")], check=True)
+    config = cluster.ingress.folder / "agent.yaml"
+    subprocess.run([cluster.programs / "godwitd", "restore", file, "--config", config, "--yes"], check=True)
+    for node in cluster.nodes.values():
+        node.start()
+    eventually("the cluster", lambda: await_nodes(cluster) or True, 120)
+
+
+def restore(cluster: Cluster) -> None:
+    """What is newer than a restored backup is kept and reported, and its owner gets it back."""
+    ada, file = User(cluster, "ada"), cluster.folder / "backup"
+    add_storage(cluster, "homes", "--site", "north", "--home", "64MiB")
+    ada.upload("create scans", "first")
+    early = remembering(ada, "early")
+    cluster.admin("cluster", "backup", file)
+
+    ada.upload("update scans", "second")
+    ada.upload("create labels --site north", "third")
+    ada.upload("create junk")
+    ada.await_state(submit(ada, "writer", "echo thesis >/home/file", volumes=HOME), "completed")
+    late = remembering(ada, "late")
+    names = {job: ada.run(f"job logs {job}").split()[0] for job in (early, late)}
+    ada.run(f"job checkpoint {early}")
+    eventually("the end of checkpoint 1", lambda: not list(cluster.folder.glob(f"*/state/checkpoints/{early}/1")))
+    ada.run(f"job checkpoint {early} --stop")
+    expect_equal("the unknown data before the restore", unknown(cluster), [])
+    restore_backup(cluster, file)
+
+    eventually("the report", lambda: "godwit cluster unknown list" in status(cluster))
+    eventually("the wait for an adoption", lambda: ada.await_state(early, "suspended", "unknown adopt"), 120)
+    ada.await_state(submit(ada, "homeless", "true", volumes=HOME), "failed", "unknown adopt")
+    ada.refused("cluster unknown list", "admin")
+    cluster.admin("cluster", "unknown", "delete", "dataset/junk", "--yes")
+    expect_equal("the deleted files", stored(cluster, "junk/*"), [])
+    said = cluster.admin("cluster", "unknown", "adopt", "--all", status=1)
+    expect(said.count("is adopted") == 4 and "--like" in said, said)
+    ada.run(f"job cancel {(model := submit(ada, 'late', REMEMBER, hold=True))}")
+    cluster.admin("cluster", "unknown", "adopt", f"checkpoint/{late}", "--like", model)
+
+    for job, name in names.items():
+        expect_resumed(ada, job, name)
+    ada.await_log(ada.submit("reader", "scans@2", "cat /data/* /home/file", volumes=HOME), "secondthesis")
+    ada.await_log(ada.submit("labelled", "labels"), "third")
+    expect_equal("the sites", ada.ask("dataset show labels")["dataset"]["sites"], ["north"])
+    cluster.admin("cluster", "unknown", "delete", "logs", "--yes")
+    expect_equal("what is left", unknown(cluster), [])
+    eventually("the end of the report", lambda: "problems none" in status(cluster).lower())
+
+
+def scrub(cluster: Cluster) -> None:
+    """A changed replica is repaired unasked; a changed only copy is reported and refused until it is uploaded again."""
+    ada = User(cluster, "ada")
+    ada.upload("create pair")
+    holders(ada, "pair")
+    (file := stored(cluster, f"pair/*/tree/{MARKER}")[0]).write_text(MARKER.upper())
+    eventually("the repair", lambda: file.exists() and file.read_text() == MARKER, 60)
+
+    ada.upload("create single --replicas 1")
+    there = {"node": holders(ada, "single", 1)[0]}
+    ada.await_log(job := ada.submit("exposed", "single", HOLD, constraints=there))
+    stored(cluster, f"single/*/tree/{MARKER}")[0].write_text(MARKER.upper())
+    eventually("the report", lambda: "are damaged" in status(cluster))
+    eventually("the warning", lambda: "was damaged" in str(ada.ask(f"job show {job}")["job"].get("warnings")))
+    ada.await_state(ada.submit("spared", "single", constraints=there), "failed", "damaged")
+    ada.upload("update single")
+    ada.await_log(ada.submit("served", "single", constraints=there))
+    eventually("the end of the report", lambda: "are damaged" not in status(cluster))
+
+
+def removed_dataset(cluster: Cluster) -> None:
+    """A reader keeps the logs of his jobs when their data set is removed, until his grant is revoked."""
+    ada, bob = User(cluster, "ada"), User(cluster, "bob")
+    ada.upload("create brief")
+    ada.run("dataset grant brief --user bob")
+    bob.await_state(job := bob.submit("reader", "brief"), "completed")
+    ada.run("dataset remove brief")
+    bob.await_log(job)
+    ada.run("dataset revoke brief --user bob")
+    eventually("the refusal", lambda: bob.refused(f"job logs {job}", "was removed") or True)
+
+
+def deleted_files(cluster: Cluster) -> None:
+    """A deleted file that a job keeps open counts for the quota of its volume."""
+    ada = User(cluster, "ada")
+    add_storage(cluster, "small", "--site", "north")
+    ada.run("volume create tight --quota 4MiB --storage small")
+    script = "exec 3>/v/file; rm /v/file; head -c 20000000 /dev/zero >&3; sleep 600"
+    ada.await_state(submit(ada, "hiding", script, volumes=[{"name": "tight", "to": "/v"}]), "failed", "quota")
+
+
+def repoint(cluster: Cluster) -> None:
+    """The only node of a volume leaves only by force, and a waiting job follows the repointed storage."""
+    ada, mounts = User(cluster, "ada"), [{"name": "results", "to": "/v"}]
+    folder = add_storage(cluster, "local", "--node", "north2")
+    ada.run("volume create results --quota 8MiB --storage local")
+    ada.await_state(submit(ada, "first", "echo kept >/v/file", volumes=mounts), "completed")
+    cluster.admin("node", "drain", "north2")
+    eventually("the refusal", lambda: "storage 'local'" in cluster.admin("node", "leave", "north2", status=1))
+    cluster.admin("node", "leave", "north2", "--force")
+    del cluster.nodes["north2"]
+    eventually("the report", lambda: "No node has the volumes" in status(cluster))
+    job = submit(ada, "second", "cat /v/file", volumes=mounts)
+    change = ("volume", "storage", "set", "local", folder.rename(cluster.folder / "moved"), "--node", "north1")
+    expect("--repoint" in (said := cluster.admin(*change, status=1)), said)
+    cluster.admin(*change, "--repoint")
+    ada.await_log(job, "kept")
+
+
+CHECKS = (restore, scrub, removed_dataset, deleted_files, repoint)
