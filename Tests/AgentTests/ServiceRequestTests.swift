@@ -66,6 +66,36 @@ struct ServiceRequestTests {
         }
     }
 
+    @Test func `Only a file of its own project replaces a service`() async throws {
+        try await Self.with { agent in
+            _ = try await ClusterBench.oncePossible { try await agent.ask(.serviceApply, Self.file()) }
+            let own = "labels: {godwit.project: one}\n"
+            #expect(try await agent.ask(.serviceApply, Self.file(own)).warnings.contains { $0.contains("replaces it") })
+            for other in ["labels: {godwit.project: two}", ""] {
+                let refusal = await failure { _ = try await agent.ask(.serviceApply, Self.file(other)) }
+                #expect(refusal?.reason.code == .nameTaken)
+            }
+            #expect(try await agent.ask(.serviceApply, Self.file(own + "instances: 2")).version == 3)
+        }
+    }
+
+    @Test func `A secret stays while a service needs it, and a rollback needs its secrets`() async throws {
+        try await Self.with { agent in
+            let secret = WireSecretSetRequest.with { $0.name = "word" }
+            _ = try await ClusterBench.oncePossible { try await agent.ask(.secretSet, secret) }
+            _ = try await ClusterBench.oncePossible { try await agent.ask(.serviceApply, Self.file("secrets: [word]")) }
+            var removal = WireSecretRemoveRequest.with { $0.name = "word" }
+            #expect(await failure { _ = try await agent.ask(.secretRemove, removal) }?.code == .conflict)
+            removal.force = true
+            _ = try await agent.ask(.secretRemove, removal)
+            _ = try await agent.ask(.serviceApply, Self.file())
+            var rollback = WireServiceChangeRequest.with { $0.service = "shop" }
+            rollback.rollBackTo = 1
+            let refusal = await failure { _ = try await agent.ask(.serviceChange, rollback) }
+            #expect(refusal?.message.contains("no secret 'word'") == true)
+        }
+    }
+
     @Test func `An instance is found by its name`() async throws {
         try await Self.with { agent in
             _ = try await ClusterBench.oncePossible { try await agent.ask(.serviceApply, Self.file()) }

@@ -54,6 +54,9 @@ struct JobKeyTests {
             "checkpoint": ["tcpEstablished": false, "recovery": "restore"],
         ],
         StagingTests.whole,
+        ["name": "a", "image": "/i", "secrets": [["name": "word", "mode": "0444"]]],
+        ["service": "a", "image": "/i", "port": 1, "health": ["http": "/", "headers": ["Host": "a.test"]]],
+        ["service": "a", "image": "/i", "port": 1, "liveness": ["http": "/", "headers": ["Host": "a.test"]]],
         [
             "name": "a", "image": "/i", "datasets": [["name": "scans@2", "to": "/data"]],
             "output": ["dataset": "model"],

@@ -79,4 +79,19 @@ struct ServiceFileTests {
         #expect(problems(["service": "a", "image": "/i", "health": ["http": "/"]]).contains("no port to check"))
         #expect(problems(["name": "a", "image": "/i", "port": 80]).contains("only a service"))
     }
+
+    @Test func badHeadersAndModesAreRefused() {
+        func check(_ headers: Sketch) -> String {
+            problems(Self.plain.with("health", ["http": "/", "headers": headers]))
+        }
+        #expect(check(["Host": "a\r\nb: c"]).contains("one line"))
+        #expect(check(["a b": "c"]).contains("one line"))
+        #expect(problems(Self.plain.with("health", ["tcp": true, "headers": ["a": "b"]])).contains("only an http"))
+        for mode: Sketch in [256, "04755", "0999"] {
+            #expect(problems(Self.plain.with("secrets", [["name": "a", "mode": mode]])).contains("octal"))
+        }
+        #expect(
+            problems(Self.plain.with("secrets", [["name": "a", "env": "A", "mode": "0444"]])).contains("only a file")
+        )
+    }
 }

@@ -31,12 +31,12 @@ struct ForeignServiceTests {
 
         """
 
-    private static func ingress(host: String) -> String {
+    private static func ingress(host: String, annotation: String = "") -> String {
         """
         ---
         apiVersion: networking.k8s.io/v1
         kind: Ingress
-        metadata: {name: shop}
+        metadata: {name: shop, annotations: {\(annotation)}}
         spec:
           tls: [{hosts: [shop.example.org], secretName: shop-tls}]
           rules:
@@ -116,6 +116,53 @@ struct ForeignServiceTests {
         Case(ForeignJobTests.compose("volumes: [\"/data:/data\"]"), "old instance stops first", "surge: 0"),
     ]
 
+    private static func annotated(_ annotation: String) -> String {
+        kubernetes(beside: service + ingress(host: "shop.example.org", annotation: annotation))
+    }
+
+    private static func nomad(port: String = "", tag: String = "a") -> String {
+        let group = "network {\nport \"p\" {\nstatic = 80\n\(port)\n}\n}\nservice {\ntags = [\"\(tag)\"]\n}"
+        return ForeignJobTests.nomad(job: "", group: group, "image = \"nginx\"")
+    }
+
+    /// Files that do not open their service to everybody.
+    static let restricted: [Case] = [
+        annotated("haproxy.org/auth-type: basic-auth"), annotated("haproxy.org/allow-list: 10.1.0.0/24"),
+        annotated("nginx.ingress.kubernetes.io/whitelist-source-range: 10.1.0.0/24"),
+        annotated("konghq.com/plugins: staff"), annotated("kubernetes.io/ingress.class: nginx-internal"),
+        kubernetes(
+            beside: service.replacing(
+                "spec: {",
+                with: "spec: {type: LoadBalancer, loadBalancerSourceRanges: [10.1.0.0/24], "
+            )
+        ),
+        kubernetes().replacing("name: web,", with: "hostPort: 80, hostIP: 127.0.0.1,"),
+        nomad(port: "host_network = \"loopback\""), nomad(tag: "traefik.http.routers.a.middlewares=staff"),
+        """
+        {"id": "shop", "container": {"docker": {"image": "nginx"}}, "portDefinitions": [{"port": 0}],
+         "labels": {"HAPROXY_0_VHOST": "shop.example.org", "HAPROXY_0_AUTH": "staff"}}
+        """,
+    ].map { Case($0, "differs (access)", "!route:\n") }
+
+    static let kept: [Case] = [
+        Case(annotated("example.org/unheard-of: a"), "differs (ports)", "route:\n"),
+        Case(annotated("nginx.ingress.kubernetes.io/cors-allow-origin: a"), "differs (ports)", "route:\n"),
+        Case(annotated("meta.helm.sh/release-name: auth"), "!differs", "route:\n", "kubernetes/default"),
+        Case(nomad(tag: "traefik.http.routers.auth.priority=1"), "route:\n", "nomad/default/"),
+        Case(annotated("").replacing("hosts: [shop.example.org], ", with: ""), "secret: shop-tls"),
+        Case(annotated("").replacing("[shop.example.org]", with: "['*.example.org']"), "secret: shop-tls"),
+        Case(kubernetes().replacing("shop-v2", with: "a, namespace: staging"), "kubernetes/staging"),
+        Case(
+            kubernetes("readinessProbe: {httpGet: {port: web, httpHeaders: [{name: Host, value: a.test}]}}"),
+            "headers: {Host: a.test}",
+            "!differs"
+        ),
+        Case("name: Lims\n" + ForeignJobTests.compose("labels: {a: b}"), "compose/lims", "a: b"),
+        Case(ForeignJobTests.compose("volumes: [/data]"), "differs (volumes)"),
+        Case(ForeignJobTests.compose("secrets: [a]") + "secrets: {a: {external: true}}", "mode: \"0444\""),
+        Case(ForeignJobTests.compose("secrets: [{source: a, mode: 0400}]") + "secrets: {a: {external: true}}", "!0444"),
+    ]
+
     static let refused: [Case] = [
         Case(ForeignJobTests.slurm("-c 1"), "a Slurm script runs to an end"),
         Case(ForeignJobTests.kubernetes(), "a Job or CronJob runs to an end", "godwit job submit"),
@@ -126,7 +173,7 @@ struct ForeignServiceTests {
 
     private func convert(_ file: String) async -> Run { await execute("job", "convert", "--service", "-", input: file) }
 
-    @Test(arguments: converted) func becomesAService(one: Case) async {
+    @Test(arguments: converted + restricted + kept) func becomesAService(one: Case) async {
         let run = await convert(one.file)
         one.check(run.output + run.diagnostics)
         #expect(run.status == .success)

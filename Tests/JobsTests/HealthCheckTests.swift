@@ -53,4 +53,26 @@ struct HealthCheckTests {
         #expect(probe("/silent", timeout: .milliseconds(50)) != nil)
         try await server.close()
     }
+
+    private let probe = PortProbe(address: IPv4Address(rawValue: 0x0A00_0001), port: 80, path: "/", timeout: .zero)
+
+    @Test func `A refused probe says where the program listens`() {
+        #expect(probe.refusal(among: []).contains("any other port"))
+        #expect(probe.refusal(among: [(80, true)]).contains("only on localhost"))
+        #expect(probe.refusal(among: [(8000, false), (9, true)]).contains("listens on 8000, localhost:9,"))
+    }
+
+    @Test func `The host of a check is its own, its route's or the address`() {
+        func hosts(_ check: HealthCheck, _ routes: [ServiceRoute]) -> [Substring] {
+            var probe = probe
+            probe.headers = check.addressed(to: routes).headers ?? []
+            return probe.request("/").lowercased().split(whereSeparator: \.isNewline).filter { $0.hasPrefix("host") }
+        }
+        let route = ServiceRoute.http(host: "a.test", path: "/", certificate: nil)
+        var check = HealthCheck(.http(path: "/"))
+        #expect(hosts(check, []) == ["host: 10.0.0.1:80"])
+        #expect(hosts(check, [route]) == ["host: a.test"])
+        check.headers = [Label(key: "host", value: "b.test")]
+        #expect(hosts(check, [route]) == ["host: b.test"])
+    }
 }

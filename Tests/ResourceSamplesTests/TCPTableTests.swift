@@ -15,4 +15,15 @@ struct TCPTableTests {
         #expect(TCPTable.connectionCount(to: 8080, in: table, ignoring: []) == 2)
         #expect(TCPTable.connectionCount(to: 8080, in: table, ignoring: [IPv4Address(rawValue: 0x0A01_0001)]) == 0)
     }
+
+    @Test func `Listeners on a loopback address are told apart`() {
+        let table = """
+            0: 00000000:0050 00000000:0000 0A 0
+            1: 0100007F:0051 00000000:0000 0A 0
+            2: 00000000000000000000000001000000:0052 00000000000000000000000000000000:0000 0A 0
+            3: 0700010A:0053 0100010A:D2F0 01 0
+            """
+        #expect(TCPTable.listeners(in: table).map(\.port) == [80, 81, 82])
+        #expect(TCPTable.listeners(in: table).map(\.isLoopback) == [false, true, true])
+    }
 }
