@@ -72,6 +72,17 @@ struct MaintenanceServiceTests {
         await bench.stop()
     }
 
+    @Test(arguments: [nil, [JobID(rawValue: "strangeraaaa")]] as [Set<JobID>?])
+    func `Logs stay if their job is unknown, or while that cannot be told`(unknown: Set<JobID>?) async throws {
+        let bench = try await Bench.started()
+        bench.host.plantOutput(of: JobID(rawValue: "strangeraaaa"))
+        var service = service(bench)
+        service.unknownJobs = { unknown }
+        await service.pass()
+        #expect(bench.host.forgottenJobs == [])
+        await bench.stop()
+    }
+
     @Test func whatADeletionOrAnAgentLeftBehindIsDeletedLater() async throws {
         let bench = try await Bench.started()
         let (ended, running) = try await ended(bench)

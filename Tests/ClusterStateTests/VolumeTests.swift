@@ -45,7 +45,7 @@ struct VolumeTests {
         bench.apply(.volume(report(500)))
         bench.submit(job(reading: ["a"]))
         let cases: [(VolumeCommand, String)] = [
-            (setting { $0.path = "/s/../etc" }, "absolute path"), (setting { $0.path = "/t" }, "cannot change"),
+            (setting { $0.path = "/s/../etc" }, "absolute path"), (setting { $0.path = "/t" }, "--repoint"),
             (setting { $0.nodes.nodes = [] }, "--site"), (setting { $0.nodes.nodes = [Bench.nodeID(9)] }, "'n9'"),
             (.createVolume(change: change("../x", 1), storage: nil), "a-z"),
             (.createVolume(change: change("a", 1), storage: nil), "exists"),
@@ -63,6 +63,33 @@ struct VolumeTests {
             #expect(message.contains(words))
         }
     }
+
+    @Test mutating func theOnlyNodeOfAVolumeLeavesAfterItsStorageIsRepointed() throws {
+        bench.apply(.volume(report(1)))
+        bench.submit(try bench.state.admitVolumes(of: job(writing: ["a"]), for: Bench.user))
+        bench.apply(.node(.drain(node: Bench.node, restartsJobs: false, by: Bench.user, time: Self.time)))
+        let departure = Command.node(.nodeLeft(NodeDeparture(node: Bench.node, time: Self.time)))
+        let refusal = bench.refusal(departure)
+        #expect(refusal?.message.contains("storage 's'") == true)
+        storage.nodes.nodes = [Bench.nodeID(2)]
+        bench.apply(.volume(.repointVolumeStorage(storage: storage, by: Bench.user, time: Self.time)))
+        #expect(bench.job.specification.volumes[0].nodes == storage.nodes)
+        bench.apply(departure)
+    }
+
+    @Test mutating func anAdoptedFolderReplacesOnlyAVolumeWithoutFiles() {
+        bench.apply(.volume(report(1)))
+        let found = Volume.Measurement(used: .gibibytes(3), node: Bench.node, time: Self.time)
+        _ = bench.refusal(
+            .volume(.adoptVolume(id: id("a"), number: 9, storage: "s", measurement: found, by: Bench.user))
+        )
+        bench.apply(.volume(.adoptVolume(id: id("b"), number: 9, storage: "s", measurement: found, by: Bench.user)))
+        #expect(bench.state.volumes[id("b")]?.folder(on: storage) == "/s/godwit-volumes/ada/b.9")
+        #expect(bench.state.volumes[id("b")]?.state == .ready)
+    }
+
+    @Test(arguments: ["ada/a.1.recovery", "../ada/a.1", "ada/a.01", "ada/a", "ada/a.0", "ada.a/1"])
+    func otherPathsAreNoVolumes(path: String) { #expect(VolumeFolderName(text: path) == nil) }
 
     @Test mutating func aVolumeFarOverItsQuotaCanOnlyBeRead() {
         for used: Int64 in [2048, 2049] {

@@ -186,7 +186,7 @@ extension NodeControllerAdoptionTests {
 
     // MARK: Catalog and store
 
-    @Test func filesThatNobodyKnowsAreDeletedAndEntriesWithoutFilesAreDamaged() async throws {
+    @Test func filesThatNobodyKnowsAreKeptAndEntriesWithoutFilesAreDamaged() async throws {
         let (bench, id) = try await left()
         try await recordCheckpoint(bench, id, generation: 1, consumed: .seconds(5))
         try await recordCheckpoint(bench, id, generation: 2, consumed: .seconds(9))
@@ -203,7 +203,7 @@ extension NodeControllerAdoptionTests {
         #expect(
             record.catalog.map(\.damage) == ["its files are gone from the store.", "region 3 has a wrong checksum"]
         )
-        #expect(bench.images.generations(of: stranger).isEmpty)
+        #expect(bench.images.generations(of: stranger) == [4])
         await bench.stop()
     }
 

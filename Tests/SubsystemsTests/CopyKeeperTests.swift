@@ -438,6 +438,8 @@ struct CopyKeeperTests {
             var record = try #require(stray.images.record(job, entry.generation.rawValue))
             record.generation = CheckpointGeneration(rawValue: 77)
             record.job = JobID(rawValue: "nobodysjob12")
+            // From then on it counts as a job that was purged.
+            try await ClusterBench.until { await stray.copies.unknownJobs.all != nil }
             stray.images.put(record)
             try await ClusterBench.until { stray.images.generations(of: record.job).isEmpty }
             #expect(stray.images.generations(of: job) == [entry.generation.rawValue])

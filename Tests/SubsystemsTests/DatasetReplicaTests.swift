@@ -92,6 +92,23 @@ struct DatasetReplicaTests {
         #expect(after == [.purge, .purge, .unknown])
     }
 
+    @Test mutating func `An adopted version keeps its sites, and takes the next number if its own is in use`() throws {
+        func addition(_ digit: String) -> Command {
+            let content = DatasetContent(manifest: String(repeating: digit, count: 64), size: .bytes(1), fileCount: 1)
+            return .dataset(.addDatasetVersion(.init(content, holder: holder), name: id.name, by: olga, time: .epoch))
+        }
+        var lost = state
+        _ = lost.apply(addition("2"))
+        let dataset = try #require(lost.datasets[id.name])
+        let note = DatasetNote(dataset.versions[1], of: dataset, in: lost.datasets)
+        try apply(addition("3"))
+        let accepted = [outsider, holder, holder].map {
+            state.apply(.dataset(.adoptDatasetVersion(note, holders: [$0], by: olga, time: .epoch))).refusal == nil
+        }
+        #expect(accepted == [false, true, false])
+        #expect(state.datasets[DatasetVersionID(id.name, 3)]?.content == note.version.content)
+    }
+
     @Test func `A search finds a renamed file, but not an equal label of somebody else`() throws {
         func file(_ path: String, _ digit: Character) -> Manifest.Entry {
             Manifest.Entry(.file, path: path, size: 1, content: String(repeating: digit, count: 64))

@@ -3,7 +3,8 @@ import JobModel
 
 extension Invariant {
     static let all: [Self] = [
-        ofCluster, ofJobs, ofChanges, ofPlacement, ofCheckpoints, ofParents, ofData, ofVolumeWriters, ofUsers,
+        ofCluster, ofJobs, ofChanges, ofPlacement, ofCheckpoints, ofParents, ofData, ofUnknownData, ofVolumeWriters,
+        ofUsers,
     ]
     .flatMap(
         \.self

@@ -251,7 +251,7 @@ extension RandomCluster {
                 newDataset(name, of: dice.user),
                 .addDatasetVersion(NewDatasetVersion(content(), holder: anyNode), name: name, by: dice.user, time: now),
                 .readDataset(version, by: dice.user, time: now), .expireDatasetGrants(time: now),
-                .placeDataset(version, wanted: [anyNode], dropped: []),
+                .placeDataset(version, wanted: [anyNode], dropped: []), versionAdoption(of: content(), in: name),
                 .holdDataset(version, node: anyNode, isHeld: !dice.oneIn(3)),
             ])
         }
@@ -287,7 +287,7 @@ extension RandomCluster {
             .createVolume(change: volumeChange(id), storage: nil), .resizeVolume(change: volumeChange(id)),
             .removeVolume(id: id, by: admin, time: now), .releaseVolume(id: id, by: admin, time: now),
             .volumeMeasured(id: id, number: number, measurement: .init(used: dice.bytes, node: anyNode, time: now)),
-            .volumeDeleted(id: id, number: number, node: anyNode),
+            .volumeDeleted(id: id, number: number, node: anyNode), volumeAdoption(id), repointedStorage(),
         ])
     }
 }

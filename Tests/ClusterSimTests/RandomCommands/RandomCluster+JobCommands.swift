@@ -121,6 +121,7 @@ extension RandomCluster {
             return dice.pick([
                 .requestCheckpoint(job: job.id, stops: dice.oneIn(2), by: admin, time: now),
                 .requestRestore(job: job.id, generation: dice.pick([nil, generation(of: job)]), by: admin, time: now),
+                checkpointAdoption(for: job),
                 .removeCheckpoint(
                     CheckpointRemoval(
                         job: job.id,
