@@ -348,7 +348,7 @@ install_for() {
     case $1 in
         --all | TriggerServers | FunctionsOfOSCAR | FunctionSites | DatasetContent) "$python/triggers/install" ;;&
         --all | WorkspacePrograms) "$python/web/tools" install-workspaces ;;&
-        --all | ServerImages) agents/packaging/prerequisites servers ;;&
+        --all | ServerImages | ServiceState | DatabaseFaults) agents/packaging/prerequisites servers ;;&
         --all | GangExamples) "$python/gangs/install" ;;&
         --all | DatasetProvenance) "$python/datasets/install-prov" ;;&
         --all | RecoveredPrograms) agents/packaging/prerequisites programs ;;
