@@ -95,7 +95,7 @@ extension ClusterState {
             guard old?.power != .stopping || old?.suspends == true else { return }
             if isThere {
                 let departure = NodeDeparture(node: name, by: author, abandonsCheckpoints: true, time: time)
-                acceptance.add(try accept(.nodeLeft(departure)))
+                acceptance.append(try accept(.nodeLeft(departure)))
             }
             let identity = "spiffe://\(machines.cluster)/site/\(settings.site)/node/\(name)"
             let revocation = Revocation(
@@ -105,7 +105,7 @@ extension ClusterState {
                 reason: "its machine was destroyed"
             )
             do {
-                acceptance.add(
+                acceptance.append(
                     try trustRecords.apply(.revoke(revocation), keys: &keys, neededKeys: { [] }, audit: &auditLog)
                 )
             } catch {
@@ -117,17 +117,17 @@ extension ClusterState {
         guard isThere else { return }
         switch new?.power {
         case .draining, .stopping:
-            acceptance.add(try accept(.drain(node: name, restartsJobs: false, by: author, time: time)))
+            acceptance.append(try accept(.drain(node: name, restartsJobs: false, by: author, time: time)))
         // What somebody else has cordoned stays so.
         case .on where old != nil, nil where old?.power != .on:
-            acceptance.add(try accept(.undrain(node: name, by: author, time: time)))
+            acceptance.append(try accept(.undrain(node: name, by: author, time: time)))
         default: break
         }
     }
 }
 
 extension Acceptance {
-    fileprivate mutating func add(_ other: Acceptance) {
+    fileprivate mutating func append(_ other: Acceptance) {
         decisions += other.decisions
         usage += other.usage
         changed += other.changed
