@@ -26,31 +26,13 @@ package enum NetworkNamespace {
         at path: String,
         _ body: @escaping @Sendable () throws(SystemError) -> Result
     ) async throws -> Result {
-        let outcome = await withCheckedContinuation { (continuation: CheckedContinuation<Outcome<Result>, Never>) in
-            let run: @Sendable () -> Void = { continuation.resume(returning: enter(path, body)) }
-            do throws(SystemError) { try SystemThread.start(name: "godwit-netns", run) } catch {
-                continuation.resume(returning: .failed(error))
+        try await tryOnThread {
+            try SystemThread.runOnDisposable(name: "godwit-netns") {
+                let namespace = try OwnedDescriptor(opening: path, O_RDONLY)
+                let number = namespace.rawValue
+                _ = try retrying("enter the network namespace", path) { godwit_enter_network(number) }
+                return try body()
             }
-        }
-        switch outcome {
-        case .done(let result): return result
-        case .failed(let error): throw error
-        }
-    }
-
-    private enum Outcome<Result: Sendable>: Sendable {
-        case done(Result)
-        case failed(SystemError)
-    }
-
-    private static func enter<Result>(_ path: String, _ body: () throws(SystemError) -> Result) -> Outcome<Result> {
-        do throws(SystemError) {
-            let namespace = try OwnedDescriptor(opening: path, O_RDONLY)
-            let number = namespace.rawValue
-            _ = try retrying("enter the network namespace", path) { godwit_enter_network(number) }
-            return .done(try body())
-        } catch {
-            return .failed(error)
         }
     }
 }

@@ -157,22 +157,26 @@ package enum ProcessRunner {
         confinement: WriteConfinement? = nil
     ) async throws -> ProgramResult {
         let cancellation = try Cancellation()
+        let changesThread = confinement != nil || mayConnect != nil
+        let work: @Sendable () throws -> ProgramResult = {
+            try confinement?.enter()
+            return try runBlocking(
+                command,
+                input: input,
+                timeout: timeout,
+                outputLimit: outputLimit,
+                cancellation: cancellation.readable,
+                filter: mayConnect.flatMap { ConnectionFilter(allows: $0) },
+                inherited: confinement?.inputs ?? []
+            )
+        }
         let result = try await withTaskCancellationHandler {
             try await withCheckedThrowingContinuation { (continuation: CheckedContinuation<ProgramResult, any Error>) in
                 do throws(SystemError) {
                     try SystemThread.start(name: "godwit-run") {
                         continuation.resume(
                             with: Result {
-                                try confinement?.enter()
-                                return try runBlocking(
-                                    command,
-                                    input: input,
-                                    timeout: timeout,
-                                    outputLimit: outputLimit,
-                                    cancellation: cancellation.readable,
-                                    filter: mayConnect.flatMap { ConnectionFilter(allows: $0) },
-                                    inherited: confinement?.inputs ?? []
-                                )
+                                try changesThread ? SystemThread.runOnDisposable(name: "godwit-run", work) : work()
                             }
                         )
                     }

@@ -1,0 +1,23 @@
+internal import Synchronization
+
+extension SystemThread {
+    /// Runs a call that confines its thread or moves it into a namespace, and blocks until it has returned.
+    ///
+    /// Such a thread must not resume a task: that can start another thread, which would inherit the change.
+    static func runOnDisposable<Value: Sendable>(
+        name: String,
+        _ body: @escaping @Sendable () throws -> Value
+    ) throws -> Value {
+        let done = try ThreadEvent()
+        let result = Mutex<Result<Value, any Error>?>(nil)
+        try start(name: name) {
+            let outcome = Result(catching: body)
+            result.withLock { $0 = outcome }
+            done.signal()
+        }
+        while true {
+            _ = done.wait(within: .seconds(3600))
+            if let outcome = result.withLock({ $0 }) { return try outcome.get() }
+        }
+    }
+}
