@@ -4,6 +4,7 @@ import DatasetFiles
 import JobModel
 import Testing
 
+@testable import Agent
 @testable import Datasets
 
 /// `scans` stays at the site north, with the nodes a, b and c, and was uploaded to a.
@@ -107,6 +108,13 @@ struct DatasetReplicaTests {
         }
         #expect(accepted == [false, true, false])
         #expect(state.datasets[DatasetVersionID(id.name, 3)]?.content == note.version.content)
+    }
+
+    @Test func `A node does not take its disk out of a site with restricted data`() throws {
+        try state.requireResidency(of: outsider, at: SiteID(rawValue: "north"))
+        #expect(throws: AgentProgram.Failure.self) {
+            try state.requireResidency(of: holder, at: SiteID(rawValue: "south"))
+        }
     }
 
     @Test func `A search finds a renamed file, but not an equal label of somebody else`() throws {

@@ -57,6 +57,14 @@ import YAML
         #expect(Inventory.merge(nil, into: .refused("quota"), of: record) == .refused("quota"))
     }
 
+    @Test func `Orphans are kept for a day after a recovery`() {
+        let recovery = Recovery(lineage: 7, node: NodeID(rawValue: "a"), time: .epoch)
+        let end = Timestamp(seconds: 86400)
+        #expect(Inventory.reprieve(after: recovery, now: .epoch) == end)
+        #expect(Inventory.reprieve(after: recovery, now: end) == nil)
+        #expect(Inventory.reprieve(after: nil, now: .epoch) == nil)
+    }
+
     @Test func `Only a marked machine is an orphan`() {
         let marks = ["b", ""].map { MachineMark(owner: "o", name: "m-1", token: $0) }
         #expect(Inventory(found: marks.map { FoundMachine($0, .running) }).orphans(in: MachineTable()) == [marks[0]])

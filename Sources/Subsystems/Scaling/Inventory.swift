@@ -52,6 +52,12 @@ struct Inventory {
         }
     }
 
+    /// Until when orphans are kept: a recovered state may have forgotten machines that hold users' output.
+    static func reprieve(after recovery: Recovery?, now: Timestamp) -> Timestamp? {
+        guard let end = recovery.map({ $0.time + .seconds(86400) }), now < end else { return nil }
+        return end
+    }
+
     private func entry(of record: MachineRecord) -> FoundMachine? {
         found.first { $0.mark.name == record.name.rawValue && ($0.mark.token == record.token || $0.mark.token.isEmpty) }
     }

@@ -259,7 +259,13 @@ actor ProviderOperationService: Service {
             "Machine \($0.name) runs although it was stopped, and has not joined. Stop it at provider "
                 + "\(settings.provider) unless somebody is using it."
         }
-        for mark in inventory.orphans(in: await means.replica.state.machines).prefix(32) {
+        let orphans = inventory.orphans(in: await means.replica.state.machines).prefix(32)
+        if !orphans.isEmpty, let end = Inventory.reprieve(after: await means.replica.state.recovery, now: now) {
+            let names = orphans.map { ProviderCalls.plain($0.name).prefix(70) }.joined(separator: ", ")
+            return "The recovered cluster does not know these machines of provider \(settings.provider): \(names). "
+                + "Copy the logs and output that you need, and stop them there. They are destroyed at \(end.secondsText)."
+        }
+        for mark in orphans {
             let name = ProviderCalls.plain(mark.name)
             do { try await destroy(orphan: mark, called: name, settings, attempt: attempt, in: term) } catch {
                 complaint = "An orphan \(name) of provider \(settings.provider) cannot be destroyed: \(error)."

@@ -63,6 +63,7 @@ struct AgentBase: Sendable {
             summary: \.archivedSummary,
             clock: clock
         )
+        try await replica.state.requireResidency(of: settings.facts.node, at: settings.facts.site)
         isAlone = await replica.isAlone
         await replica.listen { [hub] jobs in hub.publish(jobs) }
         directory.lineage = await replica.lineage
@@ -84,5 +85,19 @@ struct AgentBase: Sendable {
                 logger.notice(notice, metadata: metadata)
             }
         }
+    }
+}
+
+extension ClusterState {
+    /// Refuses a node that comes with its disk from a site whose restricted data it may hold.
+    func requireResidency(of name: NodeID, at site: SiteID) throws {
+        guard let old = node(name)?.site, old != site,
+            datasets.all.contains(where: { $0.sites.map { $0.contains(old) && !$0.contains(site) } == true })
+        else { return }
+        throw AgentProgram.Failure(
+            "the certificate moves node \(name) to site \(site), but its disk may hold data that must stay at \(old). "
+                + "Start it with its old certificate and let it leave; then erase folders.state and its volumes",
+            exitCode: 78
+        )
     }
 }

@@ -168,4 +168,22 @@ def repoint(cluster: Cluster) -> None:
     ada.await_log(job, "kept")
 
 
-CHECKS = (restore, scrub, removed_dataset, deleted_files, repoint)
+def new_cluster(cluster: Cluster) -> None:
+    """A new cluster on the same disk keeps the old one's checkpoints, so a restore still finds them."""
+    ada, node, file = User(cluster, "ada"), cluster.ingress, cluster.folder / "second-backup"
+    job = remembering(ada, "survivor")
+    name = ada.run(f"job logs {job}").split()[0]
+    ada.run(f"job checkpoint {job} --stop")
+    cluster.admin("cluster", "backup", file)
+    node.kill()
+    shutil.rmtree(node.folder / "state/state")
+    for trace in [*node.folder.glob("state/sealing*.key"), *node.folder.glob("*.pem.started")]:
+        trace.unlink()
+    node.start()
+    eventually("the report", lambda: f"checkpoint/{job}" in unknown(cluster))
+    restore_backup(cluster, file)
+    ada.run(f"job restore {job}")
+    expect_resumed(ada, job, name)
+
+
+CHECKS = (restore, scrub, removed_dataset, deleted_files, repoint, new_cluster)
