@@ -1,4 +1,5 @@
 import Dispatch
+import LinuxSystem
 import Synchronization
 import Testing
 
@@ -10,6 +11,19 @@ struct PathProbeTests {
         let probe = PathProbe(timeout: .seconds(240))
         #expect(await probe.firstMissing(of: ["/usr", "/no/such", "/no/other"], within: .seconds(240)) == "/no/such")
         #expect(await probe.firstMissing(of: ["/usr"], within: .seconds(240)) == nil)
+    }
+
+    @Test func anEmptyMountPointOfFstabIsAFault() async throws {
+        let folder = "/tmp/godwit-fstab-\(UInt64.random(in: 0 ... .max))"
+        defer { try? FileSystem.removeAll(folder) }
+        for name in ["nfs", "old"] { try FileSystem.createFolder("\(folder)/\(name)") }
+        try FileSystem.replace(
+            folder + "/fstab",
+            with: "a:/\t\(folder)/nfs/ nfs rw 0 0\n#a:/ \(folder)/old nfs rw 0 0\n"
+        )
+        let probe = PathProbe(timeout: .seconds(240), fstab: folder + "/fstab")
+        #expect(try await probe.state(of: folder + "/nfs") == .unresponsive(place: folder + "/nfs"))
+        #expect(try await probe.state(of: folder + "/old") == .present)
     }
 
     @Test func aHungMountIsBlamedThroughALinkAndBlocksOneThread() async throws {

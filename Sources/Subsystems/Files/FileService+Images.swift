@@ -32,7 +32,7 @@ extension FileService {
                 return WireImageFindReply()
             }
         }
-        let isOnNode = await host?.images.has(job.image, under: securityContext, ImageAccess()) == true
+        let isOnNode = await host?.hasSource(of: job, under: securityContext, ImageAccess()) == true
         return .with { $0.isOnNode = isOnNode }
     }
 

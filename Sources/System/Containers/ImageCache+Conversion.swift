@@ -14,7 +14,7 @@ extension ImageCache {
     ///
     /// An image of OCI documents with gzip layers is linked as it is. Any other gets OCI documents and uncompressed
     /// layers there, and takes its uncompressed size on disk until the folder is removed.
-    func offer(_ image: OCILayout.Image, of layout: OCILayout, in folder: String) async throws {
+    nonisolated func offer(_ image: OCILayout.Image, of layout: OCILayout, in folder: String) async throws {
         if try image.manifest.layers.allSatisfy({ try isPlain($0, layout) })
             && image.manifest.config.mediaType == "application/vnd.oci.image.config.v1+json"
         {
@@ -28,13 +28,13 @@ extension ImageCache {
     }
 
     /// Whether umoci understands a layer: a tar, or a gzip of one that is called so.
-    private func isPlain(_ layer: OCIImage.Descriptor, _ layout: OCILayout) throws -> Bool {
+    private nonisolated func isPlain(_ layer: OCIImage.Descriptor, _ layout: OCILayout) throws -> Bool {
         let path = try layout.blob(layer.digest)
         let isGzip = (try? FileSystem.readHead(path, count: 2)) == [0x1f, 0x8b]
         return layer.mediaType == (isGzip ? "\(Self.layer)+gzip" : Self.layer)
     }
 
-    private func tag(_ digest: String, at path: String, in folder: String) throws {
+    private nonisolated func tag(_ digest: String, at path: String, in folder: String) throws {
         var entry = OCIImage.Descriptor(digest: digest)
         entry.mediaType = OCIImage.manifestType
         entry.annotations = [OCIImage.nameAnnotation: "image"]
@@ -48,7 +48,7 @@ extension ImageCache {
 
     /// Has skopeo copy the image between two folders as its transport `dir:` keeps them (`manifest.json` beside blobs
     /// that are named by their digests): with `oci:` it would take every manifest for an OCI one.
-    private func convert(_ image: OCILayout.Image, of layout: OCILayout, in folder: String) async throws {
+    private nonisolated func convert(_ image: OCILayout.Image, of layout: OCILayout, in folder: String) async throws {
         let (given, converted) = ("\(folder)/given", "\(folder)/converted")
         let manifest = try layout.blob(image.digest)
         let blobs = try ([image.manifest.config] + image.manifest.layers).map { try layout.blob($0.digest) }
@@ -79,12 +79,12 @@ extension ImageCache {
         try tag(digest, at: path, in: folder)
     }
 
-    private func digest(of manifest: String, _ layout: OCILayout) async throws -> String {
+    private nonisolated func digest(of manifest: String, _ layout: OCILayout) async throws -> String {
         try await runSkopeo(["manifest-digest", manifest], for: layout.name).outputText
     }
 
     @discardableResult
-    private func runSkopeo(_ arguments: [String], for name: String) async throws -> ProgramResult {
+    private nonisolated func runSkopeo(_ arguments: [String], for name: String) async throws -> ProgramResult {
         let result = try await Tool(skopeo, package: "skopeo").run(Self.withPolicy(arguments), timeout: timeout)
         if result.isSuccess { return result }
         if saysDiskIsFull(result.complaint) { throw diskFull("unpacking \(name)") }
@@ -98,7 +98,7 @@ extension ImageCache {
     /// `reference` is `NAME:TAG` or `TAG` of the image that is meant; nil takes the only one, or the one tagged
     /// `latest`. `folder` holds the files of the tar, and the layout afterwards. Its layers are not compressed, and
     /// stay so: what a compressor makes of them may differ between nodes, and with it the image's key.
-    func layoutOfDockerArchive(
+    nonisolated func layoutOfDockerArchive(
         _ file: HeldFile,
         named path: String,
         reference: String?,

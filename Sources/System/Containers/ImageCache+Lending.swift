@@ -11,12 +11,14 @@ extension ImageCache {
         _ source: JobSpecification.ImageSource,
         under securityContext: SecurityContext?,
         _ access: ImageAccess
-    ) -> Bool {
+    ) async -> Bool {
         switch source {
         case .registry(let reference): copy(of: reference, access) != nil
         case .ociFolder(let path, _), .ociArchive(let path, _), .rootArchive(let path):
-            (try? PathGuard(configuration: configuration, securityContext: securityContext).open(path, for: .image))
-                != nil
+            await onThread { [configuration] in
+                (try? PathGuard(configuration: configuration, securityContext: securityContext).open(path, for: .image))
+                    != nil
+            }
         case .rootFolder: false
         }
     }

@@ -121,7 +121,10 @@ package actor ImageCache {
         let pathGuard = PathGuard(configuration: configuration, securityContext: securityContext)
         if let running = preparing[identity] { return try await running.value }
         let task = Task(name: "prepare image") {
-            try await withRoomCheck(access.requireRoom) { try await self.make(source, by: pathGuard, access) }
+            // Outside this actor, since the source's file server may hang.
+            try await withRoomCheck(access.requireRoom) {
+                try await ThreadExecutor.run { try await self.make(source, by: pathGuard, access) }
+            }
         }
         preparing[identity] = task
         defer { preparing[identity] = nil }
@@ -189,11 +192,11 @@ package actor ImageCache {
     }
 
     /// Lets `fill` make the content of a new image, then makes it appear under its key.
-    func store(
+    nonisolated func store(
         _ key: ImageKey,
         _ fill: (_ rootFolder: String, _ scratch: String) async throws -> PreparedImage
     ) async throws -> PreparedImage {
-        let temporary = temporaryFolder()
+        let temporary = await temporaryFolder()
         do {
             try explaining("making a folder for the image") { () throws(SystemError) in
                 try FileSystem.createFolder("\(temporary)/scratch", mode: 0o700)
@@ -210,28 +213,37 @@ package actor ImageCache {
             // All of the image must be on disk before its name is: a power failure must not leave an image with empty
             // files.
             _ = try await Tool("sync", package: "coreutils").run(["--file-system", temporary], timeout: timeout)
-            // Containers may run on what another task has stored meanwhile.
-            if let other = stored(key) {
-                try? FileSystem.removeAll(temporary)
-                return other
-            }
-            try explaining("keeping the image") { () throws(SystemError) in
-                try FileSystem.removeAll("\(temporary)/scratch")
-                try FileSystem.writeAtomically(Array(document), to: "\(temporary)/image.json")
-                try FileSystem.writeAtomically("", to: "\(temporary)/used")
-                if FileSystem.exists("\(folder)/\(key)") { try FileSystem.removeAll("\(folder)/\(key)") }
-                try FileSystem.move(temporary, to: "\(folder)/\(key)")
-            }
-            return image
+            return try await keep(image, document, from: temporary, as: key)
         } catch {
             try? FileSystem.removeAll(temporary)
             throw error
         }
     }
 
+    private func keep(
+        _ image: PreparedImage,
+        _ document: Data,
+        from temporary: String,
+        as key: ImageKey
+    ) throws -> PreparedImage {
+        // Containers may run on what another task has stored meanwhile.
+        if let other = stored(key) {
+            try? FileSystem.removeAll(temporary)
+            return other
+        }
+        try explaining("keeping the image") { () throws(SystemError) in
+            try FileSystem.removeAll("\(temporary)/scratch")
+            try FileSystem.writeAtomically(Array(document), to: "\(temporary)/image.json")
+            try FileSystem.writeAtomically("", to: "\(temporary)/used")
+            if FileSystem.exists("\(folder)/\(key)") { try FileSystem.removeAll("\(folder)/\(key)") }
+            try FileSystem.move(temporary, to: "\(folder)/\(key)")
+        }
+        return image
+    }
+
     // MARK: Sources
 
-    private func make(
+    private nonisolated func make(
         _ source: JobSpecification.ImageSource,
         by pathGuard: PathGuard,
         _ access: ImageAccess
@@ -242,7 +254,7 @@ package actor ImageCache {
         switch source {
         case .rootFolder("/") where pathGuard.securityContext?.account.isRoot == false:
             let key = NodeFiles.key
-            if let image = stored(key) { return image }
+            if let image = await stored(key) { return image }
             return try await store(key) { root, _ in
                 try NodeFiles.makeRoot(root)
                 return PreparedImage(key: key, rootFolder: root)
@@ -256,7 +268,7 @@ package actor ImageCache {
         case .rootArchive(let path):
             let archive = try archive(path, "image archive", by: pathGuard, access)
             let key = ImageKey(rawValue: "tar-\(fingerprint(archive.identity))\(owner)")
-            if let image = stored(key) { return image }
+            if let image = await stored(key) { return image }
             let file = try await archive.open()
             defer { withExtendedLifetime(file) {} }
             if SIFFile.isOne(file) { return try await unpackSIF(file, named: path, as: key) }
@@ -283,7 +295,7 @@ package actor ImageCache {
         case .ociArchive(let path, let reference):
             let archive = try archive(path, "OCI image tar", by: pathGuard, access)
             let note = "\(folder)/archive-\(fingerprint(archive.identity + "#" + (reference ?? "")))\(owner)"
-            if let known = try? FileSystem.readLine(note), let image = stored(ImageKey(rawValue: known)) {
+            if let known = try? FileSystem.readLine(note), let image = await stored(ImageKey(rawValue: known)) {
                 return image
             }
             let file = try await archive.open()
@@ -321,7 +333,11 @@ package actor ImageCache {
     }
 
     /// Makes an unpacked root file system an image.
-    private func adopt(_ unpacked: String, named name: String, as key: ImageKey) async throws -> PreparedImage {
+    private nonisolated func adopt(
+        _ unpacked: String,
+        named name: String,
+        as key: ImageKey
+    ) async throws -> PreparedImage {
         try requireRootFileSystem(unpacked, name: name)
         return try await store(key) { root, _ in
             try explaining("keeping the image") { () throws(SystemError) in try FileSystem.move(unpacked, to: root) }
@@ -330,7 +346,7 @@ package actor ImageCache {
     }
 
     /// The archive that was sent, or else the one at a path, with what tells it from all others.
-    private func archive(
+    private nonisolated func archive(
         _ path: String,
         _ what: String,
         by pathGuard: PathGuard,
@@ -344,16 +360,16 @@ package actor ImageCache {
         return (identity(of: path, status), { file })
     }
 
-    func inTemporaryFolder<Value: Sendable>(_ body: (String) async throws -> Value) async throws -> Value {
-        let temporary = temporaryFolder()
+    nonisolated func inTemporaryFolder<Value: Sendable>(_ body: (String) async throws -> Value) async throws -> Value {
+        let temporary = await temporaryFolder()
         defer { try? FileSystem.removeAll(temporary) }
         return try await body(temporary)
     }
 
-    func unpack(_ layout: OCILayout, reference: String?, owner: String = "") async throws -> PreparedImage {
+    nonisolated func unpack(_ layout: OCILayout, reference: String?, owner: String = "") async throws -> PreparedImage {
         let found = try layout.image(reference)
         let key = ImageKey(rawValue: found.digest.split(separator: ":").joined(separator: "-") + owner)
-        if let image = stored(key) { return image }
+        if let image = await stored(key) { return image }
         let umoci = try Tool(umoci, package: "umoci")
         return try await store(key) { root, scratch in
             try await offer(found, of: layout, in: scratch)
@@ -371,7 +387,11 @@ package actor ImageCache {
         }
     }
 
-    func describe(_ execution: OCIImage.Configuration.Execution?, key: ImageKey, root: String) -> PreparedImage {
+    nonisolated func describe(
+        _ execution: OCIImage.Configuration.Execution?,
+        key: ImageKey,
+        root: String
+    ) -> PreparedImage {
         var image = PreparedImage(key: key, rootFolder: root)
         guard let execution else { return image }
         image.entryPoint = execution.entryPoint ?? []
@@ -383,7 +403,7 @@ package actor ImageCache {
         return image
     }
 
-    func unpackTar(_ file: HeldFile, named path: String, into root: String) async throws {
+    nonisolated func unpackTar(_ file: HeldFile, named path: String, into root: String) async throws {
         let result = try await Extractor(into: root, timeout: timeout).unpackImage(file)
         if result.isSuccess { return }
         if saysDiskIsFull(result.complaint) { throw diskFull("unpacking \(path)") }
@@ -406,7 +426,7 @@ package actor ImageCache {
         }
     }
 
-    private func existing(
+    private nonisolated func existing(
         _ path: String,
         _ what: String,
         by pathGuard: PathGuard
@@ -427,7 +447,7 @@ package actor ImageCache {
         )
     }
 
-    private func wrongKind(_ path: String, _ wanted: String) -> ContainerError {
+    private nonisolated func wrongKind(_ path: String, _ wanted: String) -> ContainerError {
         ContainerError(
             .imageInvalid,
             "\(path) is not \(wanted).",
@@ -435,7 +455,7 @@ package actor ImageCache {
         )
     }
 
-    func requireRootFileSystem(_ root: String, name: String) throws {
+    nonisolated func requireRootFileSystem(_ root: String, name: String) throws {
         if let names = try? FileSystem.list(root), !names.isEmpty { return }
         throw ContainerError(
             .imageInvalid,
@@ -444,7 +464,7 @@ package actor ImageCache {
         )
     }
 
-    func damaged(_ name: String, _ complaint: String) -> ContainerError {
+    nonisolated func damaged(_ name: String, _ complaint: String) -> ContainerError {
         ContainerError(
             .imageInvalid,
             "The image \(name) could not be unpacked: \(lastSentence(of: complaint))",
@@ -453,7 +473,7 @@ package actor ImageCache {
         )
     }
 
-    func diskFull(_ activity: String) -> ContainerError {
+    nonisolated func diskFull(_ activity: String) -> ContainerError {
         ContainerError(
             .diskFull,
             "The disk that holds \(folder) became full while \(activity).",
@@ -462,7 +482,7 @@ package actor ImageCache {
         )
     }
 
-    private func identity(of path: String, _ status: FileSystem.Status) -> String {
+    private nonisolated func identity(of path: String, _ status: FileSystem.Status) -> String {
         "\(path)#\(status.size.rawValue)#\(status.modified.rawValue)#\(status.device)#\(status.inode)"
     }
 }

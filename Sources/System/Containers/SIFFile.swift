@@ -123,7 +123,7 @@ enum SIFLauncher {
 
 extension ImageCache {
     /// Unpacks a SIF image; it runs as under `apptainer run`, or under `apptainer exec` if the job has a command.
-    func unpackSIF(_ file: HeldFile, named name: String, as key: ImageKey) async throws -> PreparedImage {
+    nonisolated func unpackSIF(_ file: HeldFile, named name: String, as key: ImageKey) async throws -> PreparedImage {
         let sif = try SIFFile(file, name: name)
         return try await store(key) { root, _ in
             let result = try await Extractor(into: FileSystem.parent(of: root), timeout: timeout)

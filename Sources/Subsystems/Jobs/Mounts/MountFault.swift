@@ -41,7 +41,7 @@ struct MountFault: Error, Equatable, CustomStringConvertible {
     /// For the job's owner.
     var description: String {
         switch (state, need.absence) {
-        case (.unresponsive, _): "the file system of \(need.name) does not answer"
+        case (.unresponsive, _): "the file system of \(need.name) is not mounted or does not answer"
         case (_, .storage(let storage)): "storage '\(storage)' of \(need.name) is not mounted"
         default: "\(need.name) is missing"
         }
@@ -51,7 +51,10 @@ struct MountFault: Error, Equatable, CustomStringConvertible {
         let (what, remedy) =
             switch (state, need.absence) {
             case (.unresponsive(let place), _):
-                ("The file system at \(place) does not answer", "Check its server, or mount it again.")
+                (
+                    "The file system at \(place) is not mounted or does not answer",
+                    "Check its server, or mount it again."
+                )
             case (_, .storage(let storage)):
                 ("Storage '\(storage)' is not mounted (there is no \(need.path))", "Mount it there.")
             default: ("There is no \(need.name)", "Mount or create it there.")

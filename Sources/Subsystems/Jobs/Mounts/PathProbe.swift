@@ -7,7 +7,7 @@ import Synchronization
 /// What a node finds at a path.
 package enum PathState: Sendable, Equatable {
     case present, missing
-    /// The file system at `place` hangs or has lost its server.
+    /// The file system at `place` hangs, has lost its server, or is in fstab and not mounted.
     case unresponsive(place: String)
 }
 
@@ -30,14 +30,17 @@ package final class PathProbe: Sendable {
     private static let serverErrors = [ENOTCONN, ECONNABORTED, ESTALE, EIO, EHOSTDOWN, ETIMEDOUT]
 
     private let timeout: Duration
+    private let fstab: String
     private let linkTarget: @Sendable (String) -> String?
     private let lookups = Mutex<[UInt64: Lookup]>([:])
 
     init(
         timeout: Duration = .seconds(10),
+        fstab: String = "/etc/fstab",
         linkTarget: @escaping @Sendable (String) -> String? = FileSystem.linkTarget
     ) {
         self.timeout = timeout
+        self.fstab = fstab
         self.linkTarget = linkTarget
     }
 
@@ -80,6 +83,7 @@ package final class PathProbe: Sendable {
     /// Follows the path name by name, so that a link cannot put the blame on the wrong mount.
     private func look(at path: String, as id: UInt64) -> PathState {
         let hung = hungPlaces()
+        let expected = expectedMountPoints()
         var rest = path.split(separator: "/")[...]
         var resolved = "/"
         var linksLeft = 40
@@ -92,6 +96,8 @@ package final class PathProbe: Sendable {
                 rest = target.split(separator: "/")[...] + rest
                 if target.hasPrefix("/") { resolved = "/" }
                 linksLeft -= 1
+            } else if expected.contains(place), Self.isBareMountPoint(place) {
+                return .unresponsive(place: place)
             } else {
                 resolved = place
             }
@@ -102,6 +108,20 @@ package final class PathProbe: Sendable {
             if Self.serverErrors.contains(error.code) { return .unresponsive(place: resolved) }
         }
         return .present
+    }
+
+    private func expectedMountPoints() -> [String] {
+        ((try? FileSystem.readText(fstab)) ?? "").split(separator: "\n").compactMap { line in
+            let fields = line.split(whereSeparator: \.isWhitespace)
+            guard fields.count >= 4, !fields[0].hasPrefix("#"), fields[1].hasPrefix("/") else { return nil }
+            return NodePath(String(fields[1]).replacing("\\040", with: " ")).text
+        }
+    }
+
+    /// A folder with files may be in use although its line in fstab is outdated.
+    private static func isBareMountPoint(_ place: String) -> Bool {
+        (try? FileSystem.list(place, limit: 1))?.isEmpty == true
+            && (try? Machine.mounts())?.contains { $0.mountPoint == place } == false
     }
 
     private func markOverdue(_ id: UInt64) -> String? {

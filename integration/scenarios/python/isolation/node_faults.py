@@ -12,7 +12,7 @@ from collections.abc import Iterator
 from pathlib import Path
 from typing import Any
 
-from cluster import ADMINISTRATOR, USER, Cluster, is_running, read_words, restorable_unix_user, user_folder
+from cluster import ADMINISTRATOR, USER, Cluster, is_running, restorable_unix_user, user_folder
 from expectations import eventually, expect, expect_equal
 
 NETWORK = False
@@ -120,7 +120,7 @@ def hung_mount(cluster: Cluster) -> None:
         bound = Job(cluster, "bound", "true", mounts=mounts(data), constraints=THERE)
         Job(cluster, "other", "true", user="ada", constraints=THERE).await_state("completed")
         bound.await_state("queued", saying=str(data))
-        await_problem(cluster, f"{share} does not answer on node {FAULTY}")
+        await_problem(cluster, f"{share} is not mounted or does not answer on node {FAULTY}")
         expect_equal(
             "the node", Job(cluster, "free", "true", mounts=mounts(data)).await_state("completed")["node"], WELL
         )
@@ -232,8 +232,7 @@ def crashing_job(cluster: Cluster) -> None:
 def memory_hog(cluster: Cluster) -> None:
     """A job without a memory limit fails once, and a job within its limit runs on."""
     prepare(cluster)
-    words = read_words(f"/proc/{cluster.nodes[FAULTY].process}/cmdline")
-    parent = next(word.partition("=")[2] for word in words if word.startswith("cgroup.parent="))
+    parent = (cluster.nodes[FAULTY].folder / "agent.yaml").read_text().partition("\n  parent: ")[2].split()[0]
     files = [Path(f"/sys/fs/cgroup/memory{parent}/memory.limit_in_bytes"), Path(f"/sys/fs/cgroup{parent}/memory.max")]
     next(file for file in files if file.exists()).write_text(str(600 << 20))
     restart_faulty(cluster)

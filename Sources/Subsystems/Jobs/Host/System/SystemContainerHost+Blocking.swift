@@ -1,5 +1,5 @@
-import ClusterState
-import Containers
+package import ClusterState
+package import Containers
 package import JobModel
 import LinuxSystem
 import Synchronization
@@ -21,6 +21,16 @@ extension SystemContainerHost {
                 remedy: "An administrator must check its server."
             )
         }
+    }
+
+    /// Whether the image could be made here now without a registry.
+    package func hasSource(
+        of job: JobSpecification,
+        under securityContext: SecurityContext?,
+        _ access: ImageAccess
+    ) async -> Bool {
+        do { try await requireResponsive(job.imagePaths) } catch { return false }
+        return await images.has(job.image, under: securityContext, access)
     }
 
     /// Gives a file server ten minutes to come back, unless the job is being stopped.

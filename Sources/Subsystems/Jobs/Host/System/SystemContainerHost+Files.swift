@@ -181,7 +181,6 @@ extension SystemContainerHost {
     /// Whether this node has a job's image or its file.
     package func hasImage(of job: JobRecord, under securityContext: SecurityContext?) async -> Bool {
         if (try? await lendImage(of: job, under: securityContext, mayFetch: false)) != nil { return true }
-        do { try await requireResponsive(job.specification.imagePaths) } catch { return false }
-        return await images.has(job.specification.image, under: securityContext, supplier.imageAccess(of: job.id))
+        return await hasSource(of: job.specification, under: securityContext, supplier.imageAccess(of: job.id))
     }
 }
