@@ -21,6 +21,8 @@ extension SlurmClient {
         var arguments: [String] = []
         /// By long name.
         var options: [String: String] = [:]
+
+        var isSingleton: Bool { options["dependency"]?.split(separator: ",").contains("singleton") == true }
     }
 
     func sbatch(_ words: [String]) async throws -> ExitStatus {
@@ -119,6 +121,11 @@ extension SlurmClient {
             ).pem
             script.call.agents = credentials.agents.map(\.description).joined(separator: ",")
         }
+        let lock = script.isSingleton ? await SingletonLock(sleep: context.sleep) : nil
+        defer { lock?.release() }
+        if script.isSingleton, lock == nil {
+            warn("cannot lock \(SingletonLock.path), so singleton may miss a job that is submitted at the same time")
+        }
         let submission = try await submission(of: script)
         let reply = try await sending {
             try await submission.submit(
@@ -151,7 +158,7 @@ extension SlurmClient {
         var (call, generator) = (script.call, SystemRandomNumberGenerator())
         (call.suffix, call.program) = (String(JobID.random(using: &generator).rawValue.prefix(8)), SlurmProgram.path)
         call.isImplicitPartition = try await isImplicit(String(script.options["partition"]?.prefix { $0 != "," } ?? ""))
-        if script.options["dependency"]?.split(separator: ",").contains("singleton") == true {
+        if script.isSingleton {
             var selection = try SlurmSelection()
             (selection.users, selection.names) = ([caller.user], [script.options["job-name"] ?? call.defaultName])
             call.namesakes = Set(selection.select(try await jobs(selection)).map(\.wholeReference)).sorted()

@@ -135,4 +135,12 @@ def foreground(cluster: Cluster) -> None:
     expect(said.startswith("GODWIT"), said)
 
 
-CHECKS = [installation, numbers, refusals, calls_from_a_job, foreground]
+def singletons(cluster: Cluster) -> None:
+    """Of simultaneous calls with `--dependency=singleton`, all but one wait for another."""
+    shell = Shell(cluster)
+    shell("for i in 1 2 3 4; do sbatch --hold -J one -d singleton --wrap true & done; wait")
+    said = shell("squeue -h -n one -o %E; scancel -n one")
+    expect(sum("after" in line for line in said.splitlines()) == 3, said)
+
+
+CHECKS = [installation, numbers, singletons, refusals, calls_from_a_job, foreground]

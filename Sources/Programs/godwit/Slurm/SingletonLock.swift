@@ -1,0 +1,22 @@
+import Glibc
+
+/// Makes a Unix user's calls of `sbatch --dependency=singleton` on this machine take turns, so each sees the last job.
+struct SingletonLock {
+    static var path: String { "/tmp/.godwit-singleton-\(geteuid())" }
+
+    private let descriptor: Int32
+
+    /// Nil if the file cannot be locked within a minute.
+    init?(sleep: (Duration) async throws -> Void) async {
+        descriptor = unsafe open(Self.path, O_RDWR | O_CREAT | O_NOFOLLOW | O_NONBLOCK | O_CLOEXEC, 0o600)
+        guard descriptor >= 0 else { return nil }
+        for _ in 0..<1200 {
+            if flock(descriptor, LOCK_EX | LOCK_NB) == 0 { return }
+            guard errno == EWOULDBLOCK, (try? await sleep(.milliseconds(50))) != nil else { break }
+        }
+        release()
+        return nil
+    }
+
+    func release() { close(descriptor) }
+}
