@@ -176,5 +176,11 @@ struct OtherNodesTests {
         arrival.reason = Reason(.migrationResumed, node: machine, names: ["source": "burst-2"])
         let places = JobPlaces(of: record, story: [arrival], among: [machine, keeper], machines: machines)
         #expect(places.stays.map(\.node) == [machine])
+        #expect(places.unfetched.isEmpty)
+
+        var loss = MachineDecision(revision: machines.revision, time: Timestamp(seconds: 40))
+        loss.keepers = [OutputKeeper(machine: machine, keeper: machine, until: loss.time)]
+        try machines.take(loss)
+        #expect(JobPlaces(of: record, story: [arrival], among: [machine], machines: machines).unfetched == [machine])
     }
 }

@@ -72,6 +72,7 @@ struct StatusHandler: Sendable {
         reply.warnings += Self.surveyWarnings(liveNodes: live.count)
         reply.warnings += Self.residencyWarnings(state, voters: reply.voters, for: state.visibility(for: .present))
         reply.warnings += state.serviceWarnings
+        if reply.leader == node.node.rawValue { reply.warnings += ScheduleController.warnings(state, on: node.node) }
         if case .user(_, let user, _) = call.peer { reply.warnings += state.datasets.notices(for: user, at: now()) }
         reply.uptimeSeconds = node.startedAt.duration(to: .now).inSeconds
         return reply

@@ -22,6 +22,8 @@ struct JobPlaces: Equatable {
     private(set) var certain: Set<NodeID> = []
     /// Nodes that were lost with it: what it wrote there is missing until they are back.
     private(set) var lost: Set<NodeID> = []
+    /// Machines that were stopped before their output could be fetched.
+    private(set) var unfetched: Set<NodeID> = []
     /// Each node once, by its last stay.
     var nodes: [NodeID] {
         var seen: Set<NodeID> = []
@@ -38,7 +40,9 @@ struct JobPlaces: Equatable {
         let known = Set(nodes).union(machines.all.map(\.name))
         for decision in story {
             for name in Self.nodes(of: decision) where known.contains(name) {
-                let place = machines.keeper(of: name, since: decision.time) ?? name
+                let keeper = machines.keeper(of: name, since: decision.time)
+                if keeper == name { unfetched.insert(name) }
+                let place = keeper ?? name
                 add(place, since: decision.time)
                 if decision.kind == .migrated { certain.insert(place) }
                 if decision.kind == .restarted, decision.cause == Reason(.nodeLost, node: name) { lost.insert(name) }

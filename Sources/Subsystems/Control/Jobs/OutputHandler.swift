@@ -61,6 +61,7 @@ struct OutputHandler: Sendable {
         try await replica.requireResidency(of: record, on: node.node, for: call)
         if record.isGang { return try await sendOutput(ofGang: record, request, call) }
         let places = try await replica.places(of: record, forOutput: true)
+        if !request.noStderr, others?.asked(by: call) != nil { try await warn(ofUnfetched: places, call) }
         guard let others = others?.asked(by: call), let last = places.stays.last, places.nodes != [node.node] else {
             return try await sendOwnOutput(of: record, request, call)
         }
@@ -127,6 +128,16 @@ struct OutputHandler: Sendable {
             try await read(last.node, question, StaySink(stay: last, sent: sent, sink: call.sink))
         }
         if !missing.isEmpty { throw Self.missingOutput(of: record, missing, await replica.state) }
+    }
+
+    /// A later machine of the same name would answer that the job has written nothing.
+    private func warn(ofUnfetched places: JobPlaces, _ call: RPCCall) async throws {
+        for stay in places.stays where places.unfetched.contains(stay.node) {
+            let text = "godwit: machine \(stay.node) was stopped before its output was fetched, so lines may be missing"
+            var line = WireLogLine.gap(on: stay.node, at: stay.since.seconds)
+            line.text = Data(text.utf8)
+            try await call.send(.with { $0.lines = [line] } as WireJobLogsReply)
+        }
     }
 
     func sendOwnOutput(of record: JobRecord, _ request: WireJobLogsRequest, _ call: RPCCall) async throws {

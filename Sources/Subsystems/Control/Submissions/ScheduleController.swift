@@ -2,6 +2,7 @@ import SubsystemCore
 import JobModel
 import ClusterState
 import LinuxSystem
+import Replication
 
 /// Starts the runs of schedules, and fails jobs that are too late for their `notAfter`.
 ///
@@ -43,6 +44,16 @@ struct ScheduleController: LeaderController {
         let some = sequence(first: first) { recurrence.next(after: $0, submitted: now, in: rules) }.prefix(3)
         let sentence = "Its first runs: \(some.map(\.secondsText).joined(separator: ", "))."
         return (Turns(due: first, zone: rules), sentence)
+    }
+
+    /// Says that this agent would run the viewer's schedules by time zone rules that may be out of date.
+    static func warnings(_ state: ClusterState, on node: NodeID) -> [String] {
+        let viewer = state.visibility(for: .present)
+        let names = Set(state.jobs(in: .scheduled).filter(viewer.includes).compactMap(\.specification.schedule?.zone))
+        guard let missing = names.sorted().first(where: { zone($0) == nil }) else { return [] }
+        return [
+            "Node \(node) lacks the time zone \(missing), so schedules use the rules from their submission. Install tzdata there."
+        ]
     }
 
     private static func zone(_ name: String) -> ZoneRules? {
