@@ -90,6 +90,17 @@ struct LeaverTests {
         #expect(bench.state.work { $0.isOnHold }.isEmpty)
     }
 
+    @Test mutating func closingAQueueHoldsTheWorkOfOtherAccounts() {
+        var queue = JobQueue(name: QueueID(rawValue: "fast"))
+        bench.apply(.share(.setQueue(queue, by: Self.root, time: Self.time)))
+        bench.submit(Bench.specification("queued") { $0.terms.queue = queue.name }, number: 2)
+        for accounts in [[Self.lab], []] {
+            queue.accounts = accounts
+            bench.apply(.share(.setQueue(queue, by: Self.root, time: Self.time)))
+            #expect(bench.state.job(Bench.id(2))?.isOnHold == !accounts.isEmpty)
+        }
+    }
+
     @Test mutating func aGroupHasOnlyTheMembersOnItsList() {
         let namesake = UserID(rawValue: "lab")
         bench.apply(Self.members([]))

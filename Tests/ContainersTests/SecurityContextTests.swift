@@ -34,9 +34,14 @@ import Testing
                     try await node.runtime.start(node.confinedRequest([]) { $0.mounts[0].source += "/" + source })
                 }
             }
-            await refused("/out/closed/open open") {
+            await refused("neither reach nor create /out/closed/open") {
                 try await node.runtime.start(node.confinedRequest([]) { $0.workingDirectory = "/out/closed/open" })
             }
+            await refused("neither reach nor create /out/closed/new") {
+                let inner = JobSpecification.Mount(source: node.allowed, target: "/out/closed/new", isReadOnly: true)
+                return try await node.runtime.start(node.confinedRequest([]) { $0.mounts.append(inner) })
+            }
+            #expect(!FileSystem.exists(node.allowed + "/closed/new"))
             await refused("may not read") {
                 try await node.images.prepare(
                     .rootFolder(path: node.allowed + "/closed"),

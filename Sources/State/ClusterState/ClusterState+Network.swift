@@ -16,6 +16,7 @@ extension ClusterState {
                 address: address,
                 underlay: report.underlay
             )
+            member.publicAddresses = report.publicAddresses ?? []
             counts[report.site, default: 0] += 1
             member.isGateway = served.contains(report.site) ? record?.role == .gateway : counts[report.site] ?? 0 <= 2
             (member.isDraining, member.isLive) = (record?.isDraining ?? false, record?.state.isLive ?? true)

@@ -103,6 +103,7 @@ extension ClusterState {
             || nodes.contains {
                 $0.address.hasPrefix("\(address):") || $0.address.hasPrefix("[\(address)]:")
                     || network.attachment(of: $0.node)?.report.underlay == address
+                    || network.attachment(of: $0.node)?.report.publicAddresses?.contains(address) == true
             }
         guard isOfNode || (Self.localNetworks + ofCluster).contains(where: { $0.contains(address) }) else { return nil }
         guard let ipv4 = address.ipv4 else { return refusal("; use an IPv4 address") }

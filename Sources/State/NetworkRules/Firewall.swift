@@ -190,10 +190,20 @@ package struct Firewall: Sendable, Equatable {
                     "\($0) saddr @containers_\($0) \($0) saddr != @isolated_\($0) \($0) daddr != @guarded_\($0) accept"
                 },
                 // Only what is forwarded: the node itself may have public addresses.
-                both { "\($0) saddr @isolated_\($0) \($0) daddr != @guarded_\($0) meta oif != 0 accept" }
+                both {
+                    "\($0) saddr @isolated_\($0) \($0) daddr != @guarded_\($0) \(exceptNodes($0))meta oif != 0 accept"
+                }
             ),
             chain("answers", all(isAnswer: true)),
         ]
+    }
+
+    /// The match that leaves out the nodes' further public addresses; empty when they have none.
+    private func exceptNodes(_ family: String) -> String {
+        let addresses = Set(plan.members.flatMap(\.publicAddresses)).map { IPPrefix($0) }
+        return Self.list(addresses.sorted { $0.description < $1.description }, family).map {
+            "\(family) daddr != \($0) "
+        } ?? ""
     }
 
     /// A work space has no login of its own, and its owner's connections begin inside its network namespace.

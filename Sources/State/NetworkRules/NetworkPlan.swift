@@ -8,6 +8,8 @@ package struct NetworkMember: Sendable, Hashable {
     package var address: IPv4Address
     /// Where the nodes of its site reach it.
     package var underlay: IPAddress
+    /// See ``NetworkReport/publicAddresses``.
+    package var publicAddresses: [IPAddress] = []
     /// Whether it carries its site's packets: by its role, or as one of the first two nodes of a site without such.
     package var isGateway = false
     /// Whether others are to take over what it carries.

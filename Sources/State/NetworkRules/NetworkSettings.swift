@@ -83,11 +83,14 @@ package struct SiteNetwork: Sendable, Codable, Equatable {
 package struct NetworkReport: Sendable, Codable, Equatable {
     /// Lines of `problems`, and characters of each.
     package static let limits = (count: 8, length: 500)
+    static let addressLimit = 32
 
     package var node: NodeID
     package var site: SiteID
     /// Where the nodes of its site reach it.
     package var underlay: IPAddress
+    /// Its further public addresses, which isolated containers must not reach; only set from version 11.
+    package private(set) var publicAddresses: [IPAddress]?
     /// Whether containers can join.
     package var isReady = false
     /// For `godwit status`, wherever that is asked.
@@ -96,6 +99,14 @@ package struct NetworkReport: Sendable, Codable, Equatable {
     /// Of a node that has made nothing yet.
     package init(node: NodeID, site: SiteID, underlay: IPAddress) {
         (self.node, self.site, self.underlay) = (node, site, underlay)
+    }
+
+    /// Takes the first public ones of the addresses of the node's interfaces.
+    package mutating func setPublicAddresses(among all: [IPAddress]) {
+        let found = all.filter { address in
+            address != underlay && !Firewall.privateNetworks.contains { $0.contains(address) }
+        }
+        publicAddresses = found.isEmpty ? nil : Array(found.prefix(Self.addressLimit))
     }
 }
 

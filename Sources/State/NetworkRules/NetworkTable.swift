@@ -119,7 +119,7 @@ package struct NetworkTable: Sendable, Codable, Equatable {
 
     private mutating func take(_ report: NetworkReport) throws(Refusal) {
         let limits = NetworkReport.limits
-        guard report.problems.count <= limits.count,
+        guard report.problems.count <= limits.count, report.publicAddresses?.count ?? 0 <= NetworkReport.addressLimit,
             report.problems.allSatisfy({ $0.unicodeScalars.count <= limits.length })
         else { throw Refusal(.invalid, "The report of node \(report.node) is too long.") }
         let site = try record(of: report.site, subnet: nil)

@@ -78,6 +78,8 @@ package struct JobQueue: Sendable, Codable, Equatable {
     package var longestRun: Duration?
     /// Who may use it, sorted; empty means all.
     package var accounts: [AccountID] = []
+    /// The accounts that had work in it when it was closed to them, sorted; version 11.
+    package var formerAccounts: [AccountID]?
     /// Whether it gets the jobs that name none.
     package var isDefault = false
     /// Whether it takes jobs and starts none.
@@ -86,6 +88,9 @@ package struct JobQueue: Sendable, Codable, Equatable {
     package init(name: QueueID, labels: [Label] = [], priority: Int = 0) {
         (self.name, self.labels, self.priority) = (name, labels, priority)
     }
+
+    /// Whether an account may use it.
+    package func admits(_ account: AccountID) -> Bool { accounts.isEmpty || accounts.contains(account) }
 
     /// Whether a node with these labels is one of its own.
     package func isServed(by found: [Label]) -> Bool { labels.allSatisfy(found.contains) }

@@ -100,7 +100,7 @@ extension ShareTable {
 
     private func requireQueue(_ name: QueueID, openTo account: AccountID?) throws(Refusal) {
         guard let queue = queue(name) else { throw .unknown("queue", name, among: queues.map(\.name)) }
-        guard let account, !queue.accounts.isEmpty, !queue.accounts.contains(account) else { return }
+        guard let account, !queue.admits(account) else { return }
         throw Refusal(.invalid, "Queue '\(name)' is not for account '\(account)'. Choose one of `godwit queue list`.")
     }
 

@@ -80,7 +80,10 @@ struct TokenHandler: Sendable {
             throw RPCFailure(.forbidden, "this token has the role \(key.role); revoking it requires that role")
         }
         try await store.commit(.revokeKey(id: key.id, by: caller.name, time: store.now()))
-        return .with { $0.token = key.wire }
+        var reply = WireTokenReply()
+        reply.token = key.wire
+        reply.warnings = await store.replica.state.revocationWarnings
+        return reply
     }
 
     func open(_ request: WireSessionOpenRequest, _ call: RPCCall) async throws -> WireTokenReply {

@@ -76,12 +76,9 @@ struct UserHandler: Sendable {
     }
 
     private static func warnings(disabling user: UserID, in state: ClusterState) -> [String] {
-        var warnings: [String] = []
+        var warnings = state.revocationWarnings
         if !state.locksWork {
             warnings.append("Not all nodes are upgraded, so the user's jobs and services keep running.")
-        }
-        if let node = state.members.first(where: { $0.state == .lost })?.node {
-            warnings.append("Node \(node) is lost. If its agent still runs, it answers the user's reading requests.")
         }
         if let node = state.nodes.first(where: { $0.owner?.user == user && $0.state.isLive })?.node {
             warnings.append(

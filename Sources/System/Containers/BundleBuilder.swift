@@ -67,6 +67,7 @@ struct BundleBuilder {
         let mounts = try ofNode + standardMounts(request) + Self.nested(binds + devices.mounts)
         // The folders above a supplied one are closed to the job's Unix user.
         let reachable = mounts.replacingSources(of: request.suppliedMounts) { $0.folder.path + "/." }
+        try createMountPoints(of: request, mounts: reachable, directory: directory, user: user)
         let environment = environment(request, home: home, devices: devices.environment)
         var words =
             hasInit
@@ -168,7 +169,7 @@ struct BundleBuilder {
     }
 
     /// Looks at the container's files with no more rights than it will have: what is found is told in errors.
-    private func looking(into image: PreparedImage, _ body: (_ root: String) throws -> [String]) throws -> [String] {
+    func looking<Value>(into image: PreparedImage, _ body: (_ root: String) throws -> Value) throws -> Value {
         guard let account else { return try body(image.rootFolder) }
         // Read once, and the account may not be able to.
         _ = ContainerFiles.own

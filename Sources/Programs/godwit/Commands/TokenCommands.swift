@@ -115,7 +115,9 @@ struct TokenRevoke: GodwitCommand {
         guard id.utf8.count == 12, id.allSatisfy(\.isHexDigit) else {
             throw CommandFailure(.usage, "a token's ID has 12 hexadecimal digits; 'godwit token list' shows it")
         }
-        return try await options.ask(.tokenRevoke, .with { $0.id = id }, in: context) { _, reply in
+        return try await options.ask(.tokenRevoke, .with { $0.id = id }, in: context, warnings: \.warnings) {
+            _,
+            reply in
             ["\(reply.token.kind) \(id) is revoked"]
         }
     }

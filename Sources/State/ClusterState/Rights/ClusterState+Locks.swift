@@ -5,6 +5,13 @@ extension ClusterState {
     /// Whether the work of disabled users, revoked users and former members is locked.
     package var locksWork: Bool { version >= 11 }
 
+    /// Names a node that may not learn of a revocation; empty when all can.
+    package var revocationWarnings: [String] {
+        members.filter { $0.state == .lost }.prefix(1).map {
+            "Node \($0.node) is lost. If its agent still runs, it answers this credential's reading requests."
+        }
+    }
+
     /// Brings the locks of jobs in line with their owners' rights, in the entry that changes either.
     ///
     /// Runs, calls, tasks and instances that are made later in that entry are copies of a reviewed record.
@@ -19,7 +26,7 @@ extension ClusterState {
                 if case let lock = lock(for: job), lock != job.lock { changes.append((job.id, lock)) }
                 return true
             }
-        } else if !command.isMeasurement, !users.records.isEmpty || !shares.accounts.isEmpty {
+        } else if !command.isMeasurement, !users.records.isEmpty || !shares.accounts.isEmpty || !shares.queues.isEmpty {
             for job in acceptance.changed.lazy.compactMap(job) where !job.state.isFinal {
                 if case let lock = lock(for: job), lock != job.lock { changes.append((job.id, lock)) }
             }
@@ -37,15 +44,29 @@ extension ClusterState {
             if owner.isDisabled { return .ownerDisabled }
             if let revoked = owner.revoked, submissionTime(of: job) <= revoked { return .ownerRevoked }
         }
-        return shares.account(job.shareAccount)?.excludes(job.submitter) == true ? .membershipEnded : nil
+        if shares.account(job.shareAccount)?.excludes(job.submitter) == true { return .membershipEnded }
+        let queue = job.specification.terms.queue.flatMap(shares.queue)
+        return queue?.formerAccounts?.contains(job.shareAccount) == true ? .queueClosed : nil
     }
 
     private func submissionTime(of job: JobRecord) -> Timestamp {
         job.parent.flatMap(self.job).map(submissionTime) ?? job.submitted
     }
 
-    /// Adds to a new account record what only the state may say: whether it is a group, and who has left it.
+    /// Adds to an account or queue what only the state may say: who has left it, and whether it is a group.
     func recordingMembers(of command: ShareCommand) -> ShareCommand {
+        if locksWork, case .setQueue(var queue, let user, let time) = command, let old = shares.queue(queue.name) {
+            var former = Set(old.formerAccounts ?? [])
+            visit(.live) { job in
+                if job.specification.terms.queue == old.name, old.admits(job.shareAccount) {
+                    former.insert(job.shareAccount)
+                }
+                return true
+            }
+            former = former.filter { !queue.admits($0) }
+            queue.formerAccounts = former.isEmpty ? nil : former.sorted()
+            return .setQueue(queue, by: user, time: time)
+        }
         guard locksWork, case .setAccountShare(var account, let user, let time) = command else { return command }
         let old = shares.account(account.name)
         account.isGroup = old?.isGroup
@@ -78,7 +99,7 @@ extension Command {
     fileprivate var mayChangeRights: Bool {
         switch self {
         case .user(.createKey), .user(.revokeKey), .user(.openSession), .user(.recordRequests): false
-        case .user, .share(.setAccountShare), .share(.removeAccountShare), .trust(.revoke): true
+        case .user, .share(.setAccountShare), .share(.removeAccountShare), .share(.setQueue), .trust(.revoke): true
         default: false
         }
     }

@@ -10,6 +10,8 @@ package enum AccessLock: String, Sendable, Codable {
     case ownerRevoked
     /// The owner is no longer a member of the job's account.
     case membershipEnded
+    /// The job's queue is no longer for its account.
+    case queueClosed
 }
 
 extension JobRecord {
@@ -18,18 +20,21 @@ extension JobRecord {
     /// A former member's running job may finish, which an instance of a service never would.
     var isPausedByLock: Bool {
         guard let lock, state.mayHaveContainer, !specification.isMirrored else { return false }
-        return lock != .membershipEnded || instance != nil
+        return lock == .ownerDisabled || lock == .ownerRevoked || instance != nil
     }
 
     /// Explains its lock, with the remedy; nil without one.
     package var lockSentence: String? {
         let enable = "An administrator lets it continue with `godwit user enable \(submitter)`."
+        let isApplied = specification.service != nil || specification.function != nil
         switch lock {
         case nil: return nil
         case .ownerDisabled: return "Its owner \(submitter) is disabled. \(enable)"
         case .ownerRevoked: return "Its owner \(submitter) was revoked. \(enable)"
+        case .queueClosed:
+            let own = isApplied ? "Apply it again" : "Use `godwit job update --queue`"
+            return "Its queue is no longer for account '\(shareAccount)'. \(own) to choose another queue."
         case .membershipEnded:
-            let isApplied = specification.service != nil || specification.function != nil
             let own = isApplied ? "Apply it again" : "Use `godwit job update --account`"
             return
                 "Its owner \(submitter) is no longer a member of account '\(shareAccount)'. \(own) to choose another "

@@ -86,6 +86,11 @@ struct ShareHandler: Sendable {
     }
 
     private func setQueue(_ request: WireQueueSetRequest, _ call: RPCCall) async throws -> WireSharesReply {
+        if !request.queue.accounts.isEmpty || !request.removeAccounts.isEmpty,
+            let raise = await replica.state.version11Raise
+        {
+            _ = try await replica.commit(raise)
+        }
         try await change { state in
             let name = QueueID(rawValue: request.queue.name)
             if request.remove { return .removeQueue(name, by: call.user, time: now()) }
@@ -94,6 +99,12 @@ struct ShareHandler: Sendable {
         }
         var reply = await shares()
         reply.warnings = await deadlineWarnings { $0.specification.terms.queue?.rawValue == request.queue.name }
+        let locked = await replica.state.work {
+            $0.lock == .queueClosed && $0.specification.terms.queue?.rawValue == request.queue.name
+        }
+        reply.warnings += locked.prefix(10).map {
+            "'\($0.specification.name)' of account '\($0.shareAccount)' starts nothing more in this queue."
+        }
         return reply
     }
 

@@ -47,6 +47,7 @@ struct RevocationHandler: Sendable {
         _ = try await replica.commit(.trust(.revoke(revocation)))
         var reply = WireCertificateRevokeReply()
         (reply.revocation, reply.warnings) = (wire(revocation), warnings)
+        if voter == nil { reply.warnings += await replica.state.revocationWarnings }
         // After the revocation, so that the user adds no more. The role is no part of the name.
         if case .user(let cluster, let owner, _) = try? PeerIdentity(uri: request.identity, organizationalUnit: "read"),
             cluster == call.peer.cluster, await replica.state.objection(toVersion: 9) == nil

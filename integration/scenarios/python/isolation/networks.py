@@ -66,6 +66,23 @@ def accounts(cluster: Cluster) -> None:
     eventually("the end of the rule", lambda: not ada.reaches(far.address))
 
 
+def other_node(cluster: Cluster) -> None:
+    """An isolated container does not reach a public address of another node, although that does not advertise it."""
+    address, sites = "198.19.7.7", os.environ["GODWIT_SITES"]
+    for machine, line in (
+        ("north2", "link add public up type bridge"),
+        ("north2", f"address add {address} dev public"),
+        ("north3", f"route add {address} via {cluster.nodes['north2'].address.partition(':')[0]}"),
+    ):
+        subprocess.run(["nsenter", f"--net=/run/netns/{sites}-{machine}", "ip", *line.split()], check=True)
+    job = Job(cluster, "bob", "prying", constraints=HERE)
+    trusted = Job(cluster, ADMINISTRATOR, "trusted", network={"address": "automatic"}, constraints=HERE)
+    job.await_state("running")
+    with server(cluster, "north2"):
+        trusted.await_reaching(address)
+        eventually("the closed address", lambda: not job.reaches(address))
+
+
 def nodes(cluster: Cluster) -> None:
     """A container reaches the internet, but its node's servers, the LAN and link-local addresses only by a rule."""
     job = Job(cluster, "bob", "curious", constraints=HERE)
@@ -112,4 +129,4 @@ def service(cluster: Cluster) -> None:
     eventually("an answer of shop", shop.endpoint.get)
 
 
-CHECKS = [accounts, nodes, migration, service]
+CHECKS = [accounts, nodes, other_node, migration, service]

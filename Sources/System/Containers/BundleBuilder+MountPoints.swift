@@ -1,0 +1,42 @@
+internal import AccessRules
+internal import JobModel
+internal import LinuxSystem
+
+extension BundleBuilder {
+    /// Creates a missing working directory and nested mount points in writable mounts, as the job's Unix user.
+    ///
+    /// runc would create them as root, also where that user may not write.
+    func createMountPoints(
+        of request: StartRequest,
+        mounts: [RuntimeSpecification.Mount],
+        directory: String,
+        user: RuntimeSpecification.Process.User
+    ) throws {
+        let writable = request.mounts.filter { !$0.isReadOnly }.map { $0.source + "/" }
+        guard let account, !writable.isEmpty else { return }
+        // Some sources are the agent's own, and closed to that user.
+        let kinds = mounts.map { FileSystem.status($0.source, followingLinks: true)?.kind ?? .folder }
+        try looking(into: request.image) { root in
+            func create(_ path: String, isFile: Bool, below outer: [RuntimeSpecification.Mount]) throws {
+                let files = ContainerFiles(root: root, mounts: outer, user: user)
+                guard let place = files.place(of: path), writable.contains(where: place.hasPrefix),
+                    !FileSystem.exists(place)
+                else { return }
+                do throws(SystemError) {
+                    try FileSystem.createFolder(isFile ? FileSystem.parent(of: place) : place)
+                    if isFile { _ = try FileSystem.create(place, mode: 0o644) }
+                } catch {
+                    throw ContainerError(
+                        .pathRefused,
+                        "Unix user \(account) can neither reach nor create \(path) in the job's mounts.",
+                        remedy: "Create it on the node, or choose another working directory or mount target."
+                    )
+                }
+            }
+            for (index, mount) in mounts.enumerated() where mount.type == "bind" {
+                try create(mount.destination, isFile: kinds[index] != .folder, below: Array(mounts[..<index]))
+            }
+            try create(directory, isFile: false, below: mounts)
+        }
+    }
+}
