@@ -129,6 +129,7 @@ struct ForeignServiceTests {
     static let restricted: [Case] = [
         annotated("haproxy.org/auth-type: basic-auth"), annotated("haproxy.org/allow-list: 10.1.0.0/24"),
         annotated("nginx.ingress.kubernetes.io/whitelist-source-range: 10.1.0.0/24"),
+        annotated("example.org/unheard-of: a"), nomad(tag: "traefik.http.routers.a.entrypoints=lan"),
         annotated("konghq.com/plugins: staff"), annotated("kubernetes.io/ingress.class: nginx-internal"),
         kubernetes(
             beside: service.replacing(
@@ -145,7 +146,7 @@ struct ForeignServiceTests {
     ].map { Case($0, "differs (access)", "!route:\n") }
 
     static let kept: [Case] = [
-        Case(annotated("example.org/unheard-of: a"), "differs (ports)", "route:\n"),
+        Case(annotated("nginx.org/proxy-read-timeout: a"), "differs (ports)", "route:\n"),
         Case(annotated("nginx.ingress.kubernetes.io/cors-allow-origin: a"), "differs (ports)", "route:\n"),
         Case(annotated("meta.helm.sh/release-name: auth"), "!differs", "route:\n", "kubernetes/default"),
         Case(nomad(tag: "traefik.http.routers.auth.priority=1"), "route:\n", "nomad/default/"),

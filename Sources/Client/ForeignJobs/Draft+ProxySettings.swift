@@ -1,19 +1,24 @@
 // Settings of other systems' proxies and load balancers, none of which a route has.
 extension Draft {
-    /// Parts of the names under which proxies have logins, address lists, or code that may contain either.
-    private static let accessWords = """
-        auth login oidc jwt saml apikey allow whitelist blacklist deny block sourcerange cidr acl internal private \
-        middleware snippet plugin filter policies security firewall waf clientca mtls tls.options backendconfig
+    /// Endings of the names of settings that keep no client out, without `-` and `_`.
+    private static let harmlessEndings = """
+        timeout timeoutserver timeoutclient timeoutconnect timeouttunnel bodysize buffersize buffering rewritetarget \
+        pathrewrite useregex approot sslredirect redirecttohttps hsts backendprotocol proxyprotocol httpversion \
+        affinity sticky sticky.cookie sessioncookiename loadbalance enablecors corsalloworigin corsallowmethods \
+        corsallowheaders corsallowcredentials websocketservices priority weight strip .tls certresolver server.port \
+        passhostheader routers.service
         """.fields
-    /// Parts of names that have one of those words for another reason.
-    private static let otherWords = "allowhttp author. oracle".fields
 
-    /// Whether the name of a setting suggests that it keeps some clients out.
-    static func restrictsAccess(_ name: String) -> Bool {
-        let plain = (name.lowercased() + ".").filter { !"-_".contains($0) }
-        if plain.contains("cors") { return false }
-        let rest = otherWords.reduce(plain) { $0.replacing($1, with: " ") }
-        return accessWords.contains { rest.contains($0) }
+    /// Whether a setting may keep some clients out, as any unknown one may.
+    private static func mayRestrictAccess(_ name: String, value: String) -> Bool {
+        let plain = name.lowercased().filter { !"-_".contains($0) }
+        if plain.hasSuffix("entrypoints") {
+            return !Set(value.parts(between: ",").flatMap(\.fields)).isSubset(of: ["web", "websecure", "http", "https"])
+        }
+        if plain.hasSuffix("routers.rule") {
+            return ["ClientIP", "Header", "Query", "Method", "!"].contains { value.contains($0) }
+        }
+        return plain.contains("auth") || !harmlessEndings.contains(where: plain.hasSuffix)
     }
 
     /// Whether a value, such as the class of a proxy, names a network that is not public.
@@ -22,9 +27,11 @@ extension Draft {
     }
 
     /// Remarks on a setting of a proxy; `isOwn` says whether it applies to the service that is being read.
-    func leaveOut(proxySetting field: Field, named name: String, isOwn: Bool = true) {
-        if Self.restrictsAccess(name) { return leaveOut(accessRule: field, isOwn: isOwn) }
-        field.remark(.ports, "this setting of a proxy has no effect, and routes are open to everybody")
+    func leaveOut(proxySetting field: Field, named name: String, value: String? = nil, isOwn: Bool = true) {
+        if Self.mayRestrictAccess(name, value: value ?? field.node.scalar ?? "") {
+            return leaveOut(accessRule: field, isOwn: isOwn)
+        }
+        field.remark(.ports, "this setting of a proxy has no effect")
     }
 
     /// Takes all routes from a service that the file does not open to everybody.
@@ -32,8 +39,8 @@ extension Draft {
         if isOwn { hasAccessRule = true }
         field.remark(
             .access,
-            "a route cannot restrict access, so the service gets none; use 'godwit forward', or delete this to "
-                + "open the service to everybody"
+            "this may restrict access, which a route cannot, so the service gets no route; use 'godwit forward', or "
+                + "delete this to open the service to everybody"
         )
     }
 }

@@ -179,8 +179,7 @@ struct KubernetesService {
     /// Takes each annotation that is not known to be a tool's as a setting of a proxy.
     private func readAnnotations(of document: Field, isOwn: Bool = true) {
         for entry in document["metadata"]?["annotations"]?.entries ?? [] {
-            let choosesNetwork = ["class", "scheme", "type", "pool", "entrypoints"].contains(where: entry.key.hasSuffix)
-            if choosesNetwork, Draft.namesPrivateNetwork(entry.node.scalar) {
+            if entry.key == "kubernetes.io/ingress.class", Draft.namesPrivateNetwork(entry.node.scalar) {
                 draft.leaveOut(accessRule: entry, isOwn: isOwn)
             } else if Self.toolAnnotations.contains(where: entry.key.hasPrefix) {
                 entry.remark(nil, Reason.bookkeeping)

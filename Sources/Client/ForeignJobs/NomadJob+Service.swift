@@ -82,11 +82,13 @@ extension NomadJob {
         } else if text.hasPrefix("urlprefix-"), text.fields.count == 1 {
             let (host, path) = String(text.dropFirst("urlprefix-".count)).cut(at: "/")
             draft.route(host: host, path: "/" + (path ?? ""), for: tag)
-        } else if text.hasPrefix("traefik.") || text.hasPrefix("urlprefix-") {
+        } else if text.hasPrefix("urlprefix-") {
+            for option in text.fields.dropFirst() { draft.leaveOut(proxySetting: tag, named: option.cut(at: "=").head) }
+        } else if text.hasPrefix("traefik.") {
             // The fourth part is a name of the user's choice.
             let parts = key.parts(between: ".")
-            let name = text.hasPrefix("traefik.") ? parts.prefix(3) + parts.dropFirst(4) : text.fields.dropFirst()
-            draft.leaveOut(proxySetting: tag, named: name.joined(separator: "."))
+            let name = (parts.prefix(3) + parts.dropFirst(4)).joined(separator: ".")
+            draft.leaveOut(proxySetting: tag, named: name, value: rule)
         } else {
             tag.remark(nil, Reason.bookkeeping)
         }

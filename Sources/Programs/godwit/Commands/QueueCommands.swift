@@ -261,8 +261,16 @@ struct NodeLabel: GodwitCommand {
     }
 
     func run(in context: CommandContext) async throws -> ExitStatus {
-        try await options.ask(.nodeLabel, request(), in: context) { style, reply in
+        let request = try request()
+        let status = try await options.ask(.nodeLabel, request, in: context) { style, reply in
             ["\(node) has \(reply.labels.isEmpty ? "no labels" : printable(style.labels(reply.labels)))"]
         }
+        if request.removeLabels.contains("ingress-keys") || request.labels["ingress-keys", default: "yes"] != "yes" {
+            context.diagnostics.write(
+                "godwit: warning: \(printable(node)) keeps the TLS keys of routes that it has received; if you distrust "
+                    + "it, have the owners of HTTPS routes replace their certificates\n"
+            )
+        }
+        return status
     }
 }

@@ -2,7 +2,7 @@
 
 import json
 
-from cluster import Cluster, reachable
+from cluster import ADMINISTRATOR, Cluster, reachable
 from expectations import eventually, expect, expect_equal
 from services.formats import KUBERNETES, write_image
 
@@ -79,6 +79,13 @@ def blocked_proxy(cluster: Cluster) -> None:
     eventually("the problem", lambda: "cannot connect to closed[1]" in str(cluster.ask("status")))
 
 
+def withdrawn_keys(cluster: Cluster) -> None:
+    """Withdrawing a node's approval warns that it keeps its keys."""
+    for label, warns in (("ingress-keys=yes", False), ("ingress-keys-", True)):
+        said = cluster.attempt("node", "label", cluster.ingress.name, label, user=ADMINISTRATOR).stderr
+        expect_equal(f"the warning after {label}", "keeps the TLS keys" in said, warns)
+
+
 def no_ingress(cluster: Cluster) -> None:
     """`service show` and `status` say when no node serves a route."""
     door = cluster.service("door").begin()
@@ -89,4 +96,14 @@ def no_ingress(cluster: Cluster) -> None:
             eventually("a true report", lambda ask=ask, http=http: ("ingress.http" in str(ask())) == (http == 0))
 
 
-CHECKS = [reachable, crashing_request, login, projects, secret_in_use, wrong_port, blocked_proxy, no_ingress]
+CHECKS = [
+    reachable,
+    crashing_request,
+    login,
+    projects,
+    secret_in_use,
+    wrong_port,
+    blocked_proxy,
+    withdrawn_keys,
+    no_ingress,
+]
