@@ -52,6 +52,7 @@ extension ClusterState {
         users.removeKeys { _ in true }
         // Forgotten jobs have left files with their numbers in the names, such as slurm-N.out.
         jobTable.lastNumber += 1_000_000
+        volumes.skipNumbers(1_000_000)
         // From version 11 a job waits for the adoption of its newer checkpoints.
         if setsOwnVersion, count(of: .checkpointed) > 0 { version = max(version, 11) }
         nodeTable.renumber(recovery.node, as: member)

@@ -164,6 +164,9 @@ package struct VolumeTable: Sendable, Codable, Equatable {
         return volume
     }
 
+    /// Skips the numbers that forgotten volumes may have, so that no new volume takes over such a folder.
+    package mutating func skipNumbers(_ count: Int) { lastNumber += count }
+
     /// The folders of all volumes, whatever their storage: two storages may be one folder under two paths.
     package var folderNames: Set<VolumeFolderName> { Set(all.map(\.folderName)) }
 

@@ -8,7 +8,7 @@ from typing import Any
 
 from cluster import ADMINISTRATOR, Cluster
 from datasets.catalog import HOLD, MARKER, User
-from datasets.content import await_nodes, holders, stored
+from datasets.content import holders, stored
 from expectations import eventually, expect, expect_equal
 
 NETWORK = False
@@ -65,7 +65,7 @@ def restore_backup(cluster: Cluster, file: Path) -> None:
     subprocess.run([cluster.programs / "godwitd", "restore", file, "--config", config, "--yes"], check=True)
     for node in cluster.nodes.values():
         node.start()
-    eventually("the cluster", lambda: await_nodes(cluster) or True, 120)
+    eventually("unknown data, and an answer of every node", lambda: unknown(cluster), 120)
 
 
 def restore(cluster: Cluster) -> None:
@@ -79,6 +79,8 @@ def restore(cluster: Cluster) -> None:
     ada.upload("update scans", "second")
     ada.upload("create labels --site north", "third")
     ada.upload("create junk")
+    bob = User(cluster, "bob")
+    bob.await_state(submit(bob, "other", "true", volumes=HOME), "completed")
     ada.await_state(submit(ada, "writer", "echo thesis >/home/file", volumes=HOME), "completed")
     late = remembering(ada, "late")
     names = {job: ada.run(f"job logs {job}").split()[0] for job in (early, late)}
@@ -94,6 +96,8 @@ def restore(cluster: Cluster) -> None:
     ada.refused("cluster unknown list", "admin")
     cluster.admin("cluster", "unknown", "delete", "dataset/junk", "--yes")
     expect_equal("the deleted files", stored(cluster, "junk/*"), [])
+    cluster.admin("cluster", "unknown", "delete", "volume/homes/bob", "--yes")
+    expect_equal("the deleted volume", list(cluster.folder.glob("homes/*/bob/*")), [])
     said = cluster.admin("cluster", "unknown", "adopt", "--all", status=1)
     expect(said.count("is adopted") == 4 and "--like" in said, said)
     ada.run(f"job cancel {(model := submit(ada, 'late', REMEMBER, hold=True))}")
