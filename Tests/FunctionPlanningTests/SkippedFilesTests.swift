@@ -27,7 +27,7 @@ struct SkippedFilesTests {
 
     @Test func `A recreated file gets one call, and a change of its mode gets none`() {
         var world = FunctionWorld()
-        for (created, changed, calls) in [(1.0, 2.0, 1), (1, 3, 1), (4, 5, 2), (4, 6, 2), (7, 7, 3)] {
+        for (created, changed, calls) in [(1.0, 2.0, 1), (1, 3, 1), (4, 5, 2), (5, 5, 2), (4, 6, 2), (7, 7, 3)] {
             world.source["a"] = file("a", at: changed)
             world.source["a"]?.created = Timestamp(seconds: created)
             world.drain()

@@ -52,7 +52,9 @@ extension OutputReport {
     var redactingPaths: OutputReport {
         var report = self
         report.failure = failure.map(withoutPaths)
-        if !warnings.isEmpty { report.warnings = ["Some files were renamed or left out; their names are withheld."] }
+        if !warnings.isEmpty {
+            report.warnings = ["Some files were renamed, left out or left over; their names are withheld."]
+        }
         report.staging.files = staging.files.map { (path: "", destination: "", size: $0.size) }
         return report
     }

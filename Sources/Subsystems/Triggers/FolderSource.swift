@@ -11,6 +11,8 @@ final class FolderSource: Sendable {
         var files: SettlingFiles
         /// When files were last closed by a writer or moved in.
         var closings: [[UInt8]: Timestamp] = [:]
+        /// The change times of listed files at their last closing, if they have a modification time of their own.
+        var written: [[UInt8]: Timestamp] = [:]
         var watch: FolderWatch?
         /// The relative paths of the watched folders, each with its slash.
         var watched: [Int32: String] = [:]
@@ -21,6 +23,7 @@ final class FolderSource: Sendable {
     private struct Walk {
         var files: SettlingFiles
         var listing = SourceListing()
+        var written: [[UInt8]: Timestamp] = [:]
         var entriesLeft = SourceListing.entryLimit
         /// Set if mounts below the folder must be left out.
         var device: UInt64?
@@ -118,7 +121,8 @@ final class FolderSource: Sendable {
             throw ListingError(error.reason + remedy)
         }
         walk.files.endListing()
-        memory.withLock { [files = walk.files] memory in
+        memory.withLock { [files = walk.files, written = walk.written] memory in
+            memory.written = written
             memory.files = files
             memory.closings = memory.closings.filter { $0.value >= began }
         }
@@ -157,7 +161,9 @@ final class FolderSource: Sendable {
                 )
                 (file.isEmpty, file.isShared, file.marked) = (entry.status.size == .zero, isShared, marked)
                 // Only a file whose time was set afterwards can share its version with an earlier one.
-                let created = entry.changed == entry.status.modified ? nil : folder.creationTime(of: name)
+                let created =
+                    entry.changed == entry.status.modified
+                    ? nil : lastWrite(of: file, &walk) ?? folder.creationTime(of: name)
                 add(file, size: entry.status.size, created: created, to: &walk) { folder.isBeingWritten(name) }
             } else if entry.status.kind == .folder, depth < Self.depthLimit {
                 do {
@@ -174,6 +180,16 @@ final class FolderSource: Sendable {
                 skip(entry.status.kind == .folder ? .unlistedFolder : .special)
             }
         }
+    }
+
+    /// When a file was last seen to be written or moved in; its change time alone also rises with `chmod`.
+    private func lastWrite(of file: SettlingFiles.File, _ walk: inout Walk) -> Timestamp? {
+        let time = memory.withLock { memory in
+            let isClosed = memory.closings[file.path].map { $0 >= file.changed } ?? false
+            return isClosed ? file.changed : memory.written[file.path]
+        }
+        if walk.written.count < Self.closingLimit { walk.written[file.path] = time }
+        return time
     }
 
     private func add(

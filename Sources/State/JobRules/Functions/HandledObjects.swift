@@ -54,14 +54,16 @@ package struct HandledObjects: Sendable, Equatable {
     /// Looks an object up; a file that was created after its version had been handled is another file.
     package func verdict(on object: SourceObject) -> Verdict {
         var key = Key(object)
-        if let created = object.created {
-            var recreated = object
-            recreated.version += " \(created.rawValue)"
-            let other = Key(recreated)
-            let isRecreated = arrivals[key.fingerprint].map { $0 < created.rawValue / 1_000_000 } ?? false
-            if isRecreated || arrivals[other.fingerprint] != nil { key = other }
+        // Files with the same version are numbered, because listings may differ in what they know of their creation.
+        var successor = object
+        for number in 2... {
+            guard let arrived = arrivals[key.fingerprint] else { break }
+            guard arrived < key.arrived else { return .handled }
+            successor.version = "\(object.version) \(number)"
+            key = Key(successor)
+            let isRecreated = object.created.map { arrived < $0.rawValue / 1_000_000 } ?? false
+            guard isRecreated || arrivals[key.fingerprint] != nil else { return .touched }
         }
-        if let arrived = arrivals[key.fingerprint] { return arrived < key.arrived ? .touched : .handled }
         return watermark.map { key <= $0 } == true ? .forgotten : .new(key)
     }
 

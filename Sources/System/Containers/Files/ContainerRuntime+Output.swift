@@ -120,6 +120,31 @@ extension ContainerRuntime {
         }
     }
 
+    /// The entries beside a delivered output that `source` lacks, and that were written at or after a time.
+    ///
+    /// Only the output's own folders are listed, since `path` may be a whole project.
+    package func leftovers(
+        beside source: String,
+        in path: String,
+        since: Timestamp,
+        under securityContext: SecurityContext?
+    ) async throws -> [String] {
+        let pathGuard = pathGuard(securityContext)
+        return try await tryOnThread {
+            let root = try pathGuard.require(path, for: .mount(isWritten: true))
+            defer { withExtendedLifetime(root) {} }
+            let entries = try FileSystem.tree(at: source)
+            let own = Set(entries.map(\.path))
+            return try (securityContext?.account ?? Self.owner(of: path)).withRights {
+                try entries.filter { $0.status.kind == .folder }
+                    .flatMap { folder in
+                        try FileSystem.list(root.path + folder.path + "/.").map { "\(folder.path)/\($0)" }
+                    }
+                    .filter { !own.contains($0) && FileSystem.status(root.path + $0)?.modified ?? .epoch >= since }
+            }
+        }
+    }
+
     /// Copies a file below a folder of the user's to the agent's `target`; no error has the file's name.
     ///
     /// Links below `folder` are refused: whoever may put files there may not choose what the owner reads.

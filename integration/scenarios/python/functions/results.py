@@ -90,12 +90,17 @@ def skipped(cluster: Cluster) -> None:
         draft.rename(function.inbox / "a.dcm")
         function.await_count("completed", count)
         expect_equal("the result", function.result("a.dcm/copy"), text)
+    with (function.inbox / "a.dcm").open("wb", buffering=0) as file:
+        file.write(b"six")
+        os.utime(file.fileno(), (1e9, 1e9))
+    eventually("a call for the overwritten file", lambda: function.result("a.dcm/copy") == "six")
+    (function.inbox / "a.dcm").chmod(0o444)
     function.drop("Roe.DCM")
     function.drop(os.fsdecode(b"M\xfcller.dcm"))
     eventually("both names", lambda: all(name in function.command("show") for name in ("Roe.DCM", "ller.dcm")))
     eventually("the problem", lambda: "skips files" in cluster.attempt("status").stdout)
     expect("Roe" not in cluster.attempt("status").stdout + function.command("explain"), "a message has a file's name")
-    function.expect_only(2)
+    function.expect_only(3)
     function.apply(command=["/bin/false"], callers=["ada"])
     expect("Roe" not in function.command("show", "-o", "json", user="ada"), "a caller sees a file's name")
     function.drop("b.dcm")
@@ -124,6 +129,18 @@ def archives(cluster: Cluster) -> None:
     expect("zipped" in cluster.godwit("job", "logs", "input"), "the zip was not unpacked")
     expect("cannot be unpacked" in str(cluster.ask("job", "show", "escaping")), "the archive was not refused")
     expect(not (cluster.folder / "escaped").exists(), "the archive has written outside its folder")
+
+
+def retried(cluster: Cluster) -> None:
+    """A job warns about a file that only its failed attempt has stored, and not about older ones."""
+    script = "if mkdir /shared/tried; then touch /work/partial; exit 1; fi; touch /work/good"
+    function = Function(cluster, "retried", script)
+    (function.results / "older").touch()
+    output = {"to": str(function.results), "paths": ["/work/*"]}
+    keys = {"files": [{"folder": True, "to": "/work"}], "retries": {"limit": 1, "backoff": "10ms"}}
+    cluster.godwit("job", "submit", "-", "--wait", text=job_like(function, output=output, **keys))
+    shown = str(cluster.ask("job", "show", "retried"))
+    expect(f"(1), such as {function.results}/partial" in shown, shown)
 
 
 def upload(cluster: Cluster) -> None:
@@ -169,4 +186,4 @@ def stale_output(cluster: Cluster) -> None:
     expect(not cluster.ask("output", "list").get("outputs"), "the stale output is kept")
 
 
-CHECKS = (whole, whole_in_bucket, skipped, archives, upload, stale_output)
+CHECKS = (whole, whole_in_bucket, skipped, archives, retried, upload, stale_output)
