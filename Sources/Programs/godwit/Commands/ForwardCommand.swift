@@ -17,8 +17,8 @@ struct ForwardCommand: GodwitCommand {
         discussion: """
             Reaches your own jobs at any site, on ports that they listen on. When a job migrates, open connections are \
             closed and new ones go to the new node. An IPv4 address instead of a job requires the admin role, or \
-            'godwit access addresses add'. Anyone who can connect to the local port uses your access. JSON: the local \
-            address, as a string.
+            'godwit access addresses add'. A loopback port accepts only your Unix user and root; on another address, \
+            anyone who can connect uses your access. JSON: the local address, as a string.
             """
     )
 
@@ -41,6 +41,9 @@ struct ForwardCommand: GodwitCommand {
         help: ArgumentHelp("The node that connects to the address. Default: the agent's own node.", valueName: "name")
     )
     var node: String?
+
+    @Flag(help: "Let every Unix user of this machine connect to a loopback port.")
+    var anyUser = false
 
     @OptionGroup(title: "Global options") var options: ClusterOptions
 
@@ -73,12 +76,19 @@ struct ForwardCommand: GodwitCommand {
                     ? "\"\(bound)\"\n"
                     : oneLine("Forwarding \(bound) to \(target) through node \(pass.node). Ctrl-C ends it.") + "\n"
             )
-            if let host = listener.channel.localAddress?.ipAddress, !host.hasPrefix("127."), host != "::1" {
+            if listener.channel.localAddress?.isLoopback != true {
                 context.diagnostics.write("godwit: warning: every machine that reaches \(bound) uses your access\n")
             }
             try await withThrowingTaskGroup(of: Void.self) { group in
                 var count = 0
                 for try await socket in sockets {
+                    guard let socket else {
+                        context.diagnostics.write(
+                            "godwit: refused a connection of another Unix user, or one that was closed already; "
+                                + "--any-user allows those\n"
+                        )
+                        continue
+                    }
                     if count < Self.connectionLimit { count += 1 } else { try await group.next() }
                     group.addTask(name: "forward") {
                         guard let failure = await forwarder.carry(socket) else { return }
@@ -90,10 +100,19 @@ struct ForwardCommand: GodwitCommand {
         return .success
     }
 
-    private func listen(on loop: any EventLoop) async throws -> NIOAsyncChannel<CarriedSocket, Never> {
+    /// The listener yields nil for a connection that it has refused.
+    private func listen(on loop: any EventLoop) async throws -> NIOAsyncChannel<CarriedSocket?, Never> {
         do {
             return try await ServerBootstrap(group: loop).serverChannelOption(.socketOption(.so_reuseaddr), value: 1)
-                .bind(host: local.name, port: Int(local.port), childChannelInitializer: CarriedSocket.wrap)
+                .bind(host: local.name, port: Int(local.port)) { [anyUser] channel -> EventLoopFuture<CarriedSocket?> in
+                    let isOpen = anyUser || channel.parent?.localAddress?.isLoopback == false
+                    guard isOpen || LoopbackClient(from: channel.remoteAddress, to: channel.localAddress).isOwn else {
+                        // Later, because the listener has yet to register the channel.
+                        channel.eventLoop.execute { channel.close(promise: nil) }
+                        return channel.eventLoop.makeSucceededFuture(nil)
+                    }
+                    return CarriedSocket.wrap(channel).map { $0 }
+                }
         } catch {
             throw CommandFailure(
                 .failure,

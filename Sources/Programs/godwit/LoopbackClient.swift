@@ -1,0 +1,53 @@
+import Glibc
+import LinuxSystem
+import NIO
+
+/// The client of a TCP connection on the loopback interface, which any user of the machine can open.
+struct LoopbackClient {
+    private let client: [String]
+    private let server: [String]
+
+    init(from client: SocketAddress?, to server: SocketAddress?) {
+        self.client = Self.spellings(of: client)
+        self.server = Self.spellings(of: server)
+    }
+
+    /// Whether its socket belongs to this process's user or to root.
+    var isOwn: Bool {
+        // A table is not read atomically, so a row can be missed once.
+        for file in ["tcp", "tcp6", "tcp", "tcp6"] {
+            guard let table = try? FileSystem.readText("/proc/net/\(file)", limit: 64 << 20), let user = user(in: table)
+            else { continue }
+            return user == geteuid() || user == 0
+        }
+        return false
+    }
+
+    /// The owner of its socket in `/proc/net/tcp` or `tcp6`; nil if it is not listed, or closed.
+    func user(in table: String) -> UInt32? {
+        for row in table.split(separator: "\n") {
+            let columns = row.split(separator: " ").map(String.init)
+            guard columns.count > 9, client.contains(columns[1]), server.contains(columns[2]) else { continue }
+            // A closed socket has no inode, and is listed as root's.
+            if columns[9] != "0" { return UInt32(columns[7]) }
+        }
+        return nil
+    }
+
+    /// How the tables write an address; an IPv6 socket can have an IPv4 one.
+    private static func spellings(of address: SocketAddress?) -> [String] {
+        func hex(_ number: UInt32, digits: Int) -> String {
+            String(("0000000" + String(number, radix: 16, uppercase: true)).suffix(digits))
+        }
+        let port = hex(UInt32(address?.port ?? 0), digits: 4)
+        guard case .v4(let ipv4) = address else {
+            return address?.ipAddress == "::1" ? ["00000000000000000000000001000000:\(port)"] : []
+        }
+        let text = "\(hex(ipv4.address.sin_addr.s_addr, digits: 8)):\(port)"
+        return [text, "0000000000000000FFFF0000" + text]
+    }
+}
+
+extension SocketAddress {
+    var isLoopback: Bool { ipAddress.map { $0.hasPrefix("127.") || $0 == "::1" } ?? false }
+}
