@@ -7,5 +7,6 @@ struct Leavers: PythonScenario {
     static let folder = "users"
     static let module = "leavers"
     static let nodes = ["north1", "north2"]
+    static let ownSettings = ServiceFailures.ownSettings
     static let isLong = true
 }
