@@ -4,9 +4,12 @@ import NIO
 
 /// The client of a TCP connection on the loopback interface, which any user of the machine can open.
 struct LoopbackClient {
-    private let client: [String]
-    private let server: [String]
+    /// The ways in which the kernel's tables may write each end.
+    let client: [String]
+    let server: [String]
+}
 
+extension LoopbackClient {
     init(from client: SocketAddress?, to server: SocketAddress?) {
         self.client = Self.spellings(of: client)
         self.server = Self.spellings(of: server)
@@ -34,16 +37,17 @@ struct LoopbackClient {
         return nil
     }
 
-    /// How the tables write an address; an IPv6 socket can have an IPv4 one.
+    /// How the tables of a little-endian machine write an address; an IPv6 socket can have an IPv4 one.
     private static func spellings(of address: SocketAddress?) -> [String] {
         func hex(_ number: UInt32, digits: Int) -> String {
             String(("0000000" + String(number, radix: 16, uppercase: true)).suffix(digits))
         }
         let port = hex(UInt32(address?.port ?? 0), digits: 4)
-        guard case .v4(let ipv4) = address else {
+        let bytes = address?.ipAddress?.split(separator: ".").compactMap { UInt32($0) } ?? []
+        guard bytes.count == 4 else {
             return address?.ipAddress == "::1" ? ["00000000000000000000000001000000:\(port)"] : []
         }
-        let text = "\(hex(ipv4.address.sin_addr.s_addr, digits: 8)):\(port)"
+        let text = bytes.reversed().map { hex($0, digits: 2) }.joined() + ":\(port)"
         return [text, "0000000000000000FFFF0000" + text]
     }
 }
