@@ -7,8 +7,8 @@ from typing import Any
 
 from cluster import ADMINISTRATOR, USER, Cluster
 from expectations import eventually, expect
-from isolation.networks import server
 from isolation.forwarding import forwarded_port
+from isolation.networks import server
 from isolation.tenants import FIRST_ID, PORT, Job, agent_within, document, image, node_user
 
 # The agent of the first check is in a user namespace, where it cannot change the network. Later checks enable that.
@@ -121,4 +121,4 @@ def connections(cluster: Cluster) -> None:
         expect_refused(False)
 
 
-CHECKS = [forwarded_port, no_user_namespaces, older_work, departed_user, connections]
+CHECKS = [no_user_namespaces, older_work, departed_user, connections, forwarded_port]
