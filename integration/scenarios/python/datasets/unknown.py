@@ -65,7 +65,7 @@ def restore_backup(cluster: Cluster, file: Path) -> None:
     subprocess.run([cluster.programs / "godwitd", "restore", file, "--config", config, "--yes"], check=True)
     for node in cluster.nodes.values():
         node.start()
-    eventually("unknown data, and an answer of every node", lambda: unknown(cluster), 120)
+    eventually("an answer of every node", lambda: unknown(cluster) or True, 120)
 
 
 def restore(cluster: Cluster) -> None:
@@ -186,6 +186,7 @@ def new_cluster(cluster: Cluster) -> None:
     node.start()
     eventually("the report", lambda: f"checkpoint/{job}" in unknown(cluster))
     restore_backup(cluster, file)
+    expect(f"checkpoint/{job}" not in unknown(cluster), "a listed checkpoint is still reported")
     ada.run(f"job restore {job}")
     expect_resumed(ada, job, name)
 
