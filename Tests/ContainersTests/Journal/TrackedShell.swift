@@ -81,7 +81,9 @@ final class TrackedShell {
     }
 
     func crash(losingNode: Bool = false) async throws {
-        let (shell, tracker, _) = try #require(running)
+        let (shell, tracker, stream) = try #require(running)
+        // Without its input the shell would exit first, and the tracker would complete the journal.
+        defer { withExtendedLifetime(stream) {} }
         running = nil
         await onThread {
             Self.end(losingNode ? [tracker, shell] : [shell])
