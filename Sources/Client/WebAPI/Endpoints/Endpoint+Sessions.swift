@@ -66,6 +66,7 @@ extension Endpoint {
             Endpoint(.GET, "/users/{name}", .userShow, "Show a user"),
             Endpoint(.POST, "/users/{name}/disable", .userDisable, "Disable a user"),
             Endpoint(.POST, "/users/{name}/enable", .userDisable, "Enable a user", fields: []) { $0.enable = true },
+            Endpoint(.POST, "/users/{name}/transfer", .userTransfer, "Transfer a user's data, or remove the user"),
             Endpoint(.GET, "/access/login", .accessLoginShow, "List login providers"),
             Endpoint(.PUT, "/access/login/{name}", .accessLogin, "Create or change a login provider"),
             Endpoint(.DELETE, "/access/login/{name}", .accessLogin, "Remove a login provider", fields: []) {

@@ -156,14 +156,19 @@ def audited(cluster: Cluster) -> None:
 
 
 def invitations(cluster: Cluster) -> None:
-    """Revoking a credential ends the invitation that was made with it, and no other."""
+    """Revoking a token or certificate ends the invitation that was made with it, and no other."""
     admin, deputy = User(cluster, ADMINISTRATOR), User(cluster, "deputy", "admin")
     admin.run("user invite stays")
     deputy.run("user invite goes --role admin")
     command = ["openssl", "x509", "-noout", "-serial", "-in", str(cluster.folder / "deputy.pem")]
     admin.run(f"ca revoke {subprocess.check_output(command, text=True).removeprefix('serial=')}")
+    token = create_token(cluster, ADMINISTRATOR)
+    with shared_server(cluster) as server:
+        request = {"user": "too", "role": "admin", "useLimit": 1, "lifetimeSeconds": 600}
+        server.with_token(token["secret"]).ask("POST", "invitations", request, status=201)
+    admin.run(f"token revoke {token['token']['id']}")
     states = {one.get("user"): one["state"] for one in admin.ask("invite list")["invitations"]}
-    expect_equal("the invitations", (states["stays"], states["goes"]), ("open", "revoked"))
+    expect_equal("the invitations", [states[name] for name in ("stays", "goes", "too")], ["open", "revoked", "revoked"])
 
 
 def reservation(cluster: Cluster) -> None:
