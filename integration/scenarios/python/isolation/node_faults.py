@@ -116,6 +116,9 @@ def hung_mount(cluster: Cluster) -> None:
     data = user_folder(share / "data")
     running = Job(cluster, "running", "sleep 600", mounts=mounts(data), constraints=THERE)
     running.await_state("running")
+    saved = Job(cluster, "saved", "while :; do sleep 1; done", mounts=mounts(data), constraints=THERE)
+    saved.await_state("running")
+    saved.command("checkpoint", "--stop")
     with hanging(share):
         bound = Job(cluster, "bound", "true", mounts=mounts(data), constraints=THERE)
         Job(cluster, "other", "true", user="ada", constraints=THERE).await_state("completed")
@@ -127,10 +130,13 @@ def hung_mount(cluster: Cluster) -> None:
         refusal = cluster.attempt("job", "checkpoint", "running").stderr
         expect("does not answer" in " ".join(refusal.split()), refusal)
         restart_faulty(cluster)
+        refusal = cluster.attempt("job", "restore", "saved").stderr
+        expect("cannot reach" in " ".join(refusal.split()), refusal)
         for job in (Job(cluster, "unwanted", "true", mounts=mounts(data), constraints=THERE), running):
             job.command("cancel")
             job.await_state("cancelled")
     bound.await_state("completed")
+    saved.await_state("running")
     await_problem(cluster, "mountUnavailable", present=False)
 
 
