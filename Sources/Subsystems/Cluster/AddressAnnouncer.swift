@@ -40,6 +40,9 @@ struct AddressAnnouncer: Sendable {
         let membership = await replica.status.membership
         guard let own = directory.ownAddress, !membership.isEmpty else { return }
         let voters = membership.voters.filter { $0 != replica.member }.compactMap(directory.node(of:))
+        // A seed costs a handshake each time, which an overloaded leader should be spared.
+        let hasMoved = await replica.state.node(withMember: replica.member.rawValue)?.address != own.text()
+        let seeds = hasMoved ? seeds : []
         let hints = await announce(own, to: voters, at: seeds)
         let tried = seeds + voters.flatMap(directory.addresses(of:))
         _ = await announce(own, to: [], at: Array(hints.subtracting(tried).prefix(Self.hintLimit)))
