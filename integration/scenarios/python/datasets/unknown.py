@@ -1,6 +1,7 @@
 """UnknownData: data that the cluster has lost track of, on two nodes."""
 
 import json
+import os
 import shutil
 import subprocess
 from pathlib import Path
@@ -60,7 +61,8 @@ def restore_backup(cluster: Cluster, file: Path) -> None:
         node.kill()
         shutil.rmtree(node.folder / "state/state")
     # The outage is longer than an unfinished upload is kept.
-    subprocess.run(["touch", "-d", "2 days ago", *stored(cluster, "*/*")], check=True)
+    for folder in stored(cluster, "*/*"):
+        os.utime(folder, (0, 0))
     config = cluster.ingress.folder / "agent.yaml"
     subprocess.run([cluster.programs / "godwitd", "restore", file, "--config", config, "--yes"], check=True)
     for node in cluster.nodes.values():
