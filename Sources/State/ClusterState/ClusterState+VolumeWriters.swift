@@ -2,7 +2,7 @@ package import JobModel
 
 // Which volumes are exclusive, and the refusal of work that would wait for one for ever.
 extension ClusterState {
-    /// Makes the writable volumes of a service with one instance exclusive, and refuses a second writer of such a volume.
+    /// Makes the writable volumes of a service with one instance exclusive, and refuses a second writer.
     package func admitVolumeWriter(_ job: JobSpecification, of user: UserID) throws(Refusal) -> JobSpecification {
         let existing = job.service == nil ? nil : holder(ofName: job.name, for: user).flatMap { service($0.id) }
         var admitted = job

@@ -3,6 +3,7 @@ package import StateCore
 
 /// A CA whose certificates make no more keys.
 package struct RemovedUserAuthority: Sendable, Codable, Equatable {
+    /// The fingerprint of its certificate.
     package let fingerprint: String
     /// By then every agent's handshakes refuse it.
     package let until: Timestamp

@@ -12,6 +12,7 @@ package import Replication
 package actor UnknownJobs {
     /// Whose job a checkpoint is, which its files do not say.
     package struct Title: Sendable, Codable, Equatable {
+        /// The job's name.
         package var name: String
         package var user: UserID
     }

@@ -208,7 +208,7 @@ package enum ProcessRunner {
         }
     }
 
-    /// Runs a program to its end on the calling thread; see ``run(_:input:timeout:outputLimit:mayConnect:confinement:)``.
+    /// Runs a program on the calling thread; see ``run(_:input:timeout:outputLimit:mayConnect:confinement:)``.
     ///
     /// - Parameters:
     ///   - command: the program.

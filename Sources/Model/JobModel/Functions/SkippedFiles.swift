@@ -27,6 +27,7 @@ package struct SkippedFiles: Sendable, Equatable {
     /// The entries with one cause.
     package struct Group: Sendable, Equatable {
         package let cause: Cause
+        /// Includes those that are not named.
         package fileprivate(set) var count = 0
         /// The first few; they may name patients.
         package fileprivate(set) var names: [String] = []

@@ -9,6 +9,7 @@ package struct Possession: Sendable, Equatable {
     }
 
     package let kind: Kind
+    /// What the commands of its kind call it.
     package let name: String
     /// Its state or size; may be empty.
     package var detail = ""

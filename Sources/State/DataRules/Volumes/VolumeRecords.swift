@@ -89,6 +89,7 @@ package struct Volume: Sendable, Codable, Equatable {
 /// The path `USER/NAME.NUMBER` of a volume's folder below the root of a storage.
 package struct VolumeFolderName: Sendable, Hashable, CustomStringConvertible {
     package let id: VolumeID
+    /// Tells apart volumes that have had the same name.
     package let number: Int
 
     package init(_ id: VolumeID, number: Int) {
