@@ -54,6 +54,23 @@ struct ProxyTests {
         )
     }
 
+    @Test func `Connections to the former address of a server are closed in every worker`() {
+        var configuration = ProxyConfiguration()
+        configuration.pools = [.init(owner: "a", servers: [server("moved", port: 81), server("same")])]
+        let present = ["moved", "same", "gone"].map {
+            ServerStatistics(
+                backend: BackendName(owner: "a"),
+                name: $0,
+                endpoint: "127.0.0.1:80",
+                isEnabled: true,
+                inFlight: 1
+            )
+        }
+        let expected = ["shutdown sessions server s-a/moved", "shutdown sessions server s-a/gone"]
+        #expect(configuration.commands(from: present).filter { $0.hasPrefix("shutdown") } == expected)
+        #expect(configuration.shutdowns(in: present) == expected)
+    }
+
     @Test func `Requests in an old worker count, but only the current one enables a server`() throws {
         func rows(_ row: String) throws -> [ServerStatistics] {
             try #require(

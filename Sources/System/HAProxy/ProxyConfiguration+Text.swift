@@ -140,6 +140,8 @@ extension ProxyConfiguration {
                     additions.append("add server \(id) \(pool.options(of: server))")
                 } else if known?.endpoint != server.endpoint {
                     additions.append("set server \(id) addr \(server.address) port \(server.port)")
+                    // The container at the old address is gone, and a lost node closes none of its connections.
+                    additions.append("shutdown sessions server \(id)")
                 }
                 guard server.isEnabled != (known?.isEnabled ?? false) else { continue }
                 if server.isEnabled {
@@ -153,6 +155,14 @@ extension ProxyConfiguration {
             }
         }
         return additions + removals
+    }
+
+    /// The commands that close an old worker's connections to servers that are gone or have another address.
+    func shutdowns(in present: [ServerStatistics]) -> [String] {
+        present.filter { row in
+            guard row.inFlight > 0, let pool = pools.first(where: { $0.name == row.backend }) else { return false }
+            return !pool.servers.contains { $0.name == row.name && $0.endpoint == row.endpoint }
+        }.map { "shutdown sessions server \($0.backend)/\($0.name)" }
     }
 
     /// Holds a request while its backend has no server: at most 512 per backend, for at most 60 s.

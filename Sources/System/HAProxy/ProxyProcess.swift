@@ -74,6 +74,7 @@ package actor ProxyProcess {
             let isDone = try await tryOnThread { [sockets, configuration] in
                 let commands = configuration.commands(from: try sockets.servers())
                 try sockets.run(commands)
+                try sockets.runInOldWorkers(configuration.shutdowns)
                 return try commands.isEmpty || configuration.commands(from: sockets.servers()).isEmpty
             }
             outcome.isSettled = outcome.isSettled && isDone

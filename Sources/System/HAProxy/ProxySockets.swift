@@ -63,6 +63,13 @@ struct ProxySockets: Sendable {
         }
     }
 
+    /// Sends each old worker the commands that follow from its servers.
+    func runInOldWorkers(_ commands: ([ServerStatistics]) -> [String]) throws {
+        for (worker, rows) in try allServers().dropFirst() {
+            for command in commands(rows) { _ = try ask("@!\(worker) \(command)", at: "master") }
+        }
+    }
+
     /// Has the master start a new worker from the files; false if it keeps the old one, or has died.
     func reload(_ master: ProcessIdentity) throws -> Bool {
         let before = try processes()

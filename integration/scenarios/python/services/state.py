@@ -1,8 +1,11 @@
 """ServiceState: three voters. north1 has the ingress, and the other two run the instances and share a storage."""
 
+import contextlib
 import itertools
 import json
+import os
 import socket
+import subprocess
 import time
 from pathlib import Path
 from typing import Any
@@ -51,6 +54,13 @@ def ask(service: Service, command: str) -> str:
             raise Failure(str(error)) from error
 
     return eventually(f"an answer to {command}", attempt)
+
+
+def idle_client(service: Service) -> socket.socket:
+    stream = socket.create_connection((service.cluster.ingress.address, service.document["port"]), 60)
+    stream.sendall(b"PING\r\n")
+    expect_equal("the answer", stream.recv(100), b"+PONG\r\n")
+    return stream
 
 
 def volume_file(service: Service, name: str) -> Path:
@@ -117,9 +127,7 @@ def idle_connection(cluster: Cluster) -> None:
     pool = redis(cluster, "pool", REDIS_PORT + 1)
     pool.apply(1)
     ask(pool, "PING")
-    with socket.create_connection((cluster.ingress.address, REDIS_PORT + 1), 60) as stream:
-        stream.sendall(b"PING\r\n")
-        expect_equal("the answer", stream.recv(100), b"+PONG\r\n")
+    with idle_client(pool):
         began = time.monotonic()
         pool.apply(2)
     seconds = time.monotonic() - began
@@ -156,4 +164,22 @@ def spread(cluster: Cluster) -> None:
     eventually("two nodes", lambda: len({one["node"] for one in shop.instances("ready")}) == 2, 60)
 
 
-CHECKS = (reachable, one_writer, stop_signal, idle_connection, slow_and_large, spread)
+def lost_node(cluster: Cluster) -> None:
+    """The proxy closes the connections to an instance whose node is lost, also those from before a reload."""
+    cache = redis(cluster, "cache", REDIS_PORT + 2)
+    cache.apply(1)
+    ask(cache, "PING")
+    with idle_client(cache) as older:
+        cluster.service("reload").begin()
+        with idle_client(cache) as newer:
+            node = cache.instances()[0]["node"]
+            subprocess.run(["integration/harness/sites", "unplug", os.environ["GODWIT_SITES"], node], check=True)
+            # The command line would wait for its agent.
+            del cluster.nodes[node]
+            for stream in (newer, older):
+                with contextlib.suppress(ConnectionResetError):
+                    expect_equal("the rest of the stream", stream.recv(100), b"")
+    expect_equal("the answer", ask(cache, "PING"), "+PONG")
+
+
+CHECKS = (reachable, one_writer, stop_signal, idle_connection, slow_and_large, spread, lost_node)
