@@ -18,7 +18,7 @@ extension ClusterState {
                 if let before, before.isExclusive == nil { continue }
                 throw .secondWriter(
                     of: mount.name,
-                    "'\(other.specification.name)' writes it too. Mount it with `readOnly: true` in one of them"
+                    "'\(other.specification.name)' writes it too. Mount it read-only in one of them"
                 )
             }
             if objection(toVersion: 11) == nil { admitted.volumes[index].isExclusive = true }
@@ -50,7 +50,7 @@ extension ClusterState {
             let name = other.specification.name
             throw .secondWriter(
                 of: id.name,
-                "service '\(name)' writes it. Mount it with `readOnly: true`, or first run "
+                "service '\(name)' writes it. Mount it read-only, or first run "
                     + "`godwit service scale \(name) 0`"
             )
         }
