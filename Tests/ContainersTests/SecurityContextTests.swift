@@ -34,7 +34,7 @@ import Testing
                     try await node.runtime.start(node.confinedRequest([]) { $0.mounts[0].source += "/" + source })
                 }
             }
-            await refused("neither reach nor create /out/closed/open") {
+            await refused("/out/closed/open open") {
                 try await node.runtime.start(node.confinedRequest([]) { $0.workingDirectory = "/out/closed/open" })
             }
             await refused("neither reach nor create /out/closed/new") {

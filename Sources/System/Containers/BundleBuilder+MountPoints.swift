@@ -12,14 +12,21 @@ extension BundleBuilder {
         directory: String,
         user: RuntimeSpecification.Process.User
     ) throws {
-        let writable = request.mounts.filter { !$0.isReadOnly }.map { $0.source + "/" }
+        let writable = request.mounts.filter { !$0.isReadOnly }.map { $0.source + "/." }
         guard let account, !writable.isEmpty else { return }
+        // The dot tells a path in a mount from one in a root folder that lies below the mount's source.
+        var mounts = mounts
+        for index in mounts.indices where writable.contains(mounts[index].source + "/.") {
+            if FileSystem.status(mounts[index].source, followingLinks: true)?.kind != .file {
+                mounts[index].source += "/."
+            }
+        }
         // Some sources are the agent's own, and closed to that user.
         let kinds = mounts.map { FileSystem.status($0.source, followingLinks: true)?.kind ?? .folder }
         try looking(into: request.image) { root in
             func create(_ path: String, isFile: Bool, below outer: [RuntimeSpecification.Mount]) throws {
                 let files = ContainerFiles(root: root, mounts: outer, user: user)
-                guard let place = files.place(of: path), writable.contains(where: place.hasPrefix),
+                guard let place = files.place(of: path), writable.contains(where: { place.hasPrefix($0 + "/") }),
                     !FileSystem.exists(place)
                 else { return }
                 do throws(SystemError) {
