@@ -19,9 +19,9 @@ struct StatusCheckTests {
     }
 
     @Test func problemOfOneUsersWorkIsListedButKeepsHealth() async {
-        let result = await check(reporting(.deadlineAtRisk, "It is late."))
+        let result = await check(reporting(.serviceNotReady, "It is down."))
         #expect(result.status == 0)
-        #expect(result.lines.last == "It is late.")
+        #expect(result.lines.last == "It is down.")
     }
 
     @Test func anyProblemOfTheClusterEndsHealth() {

@@ -37,8 +37,7 @@ package struct Problem: Sendable, Hashable {
 
     /// By name, since higher layers declare some of them.
     private static let workloadCodes: Set<String> = [
-        "deadlineAtRisk", "instanceUnreachable", "restoreStuck", "serviceNotReady", "serviceUpdatePaused",
-        "functionStalled", "triggerFailing",
+        "instanceUnreachable", "serviceNotReady", "serviceUpdatePaused", "functionStalled", "triggerFailing",
         "mountMissing", "callsFailed", "filesSkipped",
     ]
 
