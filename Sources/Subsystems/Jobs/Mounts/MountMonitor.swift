@@ -45,7 +45,7 @@ package final class MountMonitor: Sendable {
         var seen: Set<String> = []
         for job in jobs {
             for need in state.mountNeeds(of: job, on: node) where seen.insert(need.path).inserted {
-                let found = try await look(need.path)
+                let found = try await CurrentJob.$id.withValue(job.id) { [look] in try await look(need.path) }
                 if case .unresponsive = found { remember(MountFault(need: need, state: found, job: job.id)) }
             }
         }
