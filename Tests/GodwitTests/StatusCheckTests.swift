@@ -19,7 +19,7 @@ struct StatusCheckTests {
     }
 
     @Test func problemOfOneUsersWorkIsListedButKeepsHealth() async {
-        let result = await check(reporting(.serviceNotReady, "It is down."))
+        let result = await check(reporting(.init(rawValue: "serviceNotReady"), "It is down."))
         #expect(result.status == 0)
         #expect(result.lines.last == "It is down.")
     }
