@@ -13,7 +13,7 @@ from expectations import expect
 from paths import REPOSITORY
 
 SERVER_ID = 999
-TOOLS = ("bash", "sh", "cat", "chmod", "chown", "dirname", "expr", "locale", "mkdir", "rm", "sed", "setpriv", "sleep")
+TOOLS = "bash sh cat chmod chown dirname env expr locale mkdir rm sed setpriv sleep"
 
 
 @dataclass(frozen=True)
@@ -62,7 +62,7 @@ RECIPES = {
 
 
 def fill(root: Path, name: str, recipe: Recipe) -> None:
-    files = [f"/usr/bin/{tool}" for tool in TOOLS] + recipe.files
+    files = [f"/usr/bin/{tool}" for tool in TOOLS.split()] + recipe.files
     expect(all(map(os.path.exists, files)), f"{name} is missing; run agents/packaging/prerequisites servers")
     # ldd fails for the files that are not programs.
     needed = subprocess.run(["ldd", *files], capture_output=True, text=True, check=False).stdout
