@@ -53,7 +53,9 @@ extension ClusterNode: PeerDelegate {
             )
         }
         // The state would give privacy up for such a node, and must go on doing so for recorded logs.
-        if request.speaks < AccessGate.privacy.since, await replica.state.access.isClosed(.privacy) {
+        if request.speaks < AccessGate.privacy.since, await request.speaks >= replica.state.version,
+            await replica.state.access.isClosed(.privacy)
+        {
             throw RPCFailure(
                 .conflict,
                 "node \(node) runs godwitd \(request.version), which cannot keep users' jobs private; install "
