@@ -54,7 +54,9 @@ struct Rollout {
 
     /// A locked service stays as it is, but its instances must not hold up a drain or a reservation.
     private func stepWhileLocked(of job: JobRecord) -> ServiceCommand? {
-        guard let instance = job.instance, !instance.isStopping, job.state.mayHaveContainer else { return nil }
+        guard let instance = job.instance, !instance.isStopping,
+            job.state.mayHaveContainer || instance.retirement?.purpose == .stop
+        else { return nil }
         guard instance.retirement == nil else { return stop(job) }
         return job.isReplaceable && isDisplaced(job) ? .retireInstance(job: job.id, purpose: .stop, time: now) : nil
     }

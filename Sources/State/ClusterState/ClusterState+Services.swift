@@ -37,3 +37,17 @@ extension ClusterState {
         jobs(in: .services).filter(\.specification.isWorkspace).compactMap(jobTable.view)
     }
 }
+
+extension ServiceView {
+    /// Refuses a removal that would discard the unsaved data of a sleeping instance, which a lock keeps from waking.
+    package func requireWakeable() throws(Refusal) {
+        for job in instances where job.needsWakeToStop && job.instance?.retirement?.purpose != .stop {
+            guard let lock = job.lockSentence else { continue }
+            throw Refusal(
+                .conflict,
+                "'\(job.specification.name)' sleeps, and cannot be woken to save its data. \(lock) Then remove the "
+                    + "service. To discard the unsaved data instead, run `godwit job cancel \(job.id)`."
+            )
+        }
+    }
+}

@@ -120,6 +120,9 @@ extension ClusterState {
         if let owned = machines.classes.first(where: { $0.owner == user }) {
             throw Refusal(.conflict, "\(user) owns the machine class \(owned.name). Remove that first.")
         }
+        for service in services where service.record.submitter == user && !removal.deletesData {
+            try service.requireWakeable()
+        }
         if let successor = removal.successor { return try requireSuccessor(successor, of: user) }
         let ownsData =
             datasets.all.contains { $0.owner == user && $0.removed == nil }

@@ -122,7 +122,9 @@ extension JobChange {
     mutating func stopInstance() throws(Refusal) {
         let instance = try liveInstance()
         guard let retirement = instance.retirement else { throw Refusal(.stale, "Job \(record.id) is not retired.") }
-        if owesStopSignal { warnOfDiscardedMemory(because: "It could not be woken. \(record.message)") }
+        if owesStopSignal {
+            warnOfDiscardedMemory(because: "It could not be woken. \(record.lockSentence ?? record.message)")
+        }
         guard record.state.mayHaveContainer else { return finish(.instanceStopped) }
         guard !instance.isStopping else { return }
         let sleeps = retirement.purpose == .sleep && hasRunningContainer && !instance.isNotAlive

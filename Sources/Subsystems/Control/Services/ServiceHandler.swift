@@ -289,7 +289,9 @@ struct ServiceHandler: Sendable {
             return .service(.rollBackService(service: id, to: version == 0 ? nil : Int(version), by: user, time: time))
         case .promote:
             return .service(.promoteService(service: id, version: service.status.target, by: user, time: time))
-        case .remove: return .job(.requestCancel(job: id, grace: nil, by: user, time: time))
+        case .remove:
+            try service.requireWakeable()
+            return .job(.requestCancel(job: id, grace: nil, by: user, time: time))
         case nil: throw RPCFailure(.invalid, "the request names no change that this agent knows; upgrade the agent")
         }
     }

@@ -10,7 +10,7 @@ import time
 from pathlib import Path
 from typing import Any
 
-from cluster import Cluster, Service, reachable
+from cluster import ADMINISTRATOR, USER, Cluster, Service, reachable
 from expectations import Failure, eventually, expect, expect_equal, expect_in_time, note
 from services.server_images import image
 
@@ -117,6 +117,14 @@ def stop_signal(cluster: Cluster) -> None:
         elif how == "cancel":
             cluster.godwit("job", "cancel", sleeper["name"])
         else:
+            cluster.admin("user", "disable", USER)
+            try:
+                for words in (("service", "remove", f"{USER}/store"), ("user", "remove", USER, "--to", ADMINISTRATOR)):
+                    done = cluster.attempt(*words, user=ADMINISTRATOR)
+                    expect("cannot be woken" in " ".join(done.stderr.split()), f"not refused: {done}")
+            finally:
+                cluster.admin("user", "enable", USER)
+            eventually("the user's return", store.show)
             store.command("remove", "--wait")
             store.apply(3)
         expect_equal(f"the number of keys after `{how}`", ask(store, "DBSIZE"), f":{count}")
