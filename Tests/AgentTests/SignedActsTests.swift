@@ -158,7 +158,8 @@ struct SignedActsTests {
             )
             #expect(acts.map(\.agent) == ["a", "w", "w", "w", "w"])
             #expect(acts.allSatisfy { $0.address == "192.0.2.7" && !$0.onWordOfAgent })
-            #expect(try await rights.events { $0.user = "bo" }.isEmpty)
+            // His refused resize is recorded a moment later.
+            #expect(try await rights.events { $0.user = "bo" }.allSatisfy { $0.reason.code == "requestRefused" })
             #expect(try await rights.events { $0.job = job.id.rawValue } == Array(acts[..<4]))
             #expect(try await rights.events { ($0.user, $0.node) = ("ada", "a") } == [acts[4]])
             let between = try await rights.events {
