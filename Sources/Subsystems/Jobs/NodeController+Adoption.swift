@@ -98,8 +98,13 @@ extension NodeController {
             "container.stray",
             metadata: ["container": "\(key)", "state": "\(record?.state.rawValue ?? "unknown job")"]
         )
+        // A restored backup does not know a container that is newer, and that may have data to save. Only on a single
+        // node can no successor be writing the same files.
+        let state = await newestState
+        let isNewer = state.recovery != nil && record.map { $0.incarnation < key.incarnation } ?? true
+        let grace = isNewer && state.isStandalone ? ContainerSetup.standardGrace : .zero
         do {
-            if container.state == .running { try await host.stop(key, grace: .zero) }
+            if container.state == .running { try await host.stop(key, grace: grace) }
             try await host.remove(key)
         } catch {
             logger.error("container.stray.failed", metadata: ["container": "\(key)", "error": "\(error)"])

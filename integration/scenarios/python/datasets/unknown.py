@@ -193,4 +193,14 @@ def new_cluster(cluster: Cluster) -> None:
     expect_resumed(ada, job, name)
 
 
-CHECKS = (restore, scrub, removed_dataset, deleted_files, repoint, new_cluster)
+def newer_container(cluster: Cluster) -> None:
+    """On the single node that is left, a container that is newer than the restored backup gets its stop signal."""
+    ada, file = User(cluster, "ada"), cluster.folder / "third-backup"
+    cluster.admin("cluster", "backup", file)
+    script = "trap 'echo saved >/v/last; exit' TERM; echo ready; while true; do sleep 1; done"
+    ada.await_log(submit(ada, "saver", script, volumes=[{"name": "results", "to": "/v"}]), "ready")
+    restore_backup(cluster, file)
+    eventually("the saved file", lambda: list(cluster.folder.glob("moved/*/ada/results.*/last")))
+
+
+CHECKS = (restore, scrub, removed_dataset, deleted_files, repoint, new_cluster, newer_container)
