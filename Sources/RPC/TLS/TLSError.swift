@@ -132,7 +132,8 @@ extension TLSError {
         case SSL_R_SSLV3_ALERT_CERTIFICATE_REVOKED:
             return TLSError(
                 .certificateRevoked,
-                "the \(peer) refused our certificate: it was revoked; an administrator can issue a new one with `godwit ca issue`"
+                "the \(peer) refused our certificate: it was revoked; an administrator can issue a new one with `godwit ca issue`, "
+                    + "or let a disabled user in again with `godwit user enable`"
             )
         case SSL_R_TLSV13_ALERT_CERTIFICATE_REQUIRED:
             return TLSError(

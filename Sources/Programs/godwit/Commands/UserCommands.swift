@@ -172,6 +172,9 @@ struct UserRemove: GodwitCommand {
     @Flag(help: "Allow a new owner whom the cluster has never seen.")
     var force = false
 
+    @Flag(name: .shortAndLong, help: "Do not ask for confirmation.")
+    var yes = false
+
     @OptionGroup(title: "Global options") var options: ClusterOptions
 
     func validate() throws {
@@ -186,6 +189,7 @@ struct UserRemove: GodwitCommand {
             $0.deleteData = deleteData
             $0.force = force
         }
+        if !yes { try context.confirmDeletion(of: "user \(name), with all work\(deleteData ? " and data" : "")") }
         // Each request waits a while for the user's containers to stop.
         for _ in 0..<6 {
             let reply = try await options.withConnection(in: context) { try await $0.call(.userTransfer, request) }

@@ -119,7 +119,7 @@ def stop_signal(cluster: Cluster) -> None:
         else:
             cluster.admin("user", "disable", USER)
             try:
-                for words in (("service", "remove", f"{USER}/store"), ("user", "remove", USER, "--to", ADMINISTRATOR)):
+                for words in (("service", "remove", f"{USER}/store"), ("user", "remove", "-y", USER, "--to", ADMINISTRATOR)):
                     done = cluster.attempt(*words, user=ADMINISTRATOR)
                     expect("cannot be woken" in " ".join(done.stderr.split()), f"not refused: {done}")
             finally:

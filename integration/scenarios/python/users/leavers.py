@@ -63,7 +63,7 @@ def revoked(cluster: Cluster) -> None:
     admin.run("user enable rita")
     expect_equal("the server's token", eventually("an answer", service.endpoint.get)["token"], token)
     admin.run("user disable rita")
-    admin.run("user remove rita")
+    admin.run("user remove --yes rita")
     expect_equal("what is left", owned(admin, "rita"), set())
 
 
@@ -117,16 +117,16 @@ def removed(cluster: Cluster) -> None:
     carl.run("secret set password", "secret")
     mount = {"name": "work", "to": "/work"}
     carl.await_log(carl.submit("writer", "thesis", f"echo kept >/work/file; {HOLD}", volumes=[mount]))
-    admin.refused("user remove carl --to heir", "user disable carl")
+    admin.refused("user remove --yes carl --to heir", "user disable carl")
     admin.run("user disable carl")
     wanted = {"job writer", "dataset thesis", "dataset draft", "volume work", "secret password"}
     expect_equal("what carl owns", owned(admin, "carl"), wanted)
-    admin.refused("user remove carl", "--delete-data")
-    admin.refused("user remove carl --to hier", "never used")
+    admin.refused("user remove --yes carl", "--delete-data")
+    admin.refused("user remove --yes carl --to hier", "never used")
     admin.run("dataset remove draft")
     admin.run("user transfer carl --to heir --only draft")
     heir.upload("create draft")
-    admin.run("user remove carl --to heir")
+    admin.run("user remove --yes carl --to heir")
     expect_equal("what is left", owned(admin, "carl"), set())
     job = heir.submit("reader", "thesis", f"{READ}; cat /work/file", volumes=[mount | {"name": "carl-work"}])
     heir.await_log(job, f"{MARKER}\nkept")
