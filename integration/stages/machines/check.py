@@ -8,7 +8,7 @@ from typing import Any
 
 from expectations import Failure
 from job import Job
-from node import Node
+from node import USER, Node
 
 
 @dataclass
@@ -21,19 +21,20 @@ class Setting:
     jobs: list[Job] = field(default_factory=list)
     undoing: list[tuple[Node, str]] = field(default_factory=list)
 
-    def cluster(self) -> Node:
+    def cluster(self, has_network: bool = True) -> Node:
         """Makes a cluster of the machines unless they are one, and returns the first, which is the only voter."""
         first = self.nodes[0]
         first.install(self.package)
         first.found_cluster()
         for node in self.nodes[1:]:
             node.join(first, self.package)
+        first.run(f"godwit network {'enable' if has_network else 'disable'}")
         return first
 
-    def submit(self, name: str, mode: str = "count", options: str = "", **keys: Any) -> Job:
-        job = Job(self.nodes, name)
+    def submit(self, name: str, mode: str = "count", user: str = USER, **keys: Any) -> Job:
+        job = Job(self.nodes, name, user)
         self.jobs.append(job)
-        job.submit(mode, keys, options)
+        job.submit(mode, keys)
         return job
 
     def afterwards(self, node: Node, script: str) -> None:

@@ -3,7 +3,7 @@
 from check import Setting
 from expectations import expect, expect_equal
 from job_checks import SHUTDOWN_SECONDS
-from node import APT
+from node import APT, CONTEXTS
 from pace import retry
 
 # The default of cluster.partitionTimeout.
@@ -11,33 +11,35 @@ LEASE_SECONDS = 30
 
 
 def join(setting: Setting) -> None:
-    """A second machine joins with a certificate and the name of the first."""
-    first = setting.cluster()
-    expect_equal("the list of voters", first.ask("status")["voters"], [first.name])
+    """`godwitd init` and `join` set up and start the service, and `godwit join` gives a user access from elsewhere."""
+    first, second = setting.cluster(), setting.nodes[1]
     for node in setting.nodes:
-        node.expect_no_problem()
+        state = node.run("systemctl is-enabled godwitd; systemctl is-active godwitd; stat -c %a /etc/godwit/node.pem")
+        expect_equal(f"the service and the key's mode on {node.name}", state.split(), ["enabled", "active", "600"])
+    second.run(first.run("godwit user invite remote-$RANDOM") + " --replace")
+    expect_equal("the list of voters", second.ask("status")["voters"], [first.name])
+    first.expect_no_problem()
 
 
-def invitation(setting: Setting) -> None:
-    """`godwitd init` and `godwitd join` set up and start the service, and `godwit join` gives a user access."""
+def certificates_by_hand(setting: Setting) -> None:
+    """Machines also form a cluster with certificates from `godwit ca issue` and the name of the first."""
     first, second = setting.nodes
     for node in setting.nodes:
         if node.has_package():
             node.purge()
         node.install(setting.package)
-        # The other checks set their machines up by hand.
-        setting.afterwards(node, f"{APT} purge godwit; rm -rf /root/.config/godwit")
-    first.run("godwitd init --cluster home", seconds=240)
-    second.run("sed -i 's/^  level: .*/  level: debug/' /etc/godwit/agent.yaml")
-    retry(lambda: second.write("token", first.run("godwit node invite")))
-    second.run("godwitd join --token-file token", seconds=240)
-    second.run("grep -q '^  level: debug' /etc/godwit/agent.yaml")
+        setting.afterwards(node, f"{APT} purge godwit; rm -rf {CONTEXTS}")
+    first.run(
+        "godwit ca init --cluster home; "
+        'godwit ca issue --node "$(hostname -s)" --site here --out /etc/godwit/node.pem; '
+        'godwit ca issue --user "$(id -un)" --role admin --out ~/.config/godwit/identity.pem; '
+        f"rm -f second.pem; godwit ca issue --node {second.name} --site here --out second.pem"
+    )
+    second.write("/etc/godwit/node.pem", first.run("cat second.pem"))
+    second.run(f"sed -i 's/^  join: .*/  join: [{first.name}]/' /etc/godwit/agent.yaml")
     for node in setting.nodes:
-        state = node.run("systemctl is-enabled godwitd; systemctl is-active godwitd; stat -c %a /etc/godwit/node.pem")
-        expect_equal(f"the service and the key's mode on {node.name}", state.split(), ["enabled", "active", "600"])
+        node.start_agent()
     retry(lambda: expect_equal("the number of live nodes", first.ask("status")["health"].get("nodesAlive"), 2))
-    second.run(first.run("godwit user invite ada"))
-    expect_equal("the cluster that ada reaches", second.ask("status")["cluster"], "home")
     first.expect_no_problem()
 
 
@@ -69,8 +71,7 @@ def whole_life(setting: Setting) -> None:
     job.expect_limits()
     job.expect_accounting()
 
-    process = job.process()
-    process.node.run(f"touch /proc/{process.number}/root/tmp/finish")
+    job.process().touch("tmp/finish")
     expect_equal("the deadline", job.expect_ended("completed").get("condition"), "met")
     output = job.command("logs", "--tail 1")
     expect(output.startswith(f"finished {count.token} "), f"the job's last line is {output!r}")

@@ -33,15 +33,14 @@ class Writer:
         for each in setting.nodes:
             each.write(f"{ROOTFS}/writer", Path(__file__).with_name("writer").read_text())
             each.run(f"chmod 644 {ROOTFS}/writer")
+        node.map_unix_user()
         node.run(
             f"mkdir -p /srv/own-volumes; test -d {homes} || mkdir -m 1777 {homes}; "
             f"{AS_USER} mkdir -p -m 700 {home}/{{data,undisturbed,second}}; "
             f"UNDISTURBED=1 {AS_USER} busybox sh {ROOTFS}/writer {home}/{{undisturbed,second}}; "
-            "rm -f ada.pem; godwit ca issue --user ada --role submit --out ada.pem; "
-            f"godwit access unix-users set ada 1000:1000; godwit access paths add {ROOTFS}; "
             f"godwit access paths add {home} --user ada --writable; "
             f"godwit volume storage set {storage} --user-limit 1GiB; "
-            f"godwit volume create {name} --storage {storage.split()[0]} --quota 64MiB --identity ada.pem"
+            f"{node.godwit('ada')} volume create {name} --storage {storage.split()[0]} --quota 64MiB"
         )
         setting.afterwards(node, f"godwit volume remove {name} --user ada --yes")
         self.volume = node.ask(f"volume show {name} --user ada")["volume"]["folder"]
@@ -49,7 +48,8 @@ class Writer:
         node.run("sync")
         self.job = setting.submit(
             "files",
-            options="--identity ada.pem",
+            user="ada",
+            image={"rootfs": ROOTFS},
             command=["sh", "/writer", "/data", "/volume"],
             mounts=[{"source": f"{home}/data", "target": "/data"}],
             volumes=[{"name": name, "to": "/volume"}],

@@ -72,6 +72,7 @@ def gpu(setting: Setting) -> None:
     """A job keeps its stand-in GPU's memory through a restore, also when isolated, and is killed above its share."""
     node = setting.cluster()
     install_driver(setting, node)
-    run_job(setting, node)
-    node.run(f"tar -cf cuda.tar -C {ROOTFS} .; rm -f di.pem; godwit ca issue --user di --role submit --out di.pem")
-    run_job(setting, node, options="--identity di.pem", image={"rootfsArchive": "./cuda.tar"})
+    node.map_unix_user()
+    run_job(setting, node, user="ada", image={"rootfs": ROOTFS})
+    node.run(f"tar -cf cuda.tar -C {ROOTFS} .")
+    run_job(setting, node, image={"rootfsArchive": "./cuda.tar"})

@@ -9,7 +9,7 @@ from dataclasses import dataclass
 from typing import Any
 
 from expectations import Failure, expect, expect_equal
-from node import ROOTFS, Node
+from node import IMAGE, Node
 from pace import retry, sleep
 
 LIMITS = {"cpus": 0.5, "cpuLimit": 0.5, "memory": "128MiB", "processes": 64}
@@ -38,6 +38,11 @@ class Process:
     def root(self) -> str:
         return f"/proc/{self.number}/root"
 
+    def touch(self, path: str) -> None:
+        """Creates a file as the process's own user; the machine's root has no ID in an isolated container."""
+        owner = f"$(stat -c '--reuid %u --regid %g' /proc/{self.number})"
+        self.node.run(f"cd {self.root}; setpriv {owner} --clear-groups touch {path}")
+
     def count(self) -> Count:
         token, number = self.node.run(f"tail -n 1 /proc/{self.number}/root/tmp/count | grep .").split()
         return Count(token, int(number))
@@ -57,31 +62,32 @@ class Process:
 
 
 class Job:
-    def __init__(self, nodes: Sequence[Node], name: str) -> None:
+    def __init__(self, nodes: Sequence[Node], name: str, user: str) -> None:
         """Commands go to the first of `nodes`; the job may run on any."""
         self.nodes = nodes
         self.control = nodes[0]
+        self.godwit = self.control.godwit(user)
         self.name = f"{name}-{secrets.token_hex(2)}"
         self.has_ended = False
         self.last_seen: Process | None = None
         self.finder = f"pgrep --oldest --full '^sh /workload {self.name} '"
 
-    def submit(self, mode: str, keys: dict[str, Any], options: str) -> None:
+    def submit(self, mode: str, keys: dict[str, Any]) -> None:
         document = {
             "name": self.name,
-            "image": {"rootfs": ROOTFS},
+            "image": IMAGE,
             "command": ["sh", "/workload", self.name, mode],
             "resources": LIMITS,
             # Only the checks and a shutdown take checkpoints.
             "checkpoint": {"interval": "6h"},
         } | keys
-        self.control.run(f"echo {shlex.quote(json.dumps(document))} >job.yaml; godwit job submit job.yaml {options}")
+        self.control.run(f"echo {shlex.quote(json.dumps(document))} >job.yaml; {self.godwit} job submit job.yaml")
 
     def command(self, verb: str, arguments: str = "", seconds: float = 120) -> str:
-        return self.control.run(f"godwit job {verb} {self.name} {arguments}", seconds=seconds)
+        return self.control.run(f"{self.godwit} job {verb} {self.name} {arguments}", seconds=seconds)
 
     def summary(self) -> dict[str, Any]:
-        return self.control.ask(f"job show {self.name}")["job"]
+        return json.loads(self.command("show", "-o json"))["job"]
 
     def processes(self) -> list[Process]:
         return [Process(node, int(found)) for node in self.nodes if (found := node.run(f"{self.finder} || true"))]
@@ -122,12 +128,12 @@ class Job:
     @contextlib.contextmanager
     def losing_nothing(self) -> Iterator[None]:
         """A job that fell back to an older checkpoint soon passes its former count, but lacks a file written now."""
-        mark = f"root/tmp/mark-{secrets.token_hex(4)}"
+        mark = f"tmp/mark-{secrets.token_hex(4)}"
         process = self.process()
-        process.node.run(f"touch /proc/{process.number}/{mark}")
+        process.touch(mark)
         yield
         process = self.process()
-        is_there = process.node.run(f"test ! -e /proc/{process.number}/{mark} || echo yes")
+        is_there = process.node.run(f"test ! -e {process.root}/{mark} || echo yes")
         expect(is_there, f"{self.name} has fallen back to an older checkpoint")
 
     def expect_running(self) -> dict[str, Any]:

@@ -6,7 +6,7 @@ import shlex
 from check import Setting
 from expectations import each, expect, expect_equal
 from job import SLICE
-from node import ROOTFS
+from node import ROOTFS, USER
 from pace import retry
 
 # The agent takes up to a minute for its checkpoints. A program that holds a shutdown up would add systemd's 90 s.
@@ -24,7 +24,8 @@ def limits(setting: Setting) -> None:
 
 def reuse(setting: Setting) -> None:
     """Tasks that share a container have their own exit code, memory limit and time limit, and leave no cgroup."""
-    node = setting.cluster()
+    # A task with an address gets a container of its own.
+    node = setting.cluster(has_network=False)
     job = setting.submit(
         "tasks",
         "task",
@@ -40,7 +41,7 @@ def reuse(setting: Setting) -> None:
     for index, words in {1: "code 3", 3: "memory", 5: "time limit"}.items():
         message = node.ask(f"job show '{job.name}[{index}]'")["job"]["message"]
         expect(words in message, f"task {index}: {message}")
-    logs = (node.run(f"godwit job logs '{job.name}[{index}]'").split() for index in range(1, 12))
+    logs = (node.run(f"{job.godwit} job logs '{job.name}[{index}]'").split() for index in range(1, 12))
     expect(any(len(tasks) > 1 for tasks in logs), "no container was reused")
     retry(lambda: expect_equal("what is left", node.run(f"compgen -G '{SLICE}/*.reused' || true"), ""), 30)
 
@@ -87,11 +88,8 @@ def restore(setting: Setting) -> None:
 def unix_user(setting: Setting) -> None:
     """A job that runs as a Unix user starts, is checkpointed and is restored."""
     node = setting.cluster()
-    node.run(
-        f"godwit access unix-users set ada 1000:1000; godwit access paths add {ROOTFS}; "
-        "rm -f ada.pem; godwit ca issue --user ada --role submit --out ada.pem"
-    )
-    job = setting.submit("ada", options="--identity ada.pem")
+    node.map_unix_user()
+    job = setting.submit("ada", user="ada", image={"rootfs": ROOTFS})
 
     def expect_user() -> None:
         expect_equal("the job's user", node.run(f"ps -o uid=,gid= -p {job.process().number}").split(), ["1000", "1000"])
@@ -147,11 +145,8 @@ def without_root(setting: Setting) -> None:
 
 def isolated(setting: Setting) -> None:
     """A user's job has its own user and network namespaces, also after a restore, and can be entered."""
-    node = setting.cluster()
-    node.run(
-        f"tar -cf busybox.tar -C {ROOTFS} .; rm -f bob.pem; godwit ca issue --user bob --role submit --out bob.pem"
-    )
-    job = setting.submit("bob", options="--identity bob.pem", image={"rootfsArchive": "./busybox.tar"})
+    setting.cluster()
+    job = setting.submit("isolated")
 
     def expect_isolated() -> None:
         process = job.process()
@@ -171,29 +166,26 @@ def data(setting: Setting) -> None:
     """An isolated job reads a data set and writes a volume, also after a restore, and is held to the quota."""
     node = setting.cluster()
     node.run(
-        f"tar -cf busybox.tar -C {ROOTFS} .; rm -f cy.pem; godwit ca issue --user cy --role submit --out cy.pem; "
         "mkdir -p /srv/volumes scans; echo scan >scans/a; "
         f"godwit volume storage set disk /srv/volumes --node {node.name} --home 4MiB; "
-        "godwit dataset create scans ./scans --replicas 1 --identity cy.pem"
+        f"{node.godwit()} dataset create scans ./scans --replicas 1"
     )
-    setting.afterwards(node, "godwit dataset remove scans --force; godwit volume remove home --user cy --yes")
+    setting.afterwards(node, f"godwit dataset remove scans --force; godwit volume remove home --user {USER} --yes")
     job = setting.submit(
-        "cy",
-        options="--identity cy.pem",
-        image={"rootfsArchive": "./busybox.tar"},
+        "data",
         datasets=[{"name": "scans", "to": "/data"}],
         volumes=[{"name": "home", "to": "/volume"}],
     )
 
     def copy() -> None:
         retry(job.expect_running)
-        job.command("exec --identity cy.pem", "sh -c 'cat /data/a >>/volume/copy && ! touch /data/b'")
+        job.command("exec", "sh -c 'cat /data/a >>/volume/copy && ! touch /data/b'")
 
     job.expect_counting()
     copy()
     job.checkpoint_and_restore()
     copy()
-    folder = node.ask("volume show home --user cy")["volume"]["folder"]
+    folder = node.ask(f"volume show home --user {USER}")["volume"]["folder"]
     expect_equal("what the volume holds", node.run(f"cat {folder}/copy").split(), ["scan", "scan"])
     node.run(f"head -c 8M /dev/zero >{folder}/large")
     message = job.expect_ended("failed", 120)["message"]

@@ -30,7 +30,7 @@ from node import Node
 SUITES = {1: "trixie", 2: "trixie", 3: "bookworm"}
 CACHE = Path(os.environ.get("GODWIT_MACHINES", "/var/cache/godwit-machines")).resolve()
 # Lines that every agent writes, and that would crowd out the others.
-FILTER = "grep -vE 'info .*(capability.missing|job.decision)'"
+FILTER = "grep -vE ' debug |info .*(capability.missing|job.decision)'"
 ON_BOTH_RELEASES = (
     package_checks.install,
     package_checks.web,
@@ -66,7 +66,7 @@ CHECKS = [
     *(Check("cluster", (1, 2), body) for body in CLUSTER),
     *(Check("network", (1, 2), body) for body in NETWORK),
     Check("debian13", (1,), package_checks.purge),
-    Check("cluster", (1, 2), cluster_checks.invitation),
+    Check("cluster", (1, 2), cluster_checks.certificates_by_hand),
     # Last, because the mounts stay.
     *(Check("nfs", (1, 2), body) for body in (nfs_checks.recovery, nfs_checks.other_criu, nfs_checks.lock_file)),
 ]

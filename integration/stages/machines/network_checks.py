@@ -6,7 +6,7 @@ import shlex
 from check import Setting
 from expectations import each, expect, expect_equal
 from job import Job, Process
-from node import ROOTFS, Node
+from node import IMAGE, ROOTFS, Node
 from pace import retry
 
 ROUTING = "for family in -4 -6; do ip $family rule show table 7420; ip $family route show table 7420; done"
@@ -16,11 +16,7 @@ class Servers:
     """A container with an address and a web server on each machine."""
 
     def __init__(self, setting: Setting) -> None:
-        setting.nodes[0].run("godwit network enable")
-        self.jobs = [
-            setting.submit("web", "serve", network={"address": "automatic"}, constraints={"node": node.name})
-            for node in setting.nodes
-        ]
+        self.jobs = [setting.submit("web", "serve", constraints={"node": node.name}) for node in setting.nodes]
         for job in self.jobs:
             job.expect_counting()
         self.processes = {job: job.process() for job in self.jobs}
@@ -41,15 +37,12 @@ class Servers:
 def reach(setting: Setting) -> None:
     """Containers on two machines reach each other by address and by name, and can use ping."""
     first = setting.cluster()
+    # Debian's ping with its libraries: busybox's needs NET_RAW, which containers do not have.
+    first.run("tar -rhf busybox.tar /usr/bin/ping $(ldd /usr/bin/ping | grep -o '/[^ ]*')")
     servers = Servers(setting)
     client, server = servers.jobs
 
     def ping() -> None:
-        # Debian's ping with its libraries: busybox's needs NET_RAW, which containers do not have.
-        process = servers.processes[client]
-        process.node.run(
-            f"cp --parents /usr/bin/ping $(ldd /usr/bin/ping | grep -o '/[^ ]*') /proc/{process.number}/root"
-        )
         client.command("exec", f"/usr/bin/ping -c 1 -w 20 {servers.addresses[server]}")
 
     each(servers.expect_connected, ping, first.expect_no_problem)
@@ -57,7 +50,7 @@ def reach(setting: Setting) -> None:
 
 def gang(setting: Setting) -> None:
     """A job on two machines is checkpointed, rolled back, suspended and restored, and keeps its TCP connection."""
-    setting.cluster().run("godwit network enable")
+    setting.cluster()
     # Otherwise both members could go to the machine whose network is ready first.
     job = setting.submit("gang", "stream", nodes=2, exclusive=True)
 
@@ -90,11 +83,10 @@ def gang(setting: Setting) -> None:
 def ingress(setting: Setting) -> None:
     """HAProxy serves while the agent is stopped, and the restarted agent adopts it and gives it a new version."""
     first = setting.cluster()
-    first.run("godwit network enable")
     setting.afterwards(first, "sed -i /^GODWIT_INGRESS_HTTP=/d /etc/default/godwitd; systemctl restart godwitd")
     setting.afterwards(first, "godwit service remove shop --wait")
     first.run("echo GODWIT_INGRESS_HTTP=80 >>/etc/default/godwitd; systemctl restart godwitd", seconds=180)
-    service = {"service": "shop", "image": {"rootfs": ROOTFS}, "port": 8080, "route": {"host": "shop.example.org"}}
+    service = {"service": "shop", "image": IMAGE, "port": 8080, "route": {"host": "shop.example.org"}}
     # Under emulation the only voter may be stopped for longer than a lease lasts.
     service["onPartition"] = "continue"
 
@@ -105,7 +97,7 @@ def ingress(setting: Setting) -> None:
     def apply(version: str) -> None:
         retry(lambda: expect(first.ask("status").get("leader"), f"{first.name} knows no leader"))
         document = json.dumps(service | {"command": ["sh", "/workload", version, "serve"]})
-        first.run(f"echo {shlex.quote(document)} | godwit service apply - --wait", seconds=240)
+        first.run(f"echo {shlex.quote(document)} | {first.godwit()} service apply - --wait", seconds=240)
         retry(lambda: expect_answer(version))
 
     apply("one")
@@ -161,12 +153,12 @@ def start_docker(setting: Setting, node: Node) -> None:
 
 def docker(setting: Setting) -> None:
     """Godwit's and Docker's containers both work, whether Docker starts before the network is enabled or after."""
-    first, second = setting.cluster(), setting.nodes[1]
-    first.run("godwit network disable")
+    first, second = setting.cluster(has_network=False), setting.nodes[1]
     for node in setting.nodes:
         retry(lambda node=node: node.run("grep -x 0 /proc/sys/net/ipv4/ip_forward"))
     start_docker(setting, first)
     first.run("iptables -S FORWARD | grep -x -e '-P FORWARD DROP'")
+    first.run("godwit network enable")
     servers = Servers(setting)
     second.run("grep -x 1 /proc/sys/net/ipv4/ip_forward")
     start_docker(setting, second)

@@ -61,17 +61,22 @@ def lock_file(setting: Setting) -> None:
     for node in setting.nodes:
         # Debian's BusyBox has no flock.
         node.run(f"cp --parents /usr/bin/flock $(ldd /usr/bin/flock | grep -o '/[^ ]*') {ROOTFS}")
+    setting.nodes[0].map_unix_user()
+    setting.nodes[0].run("godwit access paths add /mnt/volumes/locks --user ada --writable")
+    setting.nodes[0].run("install -d -o 1000 /mnt/volumes/locks")
     job = setting.submit(
         "locked",
+        user="ada",
+        image={"rootfs": ROOTFS},
         command=["sh", "-ec", "exec 9>/data/lock; /usr/bin/flock 9; exec sh /workload locked count"],
-        mounts=[{"source": "/mnt/volumes", "target": "/data"}],
+        mounts=[{"source": "/mnt/volumes/locks", "target": "/data"}],
     )
     job.finder = "pgrep --oldest --full '^sh /workload locked '"
     count = job.expect_counting()
     migrate(setting, job)
     job.expect_counting(count)
     for node in setting.nodes:
-        status = node.run("flock --nonblock --conflict-exit-code 7 9 9>>/mnt/volumes/lock || echo $?")
+        status = node.run("flock --nonblock --conflict-exit-code 7 9 9>>/mnt/volumes/locks/lock || echo $?")
         expect_equal(f"the status of flock on {node.name}", status, "7")
     warnings = " ".join(job.summary().get("warnings", []))
     expect("/data/lock" in warnings, f"the warning is {warnings!r}")

@@ -1,5 +1,7 @@
 """The life of the package: install, upgrade, purge."""
 
+import json
+
 from check import Setting
 from expectations import Failure, each, expect, expect_equal
 from job import SLICE
@@ -39,14 +41,14 @@ def web(setting: Setting) -> None:
     node = setting.cluster()
     setting.afterwards(node, "systemctl disable --now godwit-web; rm -rf /etc/godwit/web")
     node.run(
-        "mkdir -p /etc/godwit/web; cd /etc/godwit/web; cp ~/.config/godwit/ca/ca.crt .; "
+        "mkdir -p /etc/godwit/web; cd /etc/godwit/web; cp /etc/godwit/ca/ca.crt .; "
         "openssl req -x509 -newkey rsa:2048 -nodes -subj /CN=localhost -keyout tls.key -out tls.crt 2>/dev/null; "
         "echo 'GODWIT_WEB_ARGUMENTS=\"--url https://localhost --listen 127.0.0.1:443\"' >/etc/default/godwit-web; "
         "systemctl enable --now godwit-web"
     )
     curl = "curl --silent --show-error --fail --cacert /etc/godwit/web/tls.crt https://localhost"
     retry(lambda: expect("<title>" in node.run(f"{curl}/"), "the page is not served"))
-    token = node.ask("token create")["secret"]
+    token = json.loads(node.run(f"{node.godwit()} token create -o json"))["secret"]
     expect('"nodeCount"' in node.run(f"{curl}/api/v1/status --oauth2-bearer {token}"), "the API gives no status")
     expect(node.run("ps -o uid= -C godwit-web").strip() != "0", "the web server runs as root")
 
@@ -59,13 +61,8 @@ def upgrade(setting: Setting) -> None:
     if node.has_package():
         node.purge()
     node.install(setting.before)
-    # Releases before 0.5.0 had their CRIU from install-criu, which cannot download here.
-    node.upload(setting.package, "new.deb")
-    node.run(
-        "test ! -e /usr/lib/godwit/criu || exit 0; mkdir -p /opt/godwit; "
-        "dpkg-deb --fsys-tarfile new.deb | tar -x -C /opt/godwit --strip-components 4 ./usr/lib/godwit/criu"
-    )
     node.found_cluster()
+    node.run("godwit network enable")
     job = setting.submit("upgraded")
     count, process, agent = job.expect_counting(), job.process(), node.agent_process()
 
@@ -83,8 +80,8 @@ def purge(setting: Setting) -> None:
     """A purge leaves no state, cgroup, interface or firewall rule, and takes no rule of others."""
     node = setting.cluster()
     setting.afterwards(node, "iptables -P FORWARD ACCEPT")
-    node.run("iptables -P FORWARD DROP; godwit network enable")
-    job = setting.submit("purged", network={"address": "automatic"})
+    node.run("iptables -P FORWARD DROP")
+    job = setting.submit("purged")
     job.expect_counting()
     job.command("checkpoint")
     job.command("cancel", "--grace 1s")
