@@ -174,18 +174,23 @@ def repoint(cluster: Cluster) -> None:
     ada.await_log(job, "kept")
 
 
-def new_cluster(cluster: Cluster) -> None:
-    """A new cluster on the same disk keeps the old one's checkpoints, so a restore still finds them."""
-    ada, node, file = User(cluster, "ada"), cluster.ingress, cluster.folder / "second-backup"
-    job = remembering(ada, "survivor")
-    name = ada.run(f"job logs {job}").split()[0]
-    ada.run(f"job checkpoint {job} --stop")
-    cluster.admin("cluster", "backup", file)
+def found_new_cluster(cluster: Cluster) -> None:
+    node = cluster.ingress
     node.kill()
     shutil.rmtree(node.folder / "state/state")
     for trace in [*node.folder.glob("state/sealing*.key"), *node.folder.glob("*.pem.started")]:
         trace.unlink()
     node.start()
+
+
+def new_cluster(cluster: Cluster) -> None:
+    """A new cluster on the same disk keeps the old one's checkpoints, so a restore still finds them."""
+    ada, file = User(cluster, "ada"), cluster.folder / "second-backup"
+    job = remembering(ada, "survivor")
+    name = ada.run(f"job logs {job}").split()[0]
+    ada.run(f"job checkpoint {job} --stop")
+    cluster.admin("cluster", "backup", file)
+    found_new_cluster(cluster)
     eventually("the report", lambda: f"checkpoint/{job}" in unknown(cluster))
     restore_backup(cluster, file)
     expect(f"checkpoint/{job}" not in unknown(cluster), "a listed checkpoint is still reported")
@@ -194,13 +199,16 @@ def new_cluster(cluster: Cluster) -> None:
 
 
 def newer_container(cluster: Cluster) -> None:
-    """On the single node that is left, a container that is newer than the restored backup gets its stop signal."""
+    """On a single node, a container that is newer than the restored backup gets its stop signal."""
     ada, file = User(cluster, "ada"), cluster.folder / "third-backup"
+    found_new_cluster(cluster)
+    eventually("the new cluster", lambda: unknown(cluster) or True)
+    folder = add_storage(cluster, "single", "--node", "north1", "--home", "8MiB")
     cluster.admin("cluster", "backup", file)
-    script = "trap 'echo saved >/v/last; exit' TERM; echo ready; while true; do sleep 1; done"
-    ada.await_log(submit(ada, "saver", script, volumes=[{"name": "results", "to": "/v"}]), "ready")
+    script = "trap 'echo saved >/home/last; exit' TERM; echo ready; while true; do sleep 1; done"
+    ada.await_log(submit(ada, "saver", script, volumes=HOME), "ready")
     restore_backup(cluster, file)
-    eventually("the saved file", lambda: list(cluster.folder.glob("moved/*/ada/results.*/last")))
+    eventually("the saved file", lambda: list(folder.glob("*/ada/home.*/last")))
 
 
 CHECKS = (restore, scrub, removed_dataset, deleted_files, repoint, new_cluster, newer_container)
