@@ -22,7 +22,7 @@ package enum UserCommand: SubsystemCommand {
     case transferData(of: UserID, to: UserID, only: [String], by: UserID, time: Timestamp)
     /// Version 11.
     case removeUser(UserRemoval)
-    /// Adds requests that changed nothing to the audit log, on the word of the agent that was asked; version 11.
+    /// Adds requests that changed nothing to the audit log, as reported by the agent that was asked; version 11.
     case recordRequests([RequestNote], node: NodeID)
 
     /// The names in the stored form.
