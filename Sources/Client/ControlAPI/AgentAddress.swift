@@ -10,7 +10,10 @@ package struct AgentAddress: Sendable, Hashable, CustomStringConvertible {
     /// TCP port, 1 to 65,535.
     package var port: Int
 
-    package init(host: String, port: Int = defaultPort) { (self.host, self.port) = (host, port) }
+    package init(host: String, port: Int = defaultPort) {
+        self.host = host
+        self.port = port
+    }
 
     /// Reads `HOST`, `HOST:PORT`, `[ADDRESS]:PORT` or a bare IPv6 address; `place` says where the text stands.
     ///

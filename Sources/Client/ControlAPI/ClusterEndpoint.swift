@@ -18,7 +18,9 @@ package struct ClusterEndpoint: Sendable {
 
     /// Takes the values as they are.
     package init(cluster: ClusterID, authorities: [Certificate], agents: [AgentAddress]) {
-        (self.cluster, self.authorities, self.agents) = (cluster, authorities, agents)
+        self.cluster = cluster
+        self.authorities = authorities
+        self.agents = agents
     }
 
     /// Reads the cluster's name from its CA certificates; throws `RPCFailure` when none has one.

@@ -18,7 +18,10 @@ package final class ControlClient: Sendable {
     /// connection leaves may still want to be freed on it.
     private static let sharedLoop: any EventLoopGroup = MultiThreadedEventLoopGroup(numberOfThreads: 1)
 
-    private init(_ rpc: RPCClient, _ signer: any Signer) { (self.rpc, self.signer) = (rpc, signer) }
+    private init(_ rpc: RPCClient, _ signer: any Signer) {
+        self.rpc = rpc
+        self.signer = signer
+    }
 
     /// Does beforehand what the first connection of a process would wait for; it blocks its thread.
     package static func warmUp(_ identity: EarlyIdentity) {

@@ -70,7 +70,8 @@ package struct Credentials: Sendable {
         if !named.isEmpty { return try named.flatMap { try split($0, place: "--agent") } }
         if let text = environment("GODWIT_AGENT") { return try split(text, place: "$GODWIT_AGENT") }
         if let contexts {
-            let (name, file) = (contexts.current, contexts.agentFile(of: contexts.current))
+            let name = contexts.current
+            let file = contexts.agentFile(of: contexts.current)
             let addresses = try contexts.agents(of: name).map { try AgentAddress($0, place: file) }
             if !addresses.isEmpty { return addresses }
         }

@@ -80,7 +80,8 @@ struct HeardRevocations {
     var shortened: [String]? {
         var lines: [String] = []
         for (node, word) in words.sorted(by: { $0.key < $1.key }) {
-            var (own, newest) = ([String](), [String: Timestamp]())
+            var own = [String]()
+            var newest = [String: Timestamp]()
             for revocation in word.revocations {
                 switch revocation {
                 case .serial: own.append(Self.line(revocation, from: node))

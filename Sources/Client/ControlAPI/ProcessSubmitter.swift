@@ -8,7 +8,9 @@ extension SubmitterContext {
     package static func ofThisProcess(environment: @escaping @Sendable (String) -> String?, names: [String]) -> Self {
         let name = environment("USER") ?? loginName() ?? "\(getuid())"
         var submitter = Self(user: "\(getuid()):\(getgid())", userName: name, files: LocalFiles())
-        (submitter.environment, submitter.environmentNames, submitter.calendar) = (environment, names, .local)
+        submitter.environment = environment
+        submitter.environmentNames = names
+        submitter.calendar = .local
         // umask(2) can only be read by changing it, which other threads would notice.
         let status = (try? FileSystem.readText("/proc/self/status"))?.split(whereSeparator: \.isWhitespace) ?? []
         submitter.umask = status.drop { $0 != "Umask:" }.dropFirst().first.flatMap { Int($0, radix: 8) } ?? 0o077

@@ -12,7 +12,8 @@ extension WireClusterBackup {
         let secret = try SecureRandom.bytes(SealingKey.byteCount)
         let publicKey = try SealingKey(secret: secret).publicKey
         var (first, state): (WireClusterBackupReply?, Data) = (nil, Data())
-        var (pages, pageBytes) = ([Data](), 0)
+        var pages = [Data]()
+        var pageBytes = 0
         let request = WireClusterBackupRequest.with { ($0.publicKey, $0.withRecords) = (Data(publicKey), withRecords) }
         try await agent.follow(.clusterBackup, request) { reply in
             pages += reply.recordPages

@@ -23,7 +23,9 @@ extension BatchScript {
 
     /// Walks along a path as the container will, up to the first link whose target the container lacks.
     private func follow(_ path: String, line: Int, isNamed: Bool, said: inout Set<String>) {
-        var (place, rest, hops) = ("/", path.split(separator: "/").map(String.init)[...], 0)
+        var place = "/"
+        var rest = path.split(separator: "/").map(String.init)[...]
+        var hops = 0
         while let name = rest.popFirst(), hops < Self.hopLimit {
             let parent = place
             place = absolute(name, from: parent)

@@ -39,7 +39,9 @@ final class BatchScript {
     var interpreter = "/bin/bash"
 
     init(_ lines: [String], draft: Draft) {
-        (self.lines, self.draft, folder) = (lines, draft, draft.submitter.folder)
+        self.lines = lines
+        self.draft = draft
+        folder = draft.submitter.folder
         see(folder)
     }
 
@@ -219,7 +221,8 @@ final class BatchScript {
             return (text, "%s")
         }
         let escaped = bytes.map { byte in
-            let (scalar, digits) = (Unicode.Scalar(byte), String(byte, radix: 8))
+            let scalar = Unicode.Scalar(byte)
+            let digits = String(byte, radix: 8)
             let isKept = byte < 0x80 && scalar != "\\" && Self.isPlain(scalar)
             return isKept ? String(scalar) : "\\" + String(repeating: "0", count: 4 - digits.count) + digits
         }

@@ -18,7 +18,8 @@ struct ChronosWorkflow {
     /// Leaves the workflow's document in the draft.
     func read(_ nodes: [DocumentNode]) throws(DocumentProblems) {
         let names = Set(nodes.compactMap { $0["name"]?.scalar })
-        var (jobs, schedule) = ([DocumentNode](), DocumentNode?.none)
+        var jobs = [DocumentNode]()
+        var schedule = DocumentNode?.none
         for node in nodes {
             let own = Draft(draft.submitter)
             let root = Field(node, draft: own)
@@ -40,7 +41,8 @@ struct ChronosWorkflow {
                 let message = "'\(draft.name)' has another schedule, and a workflow has one; submit the two apart"
                 draft.refuse(node.place, "schedule", message)
             } else if schedule == nil, parents.isEmpty {
-                (schedule, draft.name) = (job["schedule"], own.name)
+                schedule = job["schedule"]
+                draft.name = own.name
             }
             let pairs = job.pairs.filter { $0.key.text != "schedule" }.map { ($0.text, $1) }
             let after = DocumentNode.list(parents.map { .text(label(from: $0)) }, at: node.place)
@@ -80,7 +82,8 @@ extension ForeignJob {
         for job in jobs {
             guard case .sequence(let parents) = job.node["parents"]?.content else { continue }
             for parent in parents.compactMap({ positions[$0.scalar] }) {
-                let (one, other) = (first(of: job.position), first(of: parent))
+                let one = first(of: job.position)
+                let other = first(of: parent)
                 links[max(one, other)] = min(one, other)
             }
         }

@@ -50,12 +50,14 @@ extension ComposeService {
     }
 
     private func read(port field: Field) {
-        var (parts, kind) = ([String](), String?.none)
+        var parts = [String]()
+        var kind = String?.none
         if field.node.scalar == nil {
             parts = [field["host_ip"], field["published"], field["target"]].compactMap { $0.flatMap(text) }
             kind = field["protocol"]?.text
         } else if let written = text(field)?.cut(at: "/") {
-            (parts, kind) = (written.head.parts(between: ":"), written.tail)
+            parts = written.head.parts(between: ":")
+            kind = written.tail
         }
         guard kind ?? "tcp" == "tcp", let target = parts.popLast().flatMap(wholeNumber) else {
             return field.remark(.ports, "only single TCP ports have routes; this one is left out")

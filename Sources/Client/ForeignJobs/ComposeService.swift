@@ -240,7 +240,8 @@ struct ComposeService {
     /// The text with the submitter's variables in it, as compose puts them there.
     func pieces(_ field: Field) -> [Piece]? {
         guard var rest = field.text?[...] else { return nil }
-        var (pieces, result) = ([Piece](), "")
+        var pieces = [Piece]()
+        var result = ""
         while let character = rest.popFirst() {
             guard character == "$", let next = rest.first, next == "{" || next.isOfName && !next.isNumber else {
                 if character == "$", rest.first == "$" { rest.removeFirst() }
@@ -250,7 +251,8 @@ struct ComposeService {
             let inner = next == "{" ? rest.dropFirst().prefix { $0 != "}" } : rest.prefix(while: \.isOfName)
             let name = String(inner.prefix(while: \.isOfName))
             let form = inner.dropFirst(name.count)
-            let (sign, other) = (form.trimmingPrefix(":").first, String(form.trimmingPrefix(":").dropFirst()))
+            let sign = form.trimmingPrefix(":").first
+            let other = String(form.trimmingPrefix(":").dropFirst())
             guard next != "{" || inner.endIndex < rest.endIndex, !name.isEmpty, !other.contains("$"),
                 "-?+".contains(sign ?? "-")
             else { return field.wrong("$$, ${NAME} or ${NAME:-text} without another variable inside") }

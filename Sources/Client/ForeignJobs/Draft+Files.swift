@@ -186,7 +186,8 @@ extension Draft {
         var covers = mounts.map(\.target) + "/proc /sys /dev /etc/hosts /etc/hostname /etc/resolv.conf".fields
         covers = covers.map { absolute($0, from: "/") }
         if runsOnNodeFiles { covers += Self.programFolders + openFolders }
-        var (files, secrets) = ([DocumentNode](), [DocumentNode]())
+        var files = [DocumentNode]()
+        var secrets = [DocumentNode]()
         for one in placements {
             let cover = one.target == "/" ? "/" : covers.first { one.target.lies(in: $0) }
             if one.source == .folder, one.origin.line == 0, cover == one.target { continue }

@@ -59,7 +59,8 @@ extension Draft {
 
     /// A word as `expandCommand` reads it.
     private func template(_ word: String) -> String {
-        var (result, literal) = ("", "")
+        var result = ""
+        var literal = ""
         func refer(to name: String) {
             // `$${` would be an escape.
             let dollars = literal.reversed().prefix { $0 == "$" }

@@ -37,7 +37,8 @@ extension Draft {
     // MARK: Routes
 
     func route(host: String, path: String = "/", certificate secret: String? = nil, for field: Field) {
-        let (host, path) = (host.lowercased(), path.count > 1 && path.hasSuffix("/") ? String(path.dropLast()) : path)
+        let host = host.lowercased()
+        let path = path.count > 1 && path.hasSuffix("/") ? String(path.dropLast()) : path
         guard ServiceRoute.isHost(host), ServiceRoute.isPath(path) else {
             return differ(field, .ports, "there is no route: it needs a plain host name and path, without patterns")
         }

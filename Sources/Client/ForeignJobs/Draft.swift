@@ -231,10 +231,12 @@ final class Draft {
         }.joined()
         if has("expandCommand") {
             // A value that was filled into the script would be read as shell.
-            (command, arguments) = (["/bin/sh", "-c", exports + "exec \"$@\"\n", "sh"] + command + arguments, [])
+            command = ["/bin/sh", "-c", exports + "exec \"$@\"\n", "sh"] + command + arguments
+            arguments = []
         } else {
             let program = (command + arguments).map(Self.word).joined(separator: " ")
-            (command, arguments) = (["/bin/sh", "-c", exports + "exec \(program)\n"], [])
+            command = ["/bin/sh", "-c", exports + "exec \(program)\n"]
+            arguments = []
         }
         reasons["command"] = "a shell hands the index of the task to the program"
         if !isOnNode { remark(0, "", nil, "the image needs /bin/sh, which hands the index of the task to the program") }

@@ -15,13 +15,21 @@ final class Field {
     private lazy var children = makeChildren()
 
     init(_ node: DocumentNode, draft: Draft, ignoresSpelling: Bool = false) {
-        (key, path, line) = ("", "", node.place.line)
-        (self.node, self.draft, self.ignoresSpelling) = (node, draft, ignoresSpelling)
+        key = ""
+        path = ""
+        line = node.place.line
+        self.node = node
+        self.draft = draft
+        self.ignoresSpelling = ignoresSpelling
     }
 
     private init(_ node: DocumentNode, key: String, path: String, line: Int, in parent: Field) {
-        (self.key, self.path, self.line) = (key, path, line)
-        (self.node, draft, ignoresSpelling) = (node, parent.draft, parent.ignoresSpelling)
+        self.key = key
+        self.path = path
+        self.line = line
+        self.node = node
+        draft = parent.draft
+        ignoresSpelling = parent.ignoresSpelling
     }
 
     private func makeChildren() -> [Field] {

@@ -18,7 +18,8 @@ extension ForeignJob {
         func problem(_ message: String) -> DocumentProblems {
             DocumentProblems([DocumentProblem(place: .nowhere, path: "", message: message)])
         }
-        var (rest, count) = ([(service: ForeignJob, awaited: [String])](), 1)
+        var rest = [(service: ForeignJob, awaited: [String])]()
+        var count = 1
         while rest.count < count {
             let draft = Draft(submitter)
             draft.servicePosition = rest.count

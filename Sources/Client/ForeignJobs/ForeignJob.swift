@@ -53,7 +53,9 @@ package struct ForeignJob: Sendable {
         guard let kind = try draft.translate(text, reader: reader) else { return nil }
         self.kind = kind
         document = try draft.finish()
-        (name, reasons, needsSecretNames) = (draft.name, draft.reasons, draft.needsSecretNames)
+        name = draft.name
+        reasons = draft.reasons
+        needsSecretNames = draft.needsSecretNames
         needsAllowedFolders = draft.needsAllowedFolders
         remarks = draft.remarks.sorted { $0.rank < $1.rank }
     }
@@ -76,7 +78,8 @@ package struct ForeignJob: Sendable {
 
     /// The first of `train`, `train-2`, `train-3` and so on that is not taken.
     package func name(beside taken: Set<String>) -> String {
-        var (candidate, number) = (name, 1)
+        var candidate = name
+        var number = 1
         while taken.contains(candidate) {
             number += 1
             candidate = label(from: String(name.prefix(62 - String(number).count))) + "-\(number)"

@@ -27,7 +27,10 @@ final class KubernetesData {
     /// The documents that the pod has named.
     private(set) var used: Set<ObjectIdentifier> = []
 
-    init(draft: Draft, documents: [Field]) { (self.draft, self.documents) = (draft, documents) }
+    init(draft: Draft, documents: [Field]) {
+        self.draft = draft
+        self.documents = documents
+    }
 
     private func use(_ kind: String, named name: String) -> Field? {
         let document = documents.last {
@@ -101,7 +104,8 @@ final class KubernetesData {
                 mount.remark(.volumes, "it names no volume of the pod or no path, and is left out")
                 continue
             }
-            let (part, isReadOnly) = (mount["subPath"]?.text ?? "", mount["readOnly"]?.flag ?? false)
+            let part = mount["subPath"]?.text ?? ""
+            let isReadOnly = mount["readOnly"]?.flag ?? false
             let path = absolute(part, from: "/")
             if let folder = volume["hostPath"]?["path"]?.text {
                 if let type = volume["hostPath"]?["type"], type.text?.hasSuffix("OrCreate") == true {

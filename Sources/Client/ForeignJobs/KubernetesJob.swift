@@ -98,7 +98,8 @@ struct KubernetesJob {
         readVariables(of: container, data: data, facts: facts(root: root, job: job))
         read(container: container)
         read(pod: pod, container: container)
-        let (mounts, volumes) = (container["volumeMounts"]?.elements ?? [], pod["volumes"]?.elements ?? [])
+        let mounts = container["volumeMounts"]?.elements ?? []
+        let volumes = pod["volumes"]?.elements ?? []
         data.read(mounts: mounts, volumes: volumes)
         return data
     }
@@ -121,7 +122,8 @@ struct KubernetesJob {
     }
 
     private func read(job: Field) {
-        let (completions, parallelism) = (job["completions"], job["parallelism"])
+        let completions = job["completions"]
+        let parallelism = job["parallelism"]
         let atOnce = parallelism?.count ?? 1
         let count = completions?.count ?? atOnce
         if count == 0 || atOnce == 0 {
@@ -225,7 +227,8 @@ struct KubernetesJob {
         }
         draft.command = container["command"]?.texts.map(expanded).map(draft.word) ?? []
         draft.arguments = container["args"]?.texts.map(expanded).map(draft.word) ?? []
-        let (requests, limits) = (container["resources"]?["requests"], container["resources"]?["limits"])
+        let requests = container["resources"]?["requests"]
+        let limits = container["resources"]?["limits"]
         if let field = requests?["cpu"] ?? limits?["cpu"], let count = field.quantity {
             draft.requireCPUs(count, at: field.place)
         }
@@ -294,7 +297,9 @@ struct KubernetesJob {
 
     /// With `$(NAME)` replaced where the variable is set so far, and `$$` by `$`.
     private func expanded(_ text: String) -> [Piece] {
-        var (pieces, result, rest) = ([Piece](), "", text[...])
+        var pieces = [Piece]()
+        var result = ""
+        var rest = text[...]
         while let character = rest.popFirst() {
             let name = character == "$" && rest.first == "(" ? rest.dropFirst().prefix(256).prefix { $0 != ")" } : ""
             if !name.isEmpty, rest.dropFirst(name.count + 1).first == ")" {

@@ -30,7 +30,10 @@ struct KubernetesService {
         kubernetes.io/description kubernetes.io/change-cause kubernetes.io/ingress.class kubernetes.io/tls-acme
         """.fields
 
-    init(draft: Draft, documents: [Field]) { (self.draft, self.documents) = (draft, documents) }
+    init(draft: Draft, documents: [Field]) {
+        self.draft = draft
+        self.documents = documents
+    }
 
     private func all(_ kinds: String...) -> [Field] { documents.filter { kinds.contains($0["kind"]?.text ?? "") } }
     private func name(of document: Field) -> String { document["metadata"]?["name"]?.text ?? "" }
@@ -129,7 +132,8 @@ struct KubernetesService {
                 entry.remark(.ports, "only TCP ports that the container has are routed; this one is left out")
                 continue
             }
-            let (isFirst, isRouted) = (draft.claimPort(inner, at: entry.place), routed.contains { $0 === entry })
+            let isFirst = draft.claimPort(inner, at: entry.place)
+            let isRouted = routed.contains { $0 === entry }
             let published = type == "LoadBalancer" ? outer : entry["nodePort"]?.count
             if !isFirst, isRouted || published != nil {
                 entry.remark(.ports, Reason.onePort)
@@ -212,7 +216,8 @@ struct KubernetesService {
             let certificate = secrets[host] ?? secrets["*" + host.drop { $0 != "." }] ?? secrets["*"]
             for entry in rule["http"]?["paths"]?.elements ?? [] {
                 let backend = entry["backend"]?["service"]
-                let (target, path) = (backend?["name"]?.text, entry["path"]?.text ?? "/")
+                let target = backend?["name"]?.text
+                let path = entry["path"]?.text ?? "/"
                 backend?.settle()
                 if let type = entry["pathType"], type.text == "Exact" {
                     type.remark(.ports, "paths below it are routed too")
@@ -257,7 +262,8 @@ struct KubernetesService {
             } else if let socket = field["tcpSocket"] {
                 (probe, target) = (.tcp, socket["port"])
             } else if let command = field["exec"]?["command"] {
-                (probe, target) = (.command(command.texts), nil)
+                probe = .command(command.texts)
+                target = nil
             } else {
                 field.remark(.health, Reason.probes)
                 continue

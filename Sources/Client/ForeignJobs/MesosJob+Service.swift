@@ -27,12 +27,14 @@ extension MesosJob {
             }
             for key in ["tcp", "command"] { _ = draft.remove("health.\(key)") }
             guard draft.setProbe("health", .http(path: check["path"]?.text ?? "/"), for: check) else { continue }
-            let (interval, timeout) = (seconds(check["intervalSeconds"]), seconds(check["timeoutSeconds"]))
+            let interval = seconds(check["intervalSeconds"])
+            let timeout = seconds(check["timeoutSeconds"])
             draft.setTiming("health", interval: interval, timeout: timeout, failures: nil, startPeriod: nil)
         }
         if let strategy = root["upgradeStrategy"] {
             let count = Double(root["instances"]?.count ?? 1)
-            let (healthy, over) = (strategy["minimumHealthCapacity"]?.number, strategy["maximumOverCapacity"]?.number)
+            let healthy = strategy["minimumHealthCapacity"]?.number
+            let over = strategy["maximumOverCapacity"]?.number
             let unavailable = Int(count - (count * min(healthy ?? 1, 1)).rounded(.up))
             // With no room either way, Marathon starts one more instance.
             draft.setUpdate(
@@ -108,10 +110,10 @@ extension MesosJob {
             return check.remark(.health, "only the first port is checked")
         }
         check["path"]?.settle()
-        let (port, failures) = (check["port"]?.count, check["maxConsecutiveFailures"]?.count)
-        let (interval, grace) = (
-            seconds(check["intervalSeconds"]) ?? .seconds(60), seconds(check["gracePeriodSeconds"])
-        )
+        let port = check["port"]?.count
+        let failures = check["maxConsecutiveFailures"]?.count
+        let interval = seconds(check["intervalSeconds"]) ?? .seconds(60)
+        let grace = seconds(check["gracePeriodSeconds"])
         let timeout = seconds(check["timeoutSeconds"]) ?? .seconds(20)
         for key in failures == 0 ? ["health"] : ["health", "liveness"] {
             guard draft.setProbe(key, probe, port: port, for: check) else { return }

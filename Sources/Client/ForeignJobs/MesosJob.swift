@@ -60,7 +60,8 @@ struct MesosJob {
     func readChronos(_ root: Field) {
         draft.name = root["name"]?.text ?? ""
         draft.setVariable("CHRONOS_JOB_NAME", draft.name)
-        let (line, arguments) = (root["command"]?.text ?? "", root["arguments"]?.texts ?? [])
+        let line = root["command"]?.text ?? ""
+        let arguments = root["arguments"]?.texts ?? []
         if root["shell"]?.flag ?? true, !line.isEmpty {
             draft.command = ["/bin/sh", "-c", line]
             if !arguments.isEmpty { root["arguments"]?.remark(.unknown, "they are left out; add them to the command") }

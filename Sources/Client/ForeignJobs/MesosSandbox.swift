@@ -23,7 +23,8 @@ struct MesosSandbox {
             guard let uri = entry["uri"]?.text ?? entry.wrong("a uri") else { continue }
             _ = entry["cache"]?.flag
             let name = entry["destPath", "outputFile", "output_file"]?.text.flatMap { $0.isEmpty ? nil : $0 }
-            let (extracts, isExecutable) = (entry["extract"]?.flag ?? true, entry["executable"]?.flag)
+            let extracts = entry["extract"]?.flag ?? true
+            let isExecutable = entry["executable"]?.flag
             if isChronos, entry["extract"] == nil, Draft.archiveEndings.contains(where: { uri.hasSuffix("." + $0) }) {
                 draft.remark(entry.line, entry.path, .files, "it is unpacked, as only some Chronos do; write extract")
             }
@@ -63,7 +64,8 @@ struct MesosSandbox {
             draft.remark(field.line, field.path, nil, "the sandbox gets the content, without the archive itself")
         }
         guard unpacks else { return }
-        (placement.target, placement.unpacks) = (Self.folder, true)
+        placement.target = Self.folder
+        placement.unpacks = true
         draft.place(placement)
     }
 

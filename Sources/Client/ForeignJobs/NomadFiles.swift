@@ -128,7 +128,8 @@ struct NomadFiles {
         for entry in field["options", "getter_options"]?.elements.flatMap(\.entries) ?? [] {
             options[entry.key] = entry.key == "filename" ? job.text(entry) : job.pieces(entry).text
         }
-        let (checksum, archive) = (options.removeValue(forKey: "checksum"), options.removeValue(forKey: "archive"))
+        let checksum = options.removeValue(forKey: "checksum")
+        let archive = options.removeValue(forKey: "archive")
         let name = options.removeValue(forKey: "filename") ?? address.parts(between: "/").last ?? ""
         var others = Array(options.keys)
         query = kept.isEmpty ? nil : kept.joined(separator: "&")
@@ -142,7 +143,8 @@ struct NomadFiles {
                 nil,
                 "its secret must have the AWS_ENDPOINT_URL or AWS_REGION of \(host)"
             )
-            (address, query) = (object, nil)
+            address = object
+            query = nil
         } else if address.hasPrefix("s3:") {
             address = ""
         }
@@ -209,7 +211,8 @@ struct NomadFiles {
         func delimiter(_ side: String, _ usual: String) -> String {
             field[side + "_delimiter", side + "_delim"]?.text.flatMap { $0.isEmpty ? nil : $0 } ?? usual
         }
-        let (left, right) = (delimiter("left", "{{"), delimiter("right", "}}"))
+        let left = delimiter("left", "{{")
+        let right = delimiter("right", "}}")
         let isOfHCL = data.split(separator: "${", omittingEmptySubsequences: false).dropFirst().contains {
             $0.hasPrefix("var.") || $0.hasPrefix("local.") || $0.drop(while: \.isOfName).first == "("
         }
@@ -220,7 +223,8 @@ struct NomadFiles {
         var result = String(parts[0])
         for part in parts.dropFirst() {
             let end = part.firstRange(of: right)
-            var (words, tail) = (String(part[..<(end?.lowerBound ?? part.startIndex)]).fields, part[...])
+            var words = String(part[..<(end?.lowerBound ?? part.startIndex)]).fields
+            var tail = part[...]
             if let end { tail = part[end.upperBound...] }
             if words.first == "-" {
                 words.removeFirst()
@@ -254,7 +258,8 @@ struct NomadFiles {
             while value.last?.isWhitespace == true { value.removeLast() }
             var special = "\"'\\#"
             if let quote = value.first, "\"'".contains(quote), value.count > 1, value.last == quote {
-                (value, special) = (value.dropFirst().dropLast(), quote == "'" ? "'" : "\"\\")
+                value = value.dropFirst().dropLast()
+                special = quote == "'" ? "'" : "\"\\"
             }
             if written == nil || value.contains(where: special.contains) {
                 let reason = "in \(name.prefix(60)) quotes, escapes and comments are text; use single quotes"

@@ -37,7 +37,8 @@ extension NomadJob {
         var found: [(label: String, port: Int, fixed: Int?, field: Field)] = []
         for (index, field) in fields.enumerated() {
             func number(_ field: Field?) -> Int? { field?.text.flatMap(wholeNumber).flatMap { $0 > 0 ? $0 : nil } }
-            let (label, fixed) = (field["name", "label"]?.text ?? "", number(field["static", "value"]))
+            let label = field["name", "label"]?.text ?? ""
+            let fixed = number(field["static", "value"])
             let port = number(field["to"]) ?? fixed ?? Draft.chosenPort + index
             draft.setVariable("NOMAD_PORT_" + String(label.map { $0.isOfName ? $0 : "_" }), "\(port)")
             found.append((label, port, fixed, field))
@@ -103,7 +104,9 @@ extension NomadJob {
         default: return check.remark(.health, Reason.probes)
         }
         let limit = restart?["limit"]?.count ?? 0
-        let (interval, timeout, grace) = (time(check["interval"]), time(check["timeout"]), time(restart?["grace"]))
+        let interval = time(check["interval"])
+        let timeout = time(check["timeout"])
+        let grace = time(restart?["grace"])
         restart?.settle()
         for key in limit > 0 ? ["health", "liveness"] : ["health"] {
             guard draft.setProbe(key, probe, port: port, for: check) else { return }

@@ -75,7 +75,8 @@ struct NomadJob {
         if count <= 1 || !draft.isService { draft.setVariable("NOMAD_ALLOC_INDEX", count > 1 ? Draft.index : "0") }
         let files = NomadFiles(self, driver: task["driver"]?.text ?? "")
         for entry in [job, group, task].flatMap({ $0["meta"]?.elements.flatMap(\.entries) ?? [] }) {
-            let (key, value) = (String(entry.key.map { $0.isOfName ? $0 : "_" }), pieces(entry).text)
+            let key = String(entry.key.map { $0.isOfName ? $0 : "_" })
+            let value = pieces(entry).text
             for name in [key, key.uppercased()] { draft.setVariable("NOMAD_META_" + name, value) }
         }
         for constraint in [job, group, task].flatMap({ $0["constraint", "constraints"]?.elements ?? [] }) {

@@ -59,7 +59,8 @@ struct OSCARFunction {
     }
 
     private func readResources(of service: Field) {
-        let (cpus, memory) = (service["cpu"]?.quantity ?? 0.2, service["memory"]?.quantity ?? 0x1p28)
+        let cpus = service["cpu"]?.quantity ?? 0.2
+        let memory = service["memory"]?.quantity ?? 0x1p28
         draft.set("resources.cpus", .cpus(cpus, at: service["cpu"]?.place ?? .nowhere))
         draft.set("resources.memory", .memory(memory, at: service["memory"]?.place ?? .nowhere))
         if service["enable_gpu"]?.flag == true { draft.set("resources.gpus", .bare("1")) }
@@ -90,7 +91,8 @@ struct OSCARFunction {
     }
 
     private func readStorage(of service: Field) {
-        let (inputs, outputs) = (service["input"]?.elements ?? [], service["output"]?.elements ?? [])
+        let inputs = service["input"]?.elements ?? []
+        let outputs = service["output"]?.elements ?? []
         for other in inputs.dropFirst() { other.remark(.files, "a function has one trigger; this one is left out") }
         guard let input = inputs.first, let (source, login) = storage(input) else {
             for output in outputs { output.remark(nil, "the results of direct calls are kept for their callers") }
@@ -104,7 +106,8 @@ struct OSCARFunction {
         var pairs = [("to", destination), ("login", outputLogin)]
         let filters = ["prefix", "suffix"].map { output[$0]?.elements.compactMap(\.text) ?? [] }
         if filters.contains(where: { !$0.isEmpty }) {
-            let (prefixes, suffixes) = (filters[0].isEmpty ? [""] : filters[0], filters[1].isEmpty ? [""] : filters[1])
+            let prefixes = filters[0].isEmpty ? [""] : filters[0]
+            let suffixes = filters[1].isEmpty ? [""] : filters[1]
             // The parser refuses more than its limit.
             let patterns = prefixes.lazy.flatMap { prefix in
                 suffixes.map { "\(FunctionCall.outputFolder)/**/\(prefix)*\($0)" }

@@ -41,7 +41,8 @@ struct PBSScript {
             while let word = rest.popFirst() {
                 let letter = word.hasPrefix("-") ? word.dropFirst().first ?? "-" : "-"
                 let next = word.count == 2 && !"VhzIX".contains(letter) ? rest.popFirst() : nil
-                let (written, value) = (next.map { "\(word) \($0)" } ?? word, next ?? String(word.dropFirst(2)))
+                let written = next.map { "\(word) \($0)" } ?? word
+                let value = next ?? String(word.dropFirst(2))
                 take(ScriptOption(line: line, written: written, value: value, draft: draft), letter: letter)
             }
         }

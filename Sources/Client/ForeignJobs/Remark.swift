@@ -41,7 +41,9 @@ struct Omission: Sendable {
     let reason: String
 
     init(_ keys: String, _ difference: Difference?, _ reason: String) {
-        (self.keys, self.difference, self.reason) = (keys, difference, reason)
+        self.keys = keys
+        self.difference = difference
+        self.reason = reason
     }
 }
 

@@ -38,7 +38,10 @@ package struct SbatchCall: Sendable {
     /// For the commands inside the job: the identity of its token in PEM, agents, and the path of `godwit`.
     package var (identity, agents, program) = ("", "", "")
 
-    package init(options: [String], clock: SlurmClock) { (self.options, self.clock) = (options, clock) }
+    package init(options: [String], clock: SlurmClock) {
+        self.options = options
+        self.clock = clock
+    }
 
     /// What the names in Godwit of all jobs with this name begin with.
     package static func namePrefix(of name: String) -> String { label(from: String(label(from: name).prefix(54))) }
@@ -50,7 +53,8 @@ package struct SbatchCall: Sendable {
         _ words: [String],
         isStep: Bool
     ) -> (options: [(name: String?, words: [String])], rest: [String]) {
-        var (options, rest) = ([(name: String?, words: [String])](), words[...])
+        var options = [(name: String?, words: [String])]()
+        var rest = words[...]
         while let word = rest.first, word.hasPrefix("-"), word != "-", word != "--" {
             if isStep, let (name, takesValue) = stepOption(word) {
                 let count = takesValue && !word.contains("=") ? 2 : 1
@@ -75,7 +79,8 @@ package struct SbatchCall: Sendable {
     /// The values of the options by their long names, from a script, the environment and the command line together.
     package func values(for script: [UInt8], environment: @escaping (String) -> String?) -> [String: String] {
         var submitter = Submitter()
-        (submitter.sbatch, submitter.environment) = (self, environment)
+        submitter.sbatch = self
+        submitter.environment = environment
         let lines = (ForeignJob.text(ofScript: script, isCertain: true) ?? "").parts(between: "\n")
         return SlurmScript(BatchScript(lines, draft: Draft(submitter))).options.mapValues(\.value)
     }

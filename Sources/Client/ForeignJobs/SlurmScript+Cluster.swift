@@ -81,7 +81,8 @@ extension SlurmScript {
             var words = part.parts(between: ":")
             // Numbers after a comma keep the kind before them.
             if words.count > 1, let known = Self.conditions[words[0].lowercased()] {
-                (condition, words) = (known, Array(words.dropFirst()))
+                condition = known
+                words = Array(words.dropFirst())
             }
             let numbers = words.compactMap { JobNumber($0.replacing("_*", with: "")) }
             guard numbers.count == words.count else {

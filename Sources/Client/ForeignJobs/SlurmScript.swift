@@ -88,12 +88,16 @@ struct SlurmScript {
             let known = Set(carried + ofThisCluster + omissions.flatMap(\.keys.fields))
             let (start, tail) = String(word.dropFirst(2)).cut(at: "=")
             let candidates = known.contains(start) ? [start] : known.filter { $0.hasPrefix(start) }
-            (name, value) = (candidates.count == 1 ? candidates.first : nil, tail)
+            name = candidates.count == 1 ? candidates.first : nil
+            value = tail
         } else if word.hasPrefix("-"), let letter = word.dropFirst().first {
-            (name, value) = (longNames[letter], word.count > 2 ? String(word.dropFirst(2)) : nil)
+            name = longNames[letter]
+            value = word.count > 2 ? String(word.dropFirst(2)) : nil
             // As in -HQ.
             if let more = value, withoutValue.contains(name ?? "") {
-                (word, value, rest) = ("-\(letter)", nil, ["-" + more] + rest)
+                word = "-\(letter)"
+                value = nil
+                rest = ["-" + more] + rest
             }
         }
         let needsValue = name.map { !withoutValue.contains($0) } ?? (rest.first?.hasPrefix("-") == false)
@@ -189,7 +193,8 @@ struct SlurmScript {
     /// Of a range of nodes, takes the fewest that hold the tasks.
     private func readNodes() -> TaskLayout {
         let perNodeOption = options["ntasks-per-node"] ?? options["tasks-per-node"]
-        let (all, perNode) = (options["ntasks"]?.count, perNodeOption?.count)
+        let all = options["ntasks"]?.count
+        let perNode = perNodeOption?.count
         var nodes = options["nodes"].flatMap { $0.part($0.written, value: $0.value.cut(at: "-").head).count } ?? 1
         if let all, let perNode, options["nodes"]?.value.contains("-") != false {
             nodes = max(nodes, (all + perNode - 1) / perNode)
@@ -228,7 +233,8 @@ struct SlurmScript {
 
     /// Every node gets what the first one needs.
     private func readResources(_ layout: TaskLayout) {
-        let (tasks, perTask) = (layout.most, options["cpus-per-task"]?.count)
+        let tasks = layout.most
+        let perTask = options["cpus-per-task"]?.count
         let gpus = readGPUs(layout)
         let cpus = max(options["cpus-per-gpu"]?.count.map { $0 * gpus } ?? 0, tasks * (perTask ?? 1))
         let requests = "cpus-per-task ntasks ntasks-per-node tasks-per-node cpus-per-gpu".fields
@@ -368,7 +374,9 @@ struct SlurmScript {
         ]
         // A backslash turns patterns off.
         var (text, rest) = pattern.contains("\\") ? (pattern.filter { $0 != "\\" }, "") : ("", pattern[...])
-        var (word, shown, isFixed) = ("", "", true)
+        var word = ""
+        var shown = ""
+        var isFixed = true
         while let character = rest.popFirst() {
             let digits = rest.prefix(while: \.isNumber)
             guard character == "%", let letter = rest.dropFirst(digits.count).first,
@@ -386,7 +394,8 @@ struct SlurmScript {
                 word +=
                     shellWord(text) + (width > 0 ? "\"$(printf %0\(width)d \"$\(variable)\")\"" : "\"$\(variable)\"")
                 let placeholder = Self.placeholders[variable].map { (width > 0 ? "*" : "") + $0 } ?? "*"
-                (shown, text) = (shown + text + placeholder, "")
+                shown = shown + text + placeholder
+                text = ""
                 isFixed = isFixed && "AN".contains(letter)
             }
         }

@@ -27,7 +27,8 @@ func splitWords(_ line: String, isDirective: Bool) -> [String]? {
         } else if quote != nil {
             word?.append(character)
         } else if character == "\"" || character == "'" {
-            (quote, word) = (character, word ?? "")
+            quote = character
+            word = word ?? ""
         } else if character == "#", isDirective {
             break
         } else if character.isWhitespace {

@@ -94,10 +94,13 @@ package struct Conversion: Sendable {
         do throws(DocumentProblems) {
             if let text = ForeignJob.text(ofScript: bytes, isCertain: sbatch != nil) ?? (try? SavedText.read(bytes)) {
                 var submitter = submitter(of: source, context)
-                (submitter.defaultImage, submitter.openFolders) = (supply.image, supply.openFolders)
-                (submitter.secretNames, submitter.allowedFolders) = (supply.secretNames, supply.allowedFolders)
+                submitter.defaultImage = supply.image
+                submitter.openFolders = supply.openFolders
+                submitter.secretNames = supply.secretNames
+                submitter.allowedFolders = supply.allowedFolders
                 submitter.restoresScripts = supply.restoresScripts
-                (submitter.bytes, submitter.isPrinted) = (bytes, isPrinted)
+                submitter.bytes = bytes
+                submitter.isPrinted = isPrinted
                 if let jobs = try read(text, submitter) { return jobs }
             }
             if isExpected { _ = try YAMLDocument.read(bytes) }
@@ -112,15 +115,23 @@ package struct Conversion: Sendable {
     }
 
     private func submitter(of source: WireDocument, _ context: SubmitterContext) -> Submitter {
-        let (files, folder) = (context.files, context.folder ?? source.workingDirectory)
+        let files = context.files
+        let folder = context.folder ?? source.workingDirectory
         func absolute(_ path: String) -> String { path.hasPrefix("/") ? path : folder + "/" + path }
         var submitter = Submitter()
         submitter.fileName = file.map { String($0.split(separator: "/").last ?? "") } ?? "script"
-        (submitter.fileFolder, submitter.isStandardInput) = (source.workingDirectory, file == nil)
-        (submitter.folder, submitter.arguments, submitter.umask) = (folder, arguments, context.umask)
-        (submitter.sbatchOptions, submitter.qsubOptions) = (sbatchOptions, qsubOptions)
-        (submitter.environment, submitter.environmentNames) = (context.environment, context.environmentNames)
-        (submitter.user, submitter.userName, submitter.host) = (context.user, context.userName, context.host)
+        submitter.fileFolder = source.workingDirectory
+        submitter.isStandardInput = file == nil
+        submitter.folder = folder
+        submitter.arguments = arguments
+        submitter.umask = context.umask
+        submitter.sbatchOptions = sbatchOptions
+        submitter.qsubOptions = qsubOptions
+        submitter.environment = context.environment
+        submitter.environmentNames = context.environmentNames
+        submitter.user = context.user
+        submitter.userName = context.userName
+        submitter.host = context.host
         submitter.sbatch = sbatch
         submitter.now = Timestamp(seconds: Date.now.timeIntervalSince1970)
         // Scripts compute with it, some in 32 bits.

@@ -10,7 +10,8 @@ func withTimeZone(
 ) -> (content: [UInt8], remark: String)? {
     guard let problem = problems.first(where: { $0.path == "objective.deadline" }) else { return nil }
     var lines = String(decoding: content, as: UTF8.self).split(separator: "\n", omittingEmptySubsequences: false)
-    let (line, column) = (problem.place.line - 1, problem.place.column - 1)
+    let line = problem.place.line - 1
+    let column = problem.place.column - 1
     guard lines.indices.contains(line), column >= 0 else { return nil }
     let start = lines[line].prefix(column)
     let quote = lines[line].dropFirst(column).prefix { "\"'".contains($0) }

@@ -26,11 +26,15 @@ final class FileAttacher {
 
     private var files: any SubmitterFiles { submission.submitter.files }
 
-    init(_ extent: Attachments, for submission: Submission) { (self.extent, self.submission) = (extent, submission) }
+    init(_ extent: Attachments, for submission: Submission) {
+        self.extent = extent
+        self.submission = submission
+    }
 
     /// What is wrong with the document itself is left to the agent.
     func attach(to document: WireDocument) async throws -> WireDocument {
-        var (document, seen) = (document, Set<String>())
+        var document = document
+        var seen = Set<String>()
         for job in jobs(of: document) {
             for (need, path) in job.needs where extent != .variables || need == .variables {
                 let digests = (job.files.inputs ?? []).filter { $0.source == .upload(path: path) }.map(\.digest)
@@ -59,7 +63,8 @@ final class FileAttacher {
     }
 
     private func jobs(of document: WireDocument) -> [JobSpecification] {
-        let (folder, now) = (document.workingDirectory, Timestamp(seconds: submission.now()))
+        let folder = document.workingDirectory
+        let now = Timestamp(seconds: submission.now())
         guard let root = try? YAMLDocument.read(Array(document.content)) else { return [] }
         if let workflow = try? Workflow(root, folder: folder, now: now) { return workflow.jobs }
         return (try? JobSpecificationParser.parse(root, folder: folder, now: now)).map { [$0] } ?? []
@@ -93,7 +98,8 @@ final class FileAttacher {
                 "there is no file or folder \(path) on this machine; correct `from`, or mount one of the node"
             )
         }
-        (attachment.isFolder, attachment.isExecutable) = (status.kind == .folder, status.isExecutable)
+        attachment.isFolder = status.kind == .folder
+        attachment.isExecutable = status.isExecutable
         var upload = Upload(path: path, isFolder: status.kind == .folder, files: files)
         try await submission.whileReading(path) { try await upload.measure() }
         attachment.sha256 = upload.digest

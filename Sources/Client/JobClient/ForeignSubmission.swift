@@ -21,7 +21,8 @@ extension Submission {
 
     /// Converts the file, and asks the cluster only for what the conversion turns out to need.
     func convert(_ translate: (ClusterSupply) throws -> [ForeignJob]) async throws -> [ForeignJob] {
-        var (supply, jobs) = (ClusterSupply(), [ForeignJob]())
+        var supply = ClusterSupply()
+        var jobs = [ForeignJob]()
         var needsAccess = conversion.image == "/"
         do { if !needsAccess { jobs = try translate(supply) } } catch SubmissionFailure.invalidDocument(_, let failure)
             where conversion.image == nil
@@ -47,7 +48,8 @@ extension Submission {
             throw SubmissionFailure.differs(job.kind, accept: conversion.accepted + differences)
         }
         var taken = job.isScheduled || conversion.sbatch != nil ? [] : try await takenNames()
-        var (leftOut, attemptCount) = (Set<String>(), 0)
+        var leftOut = Set<String>()
+        var attemptCount = 0
         while true {
             let name = job.name(beside: taken)
             var document = source

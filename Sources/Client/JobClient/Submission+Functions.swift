@@ -21,7 +21,8 @@ extension Submission {
     ///
     /// After a change of leader it uploads and asks again; the idempotency key keeps that from making a second call.
     package func call(_ request: WireFunctionCallRequest, with paths: [String]) async throws -> WireFunctionCallReply {
-        var (request, uploads) = (request, [Upload]())
+        var request = request
+        var uploads = [Upload]()
         if request.idempotencyKey.isEmpty {
             request.idempotencyKey = String(UInt128.random(in: .min ... .max), radix: 16)
         }

@@ -20,7 +20,8 @@ extension Submission {
             agent,
             document in
             let request = WireServiceApplyRequest.with {
-                ($0.document, $0.allowInfeasible) = (document, allowInfeasible)
+                $0.document = document
+                $0.allowInfeasible = allowInfeasible
             }
             return try await agent.call(isPlan ? .servicePlan : .serviceApply, request)
         }

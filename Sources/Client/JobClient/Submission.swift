@@ -40,7 +40,8 @@ package struct Submission {
         sleep: @escaping (Duration) async throws -> Void,
         connect: @escaping () async throws -> any AgentConnection
     ) {
-        (self.source, self.submitter) = (source, submitter)
+        self.source = source
+        self.submitter = submitter
         self.now = now
         self.sleep = sleep
         self.connect = connect

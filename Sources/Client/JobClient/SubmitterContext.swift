@@ -22,6 +22,8 @@ package struct SubmitterContext: Sendable {
     package var files: any SubmitterFiles
 
     package init(user: String, userName: String, files: any SubmitterFiles) {
-        (self.user, self.userName, self.files) = (user, userName, files)
+        self.user = user
+        self.userName = userName
+        self.files = files
     }
 }

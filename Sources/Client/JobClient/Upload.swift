@@ -19,7 +19,9 @@ struct Upload: Sendable {
     private var size: UInt64 = 0
 
     init(path: String, isFolder: Bool, files: any SubmitterFiles) {
-        (self.path, self.isFolder, self.files) = (path, isFolder, files)
+        self.path = path
+        self.isFolder = isFolder
+        self.files = files
     }
 
     /// Reads the content for its digest and size.
@@ -30,13 +32,15 @@ struct Upload: Sendable {
             running.update($0)
             count += UInt64($0.count)
         }
-        (digest, size) = (running.text(), count)
+        digest = running.text()
+        size = count
     }
 
     /// Resumes at the offset that the leader has, also after an earlier submission broke off.
     func send(for submission: Submission) async throws {
         defer { submission.report(.uploadEnded) }
-        var (furthest, tries) = (UInt64(0), 0)
+        var furthest = UInt64(0)
+        var tries = 0
         while true {
             do {
                 return try await submission.withConnection {

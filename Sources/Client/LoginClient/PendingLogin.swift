@@ -39,7 +39,9 @@ package struct PendingLogin: Sendable {
         let client = try await Self.translating { try await OpenIDClient(named, scopes: provider.scopes) }
         self.client = client
         if let redirect {
-            let (verifier, state, nonce) = (base64URL(try SecureRandom.bytes(32)), state, key.hash)
+            let verifier = base64URL(try SecureRandom.bytes(32))
+            let state = state
+            let nonce = key.hash
             flow = .code(redirect: redirect, verifier: verifier)
             address = try await Self.translating {
                 try client.address(redirect: redirect, state: state, nonce: nonce, verifier: verifier)
@@ -49,7 +51,8 @@ package struct PendingLogin: Sendable {
                 throw RPCFailure(.unimplemented, "provider \(provider.name) has no device flow; log in with --browser")
             }
             let request = try await Self.translating { try await client.requestDeviceCode() }
-            (flow, address) = (.device(request), request.address)
+            flow = .device(request)
+            address = request.address
         }
     }
 
@@ -76,7 +79,9 @@ package struct PendingLogin: Sendable {
             }
         }
         let request = WireLoginRequest.with {
-            ($0.provider, $0.idToken, $0.isSession) = (provider.name, tokens.id, isSession)
+            $0.provider = provider.name
+            $0.idToken = tokens.id
+            $0.isSession = isSession
             if provider.usesUserinfo { $0.accessToken = tokens.access }
         }
         let reply = try await cluster.call(.login, request, as: cluster.visitor(key), software: software)

@@ -10,7 +10,10 @@ package struct Figure {
     var reply: WireJobExplainReply
     var style: Presentation
 
-    package init(reply: WireJobExplainReply, style: Presentation) { (self.reply, self.style) = (reply, style) }
+    package init(reply: WireJobExplainReply, style: Presentation) {
+        self.reply = reply
+        self.style = style
+    }
 
     // All lengths are in pixels of the drawing.
     private static let width = 960.0
@@ -124,7 +127,8 @@ package struct Figure {
         lowerTop: Double
     ) -> (checkpoint: Bool, pause: Bool) {
         func band(_ from: Double, _ to: Double, _ classes: String) {
-            let (start, end) = (scale.x(from), scale.x(to))
+            let start = scale.x(from)
+            let end = scale.x(to)
             // A frozen moment of a few milliseconds shall still be seen.
             let width = max(3, end - start)
             let x = max(Self.left, min(start, Self.right - width))
@@ -214,7 +218,8 @@ package struct Figure {
         // An allocation holds until the next one: a staircase, not a slope.
         var stairs: [(Double, Double)] = []
         for sample in samples {
-            let (x, y) = (scale.x(sample.timeUnixSeconds), axis.y(sample.allocationVcpus))
+            let x = scale.x(sample.timeUnixSeconds)
+            let y = axis.y(sample.allocationVcpus)
             if let last = stairs.last, abs(last.1 - y) > 0.01 { stairs.append((x, last.1)) }
             stairs.append((x, y))
         }
@@ -268,7 +273,8 @@ package struct Figure {
         lowerBottom: Double
     ) {
         for (index, step) in steps.enumerated() {
-            let (x, lane) = (marks.places[index].x, marks.places[index].lane)
+            let x = marks.places[index].x
+            let lane = marks.places[index].lane
             let y = laneTop + (Double(lane) + 0.5) * Self.laneHeight
             let moment = marks.places[index].time
             canvas.path([(moment, Self.upperTop), (moment, Self.upperTop + Self.upperHeight)], classes: "mark-line")

@@ -21,7 +21,8 @@ struct TimeScale {
             job.submittedUnixSeconds > 0 ? job.submittedUnixSeconds : reply.samples.first?.timeUnixSeconds ?? end
         origin = start
         span = max(1, (end - start) * 1.03)
-        (self.left, self.right) = (left, right)
+        self.left = left
+        self.right = right
     }
 
     /// Where a moment is; moments outside the axis are at its ends.
@@ -44,10 +45,12 @@ struct TimeScale {
         case ..<1: return "\(seconds.text(decimals: 1)) s"
         case ..<60 where seconds < 60: return "\(seconds.text(decimals: 0)) s"
         case ..<3600 where seconds < 3600 || step < 60:
-            let (minutes, rest) = (Int(seconds) / 60, Int(seconds) % 60)
+            let minutes = Int(seconds) / 60
+            let rest = Int(seconds) % 60
             return rest == 0 ? "\(minutes) min" : "\(minutes):\(rest < 10 ? "0" : "")\(rest) min"
         case ..<86400:
-            let (hours, rest) = (Int(seconds) / 3600, Int(seconds) % 3600 / 60)
+            let hours = Int(seconds) / 3600
+            let rest = Int(seconds) % 3600 / 60
             return rest == 0 ? "\(hours) h" : "\(hours):\(rest < 10 ? "0" : "")\(rest) h"
         default: return "\(Int(seconds) / 86400) d"
         }
@@ -71,7 +74,8 @@ struct ValueAxis {
         let choices = [1, 2, 5, 10].map { $0 * magnitude }
         step = choices.first { wanted / $0 <= 5 } ?? magnitude * 20
         self.highest = (wanted / step).rounded(.up) * step
-        (self.top, self.height) = (top, height)
+        self.top = top
+        self.height = height
     }
 
     /// Where a value is; values outside the axis are at its ends.

@@ -9,11 +9,14 @@ extension WireLineageReply {
         fetch: (WireLineageRequest) async throws -> WireLineageReply
     ) async throws {
         self.init()
-        var (request, seen) = (request, Set<String>())
+        var request = request
+        var seen = Set<String>()
         repeat {
             request.pageSize = UInt32(min(limit - seen.count, 1000))
             let page = try await fetch(request)
-            (roots, cluster, nextPageToken) = (page.roots, page.cluster, page.nextPageToken)
+            roots = page.roots
+            cluster = page.cluster
+            nextPageToken = page.nextPageToken
             if !page.warning.isEmpty { warning = page.warning }
             versions += page.versions.filter { seen.insert($0.id).inserted }
             jobs += page.jobs.filter { seen.insert($0.id).inserted }

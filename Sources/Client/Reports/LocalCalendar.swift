@@ -88,7 +88,8 @@ package struct LocalCalendar: Sendable {
 
     /// The same for any zone, given as its offset at each moment; clocks are set at most once within two days.
     package static func reading(ofClock clock: Double, offset: (Double) -> Int) -> ClockReading {
-        let (before, after) = (offset(clock - 86_400), offset(clock + 86_400))
+        let before = offset(clock - 86_400)
+        let after = offset(clock + 86_400)
         guard before != after else { return .once(offsetMinutes: before) }
         let isBefore = offset(clock - Double(before) * 60) == before
         let isAfter = offset(clock - Double(after) * 60) == after

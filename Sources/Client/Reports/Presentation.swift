@@ -15,8 +15,11 @@ package struct Presentation: Sendable {
     package var tellsDistances = true
 
     package init(usesColor: Bool, usesUnicode: Bool, width: Int?, now: Double, calendar: LocalCalendar) {
-        (self.usesColor, self.usesUnicode, self.width) = (usesColor, usesUnicode, width)
-        (self.now, self.calendar) = (now, calendar)
+        self.usesColor = usesColor
+        self.usesUnicode = usesUnicode
+        self.width = width
+        self.now = now
+        self.calendar = calendar
     }
 
     /// What a word means to the reader, apart from its letters.

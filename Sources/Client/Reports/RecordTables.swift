@@ -15,7 +15,8 @@ extension WireUsageReply {
 
     /// A header and one line for each row, with a column of costs for each currency.
     package var csv: String {
-        let (groups, currencies) = (groupColumns, total.cost.isEmpty ? [""] : total.cost.keys.sorted())
+        let groups = groupColumns
+        let currencies = total.cost.isEmpty ? [""] : total.cost.keys.sorted()
         var header = groups.map(\.title) + ["cpu_hours", "cpu_used_hours", "memory_gib_hours", "gpu_hours"]
         header += currencies.map { $0.isEmpty ? "cost" : "cost_\($0)" }
         header += ["jobs", "failed_jobs", "deadlines_met", "deadlines_missed"]

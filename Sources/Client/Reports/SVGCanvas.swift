@@ -9,7 +9,10 @@ struct SVGCanvas {
     private var elements: [String] = []
 
     init(width: Double, height: Double, title: String, summary: String) {
-        (self.width, self.height, self.title, self.summary) = (width, height, title, summary)
+        self.width = width
+        self.height = height
+        self.title = title
+        self.summary = summary
     }
 
     /// Colours are chosen to be told apart by colour-blind readers (Okabe and Ito) and to hold a contrast of 4.5 to 1

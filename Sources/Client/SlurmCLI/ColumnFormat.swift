@@ -10,7 +10,9 @@ struct Column<Row> {
     let value: (Row) -> String
 
     init(_ letter: Character?, _ name: String, _ header: String, _ value: @escaping (Row) -> String) {
-        (self.letter, self.name, self.header) = (letter, name, header)
+        self.letter = letter
+        self.name = name
+        self.header = header
         self.value = value
     }
 }
@@ -107,7 +109,8 @@ func sortKey(_ text: String) -> String {
         let padding = String(repeating: "0", count: max(0, 20 - text.count))
         return padding + text
     }
-    var (key, rest) = ("", text[...])
+    var key = ""
+    var rest = text[...]
     while !rest.isEmpty {
         let digits = rest.prefix(while: \.isNumber)
         key += digits.isEmpty ? rest.prefix(1) : String(repeating: "0", count: max(0, 20 - digits.count)) + digits

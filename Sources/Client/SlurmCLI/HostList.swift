@@ -4,7 +4,9 @@ package enum HostList {
 
     /// The names; nil when the text is malformed, or has more than 100,000.
     package static func expand(_ text: String) -> [String]? {
-        var (names, open, rest) = ([String](), [""], text[...])
+        var names = [String]()
+        var open = [""]
+        var rest = text[...]
         while let character = rest.popFirst() {
             if character == "," || character.isWhitespace {
                 names += open
@@ -39,7 +41,8 @@ package enum HostList {
         var groups: [(stem: String, ranges: [(first: String, last: String)])] = []
         for name in names {
             let digits = String(name.suffix(name.reversed().prefix(9).prefix(while: \.isNumber).count))
-            let (stem, end) = (String(name.dropLast(digits.count)), groups.count - 1)
+            let stem = String(name.dropLast(digits.count))
+            let end = groups.count - 1
             guard !digits.isEmpty, let group = groups.last, group.stem == stem, let range = group.ranges.last,
                 let last = Int(range.last)
             else {

@@ -10,7 +10,8 @@ package struct Sacct {
         let value: (Row) -> String
 
         init(_ name: String, _ width: Int, row value: @escaping (Row) -> String) {
-            (self.name, self.width) = (name, width)
+            self.name = name
+            self.width = width
             self.value = value
         }
 
@@ -114,12 +115,18 @@ package struct Sacct {
     private func rows(of job: SlurmJob) -> [Row] {
         let steps = selection.specifiers(of: job).map(\.step)
         let isWhole = steps.isEmpty || steps.contains(nil)
-        var (whole, step) = (job, job)
+        var whole = job
+        var step = job
         // The signal with which the scheduler ended a job shows only in the step.
-        if [.cancelled, .timeout].contains(job.state) { (whole.exitCode, whole.signal) = (0, 0) }
+        if [.cancelled, .timeout].contains(job.state) {
+            whole.exitCode = 0
+            whole.signal = 0
+        }
         if job.state == .pending { whole.start = nil }
         if job.state == .timeout || job.state == .failed && job.signal > 0 { step.state = .cancelled }
-        (step.name, step.nodeCount, step.nodes) = ("batch", 1, Array(job.nodes.prefix(1)))
+        step.name = "batch"
+        step.nodeCount = 1
+        step.nodes = Array(job.nodes.prefix(1))
         let hasStep = !job.nodes.isEmpty && !arguments.has("allocations") && (isWhole || steps.contains("batch"))
         return (isWhole ? [(whole, false)] : []) + (hasStep ? [(step, true)] : [])
     }

@@ -21,7 +21,8 @@ package struct Sacctmgr {
         guard operands.count >= 2, ["list", "show"].contains(operands[0]),
             ["user", "assoc"].contains(where: operands[1].hasPrefix)
         else { throw unsupported }
-        (user, self.caller) = (caller.user, caller)
+        user = caller.user
+        self.caller = caller
         style = ["noheader", "parsable", "parsable2"].filter(arguments.has).map { "--" + $0 }
         for (key, value) in operands.dropFirst(2).map({ $0.halves(at: "=") }) {
             switch (key.lowercased(), value) {
@@ -39,7 +40,8 @@ package struct Sacctmgr {
     package func lines(accounts: [String]) throws(SlurmError) -> [String] {
         let rows = accounts.map { account in
             var row = SlurmJob()
-            (row.user, row.account) = (user, account)
+            row.user = user
+            row.account = account
             return row
         }
         return try Sacct(style + ["--allusers", "--format", format], caller: caller).lines(rows)

@@ -51,7 +51,8 @@ package struct Scancel {
 
     /// What to cancel: first all that waits, which would otherwise start in the room that the rest leaves.
     package func targets(among found: [SlurmJob]) -> [[String]] {
-        var (rounds, seen) = ([[String](), []], Set<String>())
+        var rounds = [[String](), []]
+        var seen = Set<String>()
         let jobs = selection.select(found)
         // The tasks of one array can differ in these.
         let splitsArrays = ["state", "nodelist", "partition", "account", "reservation"].contains(where: arguments.has)

@@ -58,7 +58,8 @@ extension Scontrol {
     private func record(of job: SlurmJob) -> [String] {
         let array = job.array.map { " ArrayJobId=\($0.number) ArrayTaskId=\($0.text)" } ?? ""
         let dependencies = job.dependencies.joined(separator: ",").or("(null)")
-        let (start, end) = (clock.text(job.start, or: "Unknown"), clock.text(job.expectedEnd, or: "Unknown"))
+        let start = clock.text(job.start, or: "Unknown")
+        let end = clock.text(job.expectedEnd, or: "Unknown")
         return record([
             "JobId=\(job.rawID)\(array) JobName=\(job.name)",
             "UserId=\(job.user)",

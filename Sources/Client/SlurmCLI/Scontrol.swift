@@ -50,7 +50,8 @@ package struct Scontrol {
         let arguments = try SlurmArguments(words, table: Self.table)
         try caller.requireCluster(among: arguments["clusters"])
         (clock, isOneLiner) = (caller.clock, arguments.has("oneliner"))
-        let (verb, rest) = (arguments.operands.first?.lowercased() ?? "", Array(arguments.operands.dropFirst()))
+        let verb = arguments.operands.first?.lowercased() ?? ""
+        let rest = Array(arguments.operands.dropFirst())
         switch verb {
         case "ping": action = .ping
         case "show": action = try Self.show(rest.flatMap { $0.split(separator: "=") }.map(String.init), caller)
@@ -72,7 +73,8 @@ package struct Scontrol {
     }
 
     private static func show(_ words: [String], _ caller: SlurmCaller) throws(SlurmError) -> Action {
-        let (entity, list) = (words.first?.lowercased() ?? "", words.dropFirst().joined(separator: ","))
+        let entity = words.first?.lowercased() ?? ""
+        let list = words.dropFirst().joined(separator: ",")
         let entities = [
             "jobs", "jobid", "nodes", "partitions", "configuration", "hostnames", "hostlist", "hostlistsorted",
         ]
@@ -94,9 +96,11 @@ package struct Scontrol {
     }
 
     private static func update(_ words: [String]) throws(SlurmError) -> Action {
-        var (update, named) = (Update(), [String]())
+        var update = Update()
+        var named = [String]()
         for word in words {
-            let (key, value) = (word.halves(at: "=").head.lowercased(), word.halves(at: "=").tail ?? "")
+            let key = word.halves(at: "=").head.lowercased()
+            let value = word.halves(at: "=").tail ?? ""
             func valid(_ number: Int?) throws(SlurmError) -> Int {
                 guard let number else { throw SlurmError("Invalid value: \(word)") }
                 return number

@@ -59,10 +59,13 @@ package struct Sinfo {
 
     /// The output for a cluster.
     package func lines(_ cluster: SlurmCluster) throws(SlurmError) -> [String] {
-        let (wanted, isByNode) = (arguments.list("partition"), arguments.has("Node"))
+        let wanted = arguments.list("partition")
+        let isByNode = arguments.has("Node")
         let keys = format.columns.filter { !Self.sums.contains($0.letter) }
         let showsEmpty = !isByNode && keys.contains { $0.header == "PARTITION" }
-        var (groups, places, seen) = ([Group](), [[String]: Int](), Set<[String]>())
+        var groups = [Group]()
+        var places = [[String]: Int]()
+        var seen = Set<[String]>()
         for partition in cluster.partitions where wanted.isEmpty || wanted.contains(partition.name) {
             let nodes = partition.nodes.filter(selects)
             if nodes.isEmpty, showsEmpty { groups.append(Group(partition: partition, nodes: [])) }

@@ -5,7 +5,10 @@ package struct SlurmError: Error, Equatable {
     /// Whether it is printed without the command's name.
     package let isBare: Bool
 
-    package init(_ text: String, isBare: Bool = false) { (self.text, self.isBare) = (text, isBare) }
+    package init(_ text: String, isBare: Bool = false) {
+        self.text = text
+        self.isBare = isBare
+    }
 
     /// What `squeue` and `scontrol` say of an unknown job.
     package static let unknownJob = SlurmError("slurm_load_jobs error: Invalid job id specified", isBare: true)

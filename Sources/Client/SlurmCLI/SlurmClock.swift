@@ -67,10 +67,10 @@ package struct SlurmClock: Sendable {
         let (written, clock) = text.halves(at: "-")
         let digits = written.filter { !"/.".contains($0) }
         guard [4, 6].contains(digits.count), let time = Self.timeOfDay(clock ?? "0:00") else { return nil }
-        let (monthAndDay, present) = (
-            "-\(digits.prefix(2))-\(digits.dropFirst(2).prefix(2))", self.text(callTime).prefix(10)
-        )
-        let (today, year) = (String(present.dropFirst(4)), Int(present.prefix(4)) ?? 0)
+        let monthAndDay = "-\(digits.prefix(2))-\(digits.dropFirst(2).prefix(2))"
+        let present = self.text(callTime).prefix(10)
+        let today = String(present.dropFirst(4))
+        let year = Int(present.prefix(4)) ?? 0
         let nearest = isPast ? (monthAndDay > today ? year - 1 : year) : monthAndDay < today ? year + 1 : year
         return start(of: (digits.count == 6 ? "20\(digits.suffix(2))" : "\(nearest)") + monthAndDay).map { $0 + time }
     }

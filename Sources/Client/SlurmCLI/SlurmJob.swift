@@ -88,7 +88,10 @@ package struct SlurmJob: Sendable, Equatable {
 
         /// `atOnce` is 0 without a limit.
         package init(number: Int, indices: TaskIndices, isGroup: Bool, atOnce: Int) {
-            (self.number, self.indices, self.isGroup, self.atOnce) = (number, indices, isGroup, atOnce)
+            self.number = number
+            self.indices = indices
+            self.isGroup = isGroup
+            self.atOnce = atOnce
         }
 
         var text: String { indices.description + (isGroup && atOnce > 0 ? "%\(atOnce)" : "") }

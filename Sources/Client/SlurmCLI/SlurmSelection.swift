@@ -18,7 +18,10 @@ package struct SlurmCaller: Sendable {
         clock: SlurmClock,
         environment: @escaping @Sendable (String) -> String?
     ) {
-        (self.user, self.aliases, self.cluster, self.clock) = (user, aliases, cluster, clock)
+        self.user = user
+        self.aliases = aliases
+        self.cluster = cluster
+        self.clock = clock
         self.environment = environment
     }
 
@@ -79,7 +82,10 @@ package struct SlurmSelection: Sendable {
     package var endedSince: Int?
     private(set) var specifiers: [String: [JobSpecifier]] = [:]
     var states: Set<SlurmJob.State>?
-    private var (partitions, accounts, reservations, nodes) = ([String](), [String](), [String](), [String]())
+    private var partitions = [String]()
+    private var accounts = [String]()
+    private var reservations = [String]()
+    private var nodes = [String]()
 
     /// Valid in a filter, although no job has them here.
     private static let otherStates = """

@@ -24,9 +24,9 @@ package struct Squeue {
     package init(_ words: [String], caller: SlurmCaller) throws(SlurmError) {
         let arguments = try SlurmArguments(words, table: Self.table)
         if let word = arguments.operands.first { throw SlurmError("Unrecognized option: \(word)") }
-        (self.arguments, self.caller, columns) = (
-            arguments, caller, Self.columns(caller.clock, cluster: caller.cluster)
-        )
+        self.arguments = arguments
+        self.caller = caller
+        columns = Self.columns(caller.clock, cluster: caller.cluster)
         var standard = caller.environment("SQUEUE_FORMAT") ?? "%.18i %.9P %.8j %.8u %.2t %.10M %.6D %R"
         if arguments.has("long") { standard = "%.18i %.9P %.8j %.8u %.8T %.10M %.9l %.6D %R" }
         if arguments.has("start") { standard = "%.18i %.9P %.8j %.8u %.2t %.19S %.6D %20Y %R" }

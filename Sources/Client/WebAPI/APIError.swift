@@ -26,8 +26,11 @@ struct APIError: Error {
             case .requestTimeout: RPCFailure.Code.deadlineExceeded.reason.code
             default: (RPCFailure.Code.allCases.first { $0.status == status } ?? .invalid).reason.code
             }
-        (details.type, details.title, details.status) = ("about:blank", status.reasonPhrase, UInt32(status.code))
-        (details.detail, details.code) = (message, (code ?? general).rawValue)
+        details.type = "about:blank"
+        details.title = status.reasonPhrase
+        details.status = UInt32(status.code)
+        details.detail = message
+        details.code = (code ?? general).rawValue
         details.reason.code = details.code
     }
 
@@ -64,7 +67,9 @@ struct APIError: Error {
         if failure.reason.code == .keyUnknown { status = .unauthorized }
         self.init(status, failure.message, code: failure.reason.code)
         let wire = failure.wire
-        (details.reason, details.problems, details.notBegun) = (wire.reason, wire.problems, wire.notBegun)
+        details.reason = wire.reason
+        details.problems = wire.problems
+        details.notBegun = wire.notBegun
     }
 
     var json: String { (try? details.json) ?? "{}" }

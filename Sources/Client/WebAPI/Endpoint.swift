@@ -61,8 +61,15 @@ struct Endpoint: Sendable {
         output: Output,
         answer: @escaping @Sendable (Input, APICall) async throws -> Response
     ) {
-        (self.verb, self.summary, self.methods, self.body, self.fields) = (verb, summary, methods, body, fields)
-        (self.status, self.output, segments, input) = (status, output, path.split(separator: "/"), Input.self)
+        self.verb = verb
+        self.summary = summary
+        self.methods = methods
+        self.body = body
+        self.fields = fields
+        self.status = status
+        self.output = output
+        segments = path.split(separator: "/")
+        input = Input.self
         var isCached = verb != .GET && [.none, .json].contains(body) && !methods.isEmpty
         if case .json = output {} else { isCached = false }
         takesIdempotencyKey = isCached
@@ -187,7 +194,8 @@ extension Endpoint {
     /// The same endpoint for callers without a credential.
     func withoutCredential() -> Self {
         var endpoint = self
-        (endpoint.isPublic, endpoint.takesIdempotencyKey) = (true, false)
+        endpoint.isPublic = true
+        endpoint.takesIdempotencyKey = false
         return endpoint
     }
 

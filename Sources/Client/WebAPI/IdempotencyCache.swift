@@ -21,7 +21,8 @@ actor IdempotencyCache {
         of credential: Credential,
         _ respond: @escaping @Sendable () async throws -> Response
     ) async throws -> Response {
-        let (key, request) = (credential.id + " " + key, try RunningDigest.of(text: request))
+        let key = credential.id + " " + key
+        let request = try RunningDigest.of(text: request)
         if let first = entries[key] {
             guard first.request == request else {
                 throw APIError(

@@ -9,7 +9,9 @@ package final class WebServer: Sendable {
     /// What the listener must enforce.
     package static var limits: HTTPListener.Limits {
         var limits = HTTPListener.Limits()
-        (limits.methods, limits.connections, limits.idle) = (nil, 512, .seconds(75))
+        limits.methods = nil
+        limits.connections = 512
+        limits.idle = .seconds(75)
         return limits
     }
 

@@ -26,7 +26,8 @@ package struct WebSettings: Sendable {
             guard isSecure || isLoopbackHost(name) else {
                 throw RPCFailure(.invalid, "tokens would cross the network unencrypted; use an https:// address")
             }
-            (host, path) = (Self.withoutUsualPort(name, isSecure: isSecure), Array(parts.dropFirst()))
+            host = Self.withoutUsualPort(name, isSecure: isSecure)
+            path = Array(parts.dropFirst())
         }
 
         static func withoutUsualPort(_ host: String, isSecure: Bool) -> String {
@@ -55,7 +56,9 @@ package struct WebSettings: Sendable {
     package var uploadLimitBytes = 4 << 30
 
     package init(audience: Audience, cluster: ClusterEndpoint, pages: String) {
-        (self.audience, self.cluster, self.pages) = (audience, cluster, pages)
+        self.audience = audience
+        self.cluster = cluster
+        self.pages = pages
     }
 
     var address: Address? { if case .everybody(let address) = audience { address } else { nil } }

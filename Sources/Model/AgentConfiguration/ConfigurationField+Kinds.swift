@@ -59,7 +59,8 @@ extension ConfigurationField {
         return Self(section: section, key: key, unit: unit, range: "", effect: effect) {
             "[" + $0[keyPath: property].map { yamlScalar($0, isQuoted: true) }.joined(separator: ", ") + "]"
         } read: { node, path, configuration, reader in
-            var (elements, values) = ([node], [String]())
+            var elements = [node]
+            var values = [String]()
             if case .sequence(let nodes) = node.content { elements = nodes }
             for element in elements {
                 var text = Substring(reader.text(element, path: path, expected: "a \(unit)") ?? "")

@@ -48,7 +48,8 @@ private func editDistance(_ left: [Character], _ right: [Character]) -> Int {
             }
             current.append(cost)
         }
-        (before, last) = (last, current)
+        before = last
+        last = current
     }
     return last[right.count]
 }

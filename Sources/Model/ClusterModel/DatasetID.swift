@@ -11,7 +11,10 @@ package struct DatasetVersionID: Sendable, Codable, Hashable, Comparable, Custom
     /// From 1.
     package var number: Int
 
-    package init(_ name: DatasetID, _ number: Int) { (self.name, self.number) = (name, number) }
+    package init(_ name: DatasetID, _ number: Int) {
+        self.name = name
+        self.number = number
+    }
 
     package var description: String { "\(name)@\(number)" }
 
@@ -27,7 +30,10 @@ package struct DatasetReference: Sendable, Codable, Equatable, CustomStringConve
     /// Nil means the newest usable version.
     package var number: Int?
 
-    package init(_ name: DatasetID, _ number: Int? = nil) { (self.name, self.number) = (name, number) }
+    package init(_ name: DatasetID, _ number: Int? = nil) {
+        self.name = name
+        self.number = number
+    }
 
     /// Nil for any other text.
     package init?(text: String) {

@@ -29,7 +29,10 @@ package struct Decision: Sendable, Codable, Equatable {
         package var name: String
         /// In the unit that the name says.
         package var value: Double
-        package init(name: String, value: Double) { (self.name, self.value) = (name, value) }
+        package init(name: String, value: Double) {
+            self.name = name
+            self.value = value
+        }
     }
 
     package var time: Timestamp

@@ -17,7 +17,9 @@ private let base64URLDigits = Array("ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopq
 
 /// Bytes in base64url without padding (RFC 4648, section 5).
 package func base64URL(_ bytes: [UInt8]) -> String {
-    var (digits, bits, count) = ([UInt8](), 0, 0)
+    var digits = [UInt8]()
+    var bits = 0
+    var count = 0
     for byte in bytes {
         (bits, count) = ((bits << 8 | Int(byte)) & 0xFFFF, count + 8)
         while count >= 6 {
@@ -33,7 +35,8 @@ extension [UInt8] {
     /// Reads base64url, with or without padding; nil for any other text.
     package init?(base64URL text: some StringProtocol) {
         self.init()
-        var (bits, count) = (0, 0)
+        var bits = 0
+        var count = 0
         let padding = text.utf8.reversed().prefix { $0 == UInt8(ascii: "=") }.count
         for digit in text.utf8.dropLast(padding) {
             guard let value = base64URLDigits.firstIndex(of: digit) else { return nil }

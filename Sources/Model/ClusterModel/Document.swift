@@ -26,7 +26,10 @@ package struct DocumentNode: Sendable, Equatable {
 
     package var content: Content
     package var place: DocumentPlace
-    package init(content: Content, place: DocumentPlace) { (self.content, self.place) = (content, place) }
+    package init(content: Content, place: DocumentPlace) {
+        self.content = content
+        self.place = place
+    }
 }
 
 /// A key of a mapping and where it stands.
@@ -34,7 +37,10 @@ package struct DocumentKey: Sendable, Equatable {
     /// As written, without quotes.
     package var text: String
     package var place: DocumentPlace
-    package init(text: String, place: DocumentPlace) { (self.text, self.place) = (text, place) }
+    package init(text: String, place: DocumentPlace) {
+        self.text = text
+        self.place = place
+    }
 }
 
 /// Line and column, both from 1.
@@ -43,7 +49,10 @@ package struct DocumentPlace: Sendable, Equatable {
     package var line: Int
     /// In characters, from 1.
     package var column: Int
-    package init(line: Int, column: Int) { (self.line, self.column) = (line, column) }
+    package init(line: Int, column: Int) {
+        self.line = line
+        self.column = column
+    }
 }
 
 /// What is wrong with a document: where, what, and what to write instead.
@@ -55,7 +64,9 @@ package struct DocumentProblem: Error, Sendable, Equatable, CustomStringConverti
     package var message: String
 
     package init(place: DocumentPlace, path: String, message: String) {
-        (self.place, self.path, self.message) = (place, path, message)
+        self.place = place
+        self.path = path
+        self.message = message
     }
 
     package var description: String {

@@ -26,7 +26,10 @@ package struct DocumentReader {
         aliases: [String: String] = [:],
         companion: @escaping @Sendable (_ key: String, _ value: String) -> String? = { _, _ in nil }
     ) {
-        (self.keys, self.otherWords, self.aliases, self.companion) = (keys, otherWords, aliases, companion)
+        self.keys = keys
+        self.otherWords = otherWords
+        self.aliases = aliases
+        self.companion = companion
     }
 
     /// Adds a problem.

@@ -27,7 +27,11 @@ package struct GPUDevice: Sendable, Codable, Hashable {
     /// Whether jobs of different accounts may use it at the same time.
     package var sharesAcrossAccounts = false
 
-    package init(id: String, index: Int, kind: GPUKind) { (self.id, self.index, self.kind) = (id, index, kind) }
+    package init(id: String, index: Int, kind: GPUKind) {
+        self.id = id
+        self.index = index
+        self.kind = kind
+    }
 
     /// Zero when it is not known.
     package var memory: ByteCount { kind.memory ?? .zero }
@@ -58,5 +62,8 @@ package struct GPUFault: Sendable, Codable, Hashable {
     /// True if the jobs that run on it may stay.
     package var keepsJobs: Bool?
 
-    package init(error: String, remedy: String) { (self.error, self.remedy) = (error, remedy) }
+    package init(error: String, remedy: String) {
+        self.error = error
+        self.remedy = remedy
+    }
 }

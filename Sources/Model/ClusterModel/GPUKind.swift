@@ -5,12 +5,16 @@ package struct GPUKind: Sendable, Codable, Hashable, CustomStringConvertible {
     /// Of a job: the least.
     package var memory: ByteCount?
 
-    package init(model: String? = nil, memory: ByteCount? = nil) { (self.model, self.memory) = (model, memory) }
+    package init(model: String? = nil, memory: ByteCount? = nil) {
+        self.model = model
+        self.memory = memory
+    }
 
     /// Whether a device is what a job wants; by whole words, so that `A10` is no `A100`.
     package func isMet(by device: GPUKind) -> Bool {
         guard device.memory ?? .zero >= memory ?? .zero else { return false }
-        let (wanted, found) = (words, device.words)
+        let wanted = words
+        let found = device.words
         return wanted.isEmpty || found.indices.contains { found[$0...].starts(with: wanted) }
     }
 

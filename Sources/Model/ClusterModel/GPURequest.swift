@@ -16,7 +16,9 @@ package struct GPURequest: Sendable, Hashable {
     package var savedModels: [String]?
 
     package init(count: Int, kind: GPUKind = GPUKind(), share: ByteCount? = nil) {
-        (self.count, self.kind, self.share) = (count, kind, share)
+        self.count = count
+        self.kind = kind
+        self.share = share
     }
 
     /// Whether a device would do if it were healthy and free.
@@ -84,7 +86,9 @@ package struct GPUClaim: Sendable, Equatable {
     package var account: AccountID
 
     package init(device: String?, share: ByteCount?, account: AccountID) {
-        (self.device, self.share, self.account) = (device, share, account)
+        self.device = device
+        self.share = share
+        self.account = account
     }
 }
 

@@ -67,7 +67,8 @@ package struct IPPrefix: Sendable, Hashable, Comparable, CodedAsText {
 
     /// Without a length it is that address alone.
     package init(_ address: IPAddress, length: Int? = nil) {
-        (self.address, self.length) = (address, length ?? address.bytes.count * 8)
+        self.address = address
+        self.length = length ?? address.bytes.count * 8
     }
 
     /// The same network.
@@ -140,5 +141,8 @@ package struct RoutedNetwork: Sendable, Codable, Hashable {
     package var range6: IPPrefix
 
     /// Takes the values as they are.
-    package init(mtu: Int, range6: IPPrefix) { (self.mtu, self.range6) = (mtu, range6) }
+    package init(mtu: Int, range6: IPPrefix) {
+        self.mtu = mtu
+        self.range6 = range6
+    }
 }

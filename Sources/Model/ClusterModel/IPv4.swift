@@ -60,7 +60,10 @@ package struct IPv4Prefix: Sendable, Codable, Hashable, CustomStringConvertible 
     package var length: Int
 
     /// Takes the values as they are.
-    package init(_ address: IPv4Address, length: Int) { (self.address, self.length) = (address, length) }
+    package init(_ address: IPv4Address, length: Int) {
+        self.address = address
+        self.length = length
+    }
 
     /// Reads `ADDRESS/LENGTH`; nil for all else.
     package init?(_ text: some StringProtocol) {
@@ -101,7 +104,10 @@ package struct IPv4Range: Sendable, Codable, Hashable, CustomStringConvertible {
     package var last: IPv4Address
 
     /// Takes the values as they are.
-    package init(_ first: IPv4Address, _ last: IPv4Address) { (self.first, self.last) = (first, last) }
+    package init(_ first: IPv4Address, _ last: IPv4Address) {
+        self.first = first
+        self.last = last
+    }
 
     /// Reads `FIRST-LAST`; nil for all else, and when the last comes before the first.
     package init?(_ text: some StringProtocol) {
@@ -133,7 +139,9 @@ package struct NodeNetwork: Sendable, Codable, Hashable {
 
     /// Takes the values as they are.
     package init(subnet: IPv4Prefix, range: IPv4Range, gateway: IPv4Address? = nil) {
-        (self.subnet, self.range, self.gateway) = (subnet, range, gateway)
+        self.subnet = subnet
+        self.range = range
+        self.gateway = gateway
     }
 
     /// Whether a container may have an address here.
@@ -170,7 +178,10 @@ package struct ContainerNetwork: Sendable, Codable, Hashable {
     package var searchDomain: String?
 
     /// Takes the values as they are.
-    package init(address: IPv4Prefix, gateway: IPv4Address? = nil) { (self.address, self.gateway) = (address, gateway) }
+    package init(address: IPv4Prefix, gateway: IPv4Address? = nil) {
+        self.address = address
+        self.gateway = gateway
+    }
 
     /// The hardware address, which follows from the address: peers on the same bridges need not learn another one after
     /// a move.

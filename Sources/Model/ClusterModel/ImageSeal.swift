@@ -9,7 +9,10 @@ package struct ImageSeal: Sendable, Codable, Hashable {
     package var digest: String
 
     /// Takes the values as they are.
-    package init(key: UInt64, digest: String) { (self.key, self.digest) = (key, digest) }
+    package init(key: UInt64, digest: String) {
+        self.key = key
+        self.digest = digest
+    }
 
     /// Whether the digest can be one, and the key has a number.
     package var isPlausible: Bool {

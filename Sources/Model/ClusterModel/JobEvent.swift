@@ -31,7 +31,10 @@ package struct JobEvent: Sendable, Equatable {
 
     /// Makes an event whose numbers are only known at run time.
     package init(_ kind: Decision.Kind, reason: Reason?, _ sentence: String, numbers: [Decision.Number]) {
-        (self.kind, self.reason, self.sentence, self.numbers) = (kind, reason, sentence, numbers)
+        self.kind = kind
+        self.reason = reason
+        self.sentence = sentence
+        self.numbers = numbers
     }
 
     /// Makes an event with a code of its own.

@@ -4,7 +4,10 @@ package struct JobMark: Sendable, Comparable {
     package var id: JobID
 
     /// Takes the values as they are.
-    package init(time: Timestamp, id: JobID) { (self.time, self.id) = (time, id) }
+    package init(time: Timestamp, id: JobID) {
+        self.time = time
+        self.id = id
+    }
 
     package static func < (left: Self, right: Self) -> Bool {
         (left.time.rawValue, left.id.rawValue) < (right.time.rawValue, right.id.rawValue)

@@ -4,7 +4,10 @@ package struct Label: Sendable, Codable, Hashable {
     package var key: String
     /// Any text, also empty.
     package var value: String
-    package init(key: String, value: String) { (self.key, self.value) = (key, value) }
+    package init(key: String, value: String) {
+        self.key = key
+        self.value = value
+    }
 }
 
 /// A key that was to be taken away is not there.

@@ -9,7 +9,10 @@ package struct NodeOwner: Sendable, Codable, Hashable {
     /// An account whose jobs it takes as well; only an administrator allows that.
     package var account: AccountID?
 
-    package init(user: UserID, account: AccountID? = nil) { (self.user, self.account) = (user, account) }
+    package init(user: UserID, account: AccountID? = nil) {
+        self.user = user
+        self.account = account
+    }
 }
 
 extension NodeID {

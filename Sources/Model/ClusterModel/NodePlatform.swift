@@ -11,7 +11,10 @@ package struct NodePlatform: Sendable, Codable, Equatable {
         package var minor: Int
 
         /// Puts a version together.
-        package init(_ major: Int, _ minor: Int) { (self.major, self.minor) = (major, minor) }
+        package init(_ major: Int, _ minor: Int) {
+            self.major = major
+            self.minor = minor
+        }
 
         package static func < (left: Self, right: Self) -> Bool {
             (left.major, left.minor) < (right.major, right.minor)

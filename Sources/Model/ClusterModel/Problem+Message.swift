@@ -6,7 +6,9 @@ extension Problem {
     }
 
     private func rendered(_ moment: (Double) -> String) -> String {
-        let (node, job, detail) = (reason.node?.rawValue ?? "", name("jobName"), name("detail"))
+        let node = reason.node?.rawValue ?? ""
+        let job = name("jobName")
+        let detail = name("detail")
         let answering = count("votersAnswering")
         // 0.4.0 agents read how the lines about a job or a peer begin: "Job '" and "Node ".
         switch reason.code {

@@ -17,7 +17,8 @@ package struct Problem: Sendable, Hashable {
 
     /// A problem whose message comes from elsewhere: from the subsystem that found it, or from another agent.
     package init(_ reason: Reason, message: String) {
-        (self.reason, self.message) = (reason, message)
+        self.reason = reason
+        self.message = message
         severity = Self.criticalCodes.contains(reason.code) ? .critical : .warning
     }
 

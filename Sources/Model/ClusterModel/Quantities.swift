@@ -82,9 +82,8 @@ package struct Timestamp: RawRepresentable, Hashable, Comparable, Sendable, Coda
     /// The moment in UTC, RFC 3339 with milliseconds: `2026-01-31T12:00:00.250Z`.
     package var description: String {
         let milliseconds = rawValue.flooredQuotient(by: 1_000_000)
-        let (days, ofDay) = (
-            milliseconds.flooredQuotient(by: 86_400_000), milliseconds.flooredRemainder(by: 86_400_000)
-        )
+        let days = milliseconds.flooredQuotient(by: 86_400_000)
+        let ofDay = milliseconds.flooredRemainder(by: 86_400_000)
         let date = CivilDate(daysSinceEpoch: days)
         let time = [ofDay / 3_600_000, ofDay / 60_000 % 60, ofDay / 1000 % 60].map { $0.padded(2) }
         return "\(date.year.padded(4))-\(date.month.padded(2))-\(date.day.padded(2))T\(time.joined(separator: ":"))"
@@ -147,7 +146,8 @@ extension Double {
         let scaled = (magnitude * factor).rounded(.toNearestOrAwayFromZero)
         guard scaled < 1e15 else { return String(self) }
         // Backwards, and in bytes: a list has several numbers for each job.
-        var (rest, bytes) = (Int64(scaled), [UInt8]())
+        var rest = Int64(scaled)
+        var bytes = [UInt8]()
         bytes.reserveCapacity(24)
         while rest > 0 || bytes.count <= decimals {
             if decimals > 0, bytes.count == decimals { bytes.append(UInt8(ascii: ".")) }

@@ -6,7 +6,8 @@ package struct QuantityTextError: Error, Sendable, Equatable, CustomStringConver
     package init(_ description: String) { self.description = description }
 
     static func comma(_ text: String) -> QuantityTextError {
-        let (whole, part) = (text.trimmed.replacing(",", with: ""), text.trimmed.replacing(",", with: "."))
+        let whole = text.trimmed.replacing(",", with: "")
+        let part = text.trimmed.replacing(",", with: ".")
         let behind = text.split(separator: ",").last?.prefix(while: \.isDecimalDigit).count
         // Three digits may be thousands.
         return QuantityTextError("'\(text)' has a comma; write \(behind == 3 ? "\(whole) or \(part)" : part)")
@@ -144,11 +145,21 @@ extension Duration {
             rest = rest.dropFirst()
             let (place, factor): (Int, Int128)
             switch (unit, isTime) {
-            case ("W", false): (place, factor) = (1, 7 * 86400)
-            case ("D", false): (place, factor) = (2, 86400)
-            case ("H", true): (place, factor) = (3, 3600)
-            case ("M", true): (place, factor) = (4, 60)
-            case ("S", true): (place, factor) = (5, 1)
+            case ("W", false):
+                place = 1
+                factor = 7 * 86400
+            case ("D", false):
+                place = 2
+                factor = 86400
+            case ("H", true):
+                place = 3
+                factor = 3600
+            case ("M", true):
+                place = 4
+                factor = 60
+            case ("S", true):
+                place = 5
+                factor = 1
             case ("Y", false), ("M", false):
                 throw QuantityTextError("'\(text)' has years or months, whose length varies; write days: P30D")
             default: throw wrong

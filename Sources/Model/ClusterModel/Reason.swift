@@ -28,6 +28,10 @@ package struct Reason: Sendable, Hashable, Codable {
         numbers: [String: Double] = [:],
         names: [String: String] = [:]
     ) {
-        (self.code, self.node, self.job, self.numbers, self.names) = (code, node, job, numbers, names)
+        self.code = code
+        self.node = node
+        self.job = job
+        self.numbers = numbers
+        self.names = names
     }
 }

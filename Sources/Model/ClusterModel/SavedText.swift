@@ -30,7 +30,8 @@ package enum SavedText {
         default: return try utf8(bytes)
         }
         let units = stride(from: 0, to: bytes.count - 1, by: 2).map { index in
-            let (first, second) = (UInt16(bytes[index]), UInt16(bytes[index + 1]))
+            let first = UInt16(bytes[index])
+            let second = UInt16(bytes[index + 1])
             return isLittle ? second << 8 | first : first << 8 | second
         }
         guard bytes.count.isMultiple(of: 2), let text = String(validating: units, as: UTF16.self) else {
@@ -75,7 +76,8 @@ package enum SavedText {
         var before: Unicode.Scalar = "\n"
         let isJSON = text.unicodeScalars.first { $0 != "\u{FEFF}" && !$0.properties.isWhitespace } == "{"
         // Within a text of JSON, and there behind a backslash.
-        var (isQuoted, isEscaped) = (false, false)
+        var isQuoted = false
+        var isEscaped = false
         for scalar in text.unicodeScalars {
             defer { before = scalar }
             if isQuoted, scalar != "\r", scalar != "\n" {
@@ -91,7 +93,8 @@ package enum SavedText {
                 result.append("\n")
                 isStructure = true
                 // No text of JSON goes over a line's end: what seemed to be one is a stray quotation mark.
-                (isQuoted, isEscaped) = (false, false)
+                isQuoted = false
+                isEscaped = false
             case "\u{FEFF}", "\u{200B}": continue
             case "\u{A0}": result.append(" ")
             case " ", "\t": result.append(scalar)

@@ -5,7 +5,8 @@ extension RandomAccessCollection {
     /// for all that follow. Otherwise the answer is some place of the collection, or its end. Asks O(log n) elements.
     @inlinable
     package func firstSortedIndex(where belongs: (Element) -> Bool) -> Index {
-        var (low, count) = (startIndex, count)
+        var low = startIndex
+        var count = count
         while count > 0 {
             let middle = index(low, offsetBy: count / 2)
             if belongs(self[middle]) {

@@ -49,7 +49,8 @@ extension JobSpecificationParser {
 
     /// Adds the script to the input files, and refuses the keys of containers.
     fileprivate mutating func batchScript(_ root: DocumentMapping) {
-        let (key, target) = (JobSpecification.batchScriptKey, JobSpecification.batchScriptPath)
+        let key = JobSpecification.batchScriptKey
+        let target = JobSpecification.batchScriptPath
         guard let node = root[key] else { return }
         for (other, why) in Self.keysOfUnmirroredJobs where !faultyKeys.contains(other) {
             guard let place = root[other]?.place else { continue }

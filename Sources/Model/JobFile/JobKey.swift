@@ -90,7 +90,9 @@ package struct JobKey: Sendable {
     var binding: Binding?
 
     init(_ path: String, _ value: String, default standard: String = "") {
-        (self.path, self.value, self.standard) = (path, value, standard)
+        self.path = path
+        self.value = value
+        self.standard = standard
     }
 
     /// A mapping whose keys depend on each other and are read together; the help lists only those keys.

@@ -30,7 +30,8 @@ extension JobSpecificationParser {
     }
 
     private mutating func ulimit(_ key: DocumentKey, _ node: DocumentNode) -> Ulimit? {
-        let (path, expected) = ("ulimits.\(key.text)", "a whole number, unlimited, or \"SOFT:HARD\"")
+        let path = "ulimits.\(key.text)"
+        let expected = "a whole number, unlimited, or \"SOFT:HARD\""
         let word = DocumentNode(content: .scalar(text: key.text, isQuoted: false), place: key.place)
         guard let name: Ulimit.Name = reader.choice(word, path: path),
             let text = reader.text(node, path: path, expected: expected)

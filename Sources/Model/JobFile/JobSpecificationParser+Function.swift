@@ -18,7 +18,8 @@ extension JobSpecificationParser {
     /// Makes the file a function, with a function's defaults; the keys that follow may change them.
     mutating func function(_ root: DocumentMapping) {
         guard root["function"] != nil else { return }
-        (job.function, job.retries.limit) = (FunctionSettings(), 2)
+        job.function = FunctionSettings()
+        job.retries.limit = 2
         guard let node = root["service"] else { return }
         let name = reader.text(node, path: "service", expected: "the name of a service")
         if let name, !isLabel(name) { reader.report(node.place, "service", "write the name of one of your services") }

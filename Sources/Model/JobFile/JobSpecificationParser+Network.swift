@@ -28,7 +28,8 @@ extension JobSpecificationParser {
             reader.report(node.place, "network.address", "'\(text)' is \(what); take one of a node's network.subnet")
             return result
         }
-        (result.address, result.prefixLength) = (address, prefix?.length)
+        result.address = address
+        result.prefixLength = prefix?.length
         return result
     }
 }

@@ -137,7 +137,8 @@ extension JobSpecificationParser {
             reader.report(node.place, path, "a service has at most \(ServiceRoute.countLimit) routes; remove some")
             return nil
         }
-        var (routes, claims) = ([ServiceRoute](), Set<String>())
+        var routes = [ServiceRoute]()
+        var claims = Set<String>()
         for (index, element) in node.oneOrSeveral.enumerated() {
             guard let mapping = reader.mapping(element, path: "\(path)[\(index)]"), let route = route(mapping) else {
                 continue

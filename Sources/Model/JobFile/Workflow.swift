@@ -99,7 +99,8 @@ package struct Workflow: Sendable, Equatable {
     }
 
     private mutating func sort(_ positions: [String: Int], places: [DocumentPlace]) throws(DocumentProblems) {
-        var (order, isPlaced) = ([Int](), jobs.map { _ in false })
+        var order = [Int]()
+        var isPlaced = jobs.map { _ in false }
         // Who waits for the whole workflow waits for itself.
         let before = jobs.enumerated().map { position, job in
             (job.after ?? []).compactMap { $0.wholeJob == name ? position : positions[$0.wholeJob] }

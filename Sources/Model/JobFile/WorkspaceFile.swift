@@ -70,8 +70,10 @@ package struct WorkspaceFile: Sendable {
         mountsHome: Bool = true,
         now: Timestamp
     ) throws(DocumentProblems) -> JobSpecification {
-        var (document, workspace) = (service, settings)
-        (workspace.name, workspace.datasets) = (name, Set(datasets).sorted())
+        var document = service
+        var workspace = settings
+        workspace.name = name
+        workspace.datasets = Set(datasets).sorted()
         document["service"] = .text(name)
         if let account { document["account"] = .text(account) }
         if let home, mountsHome { document.mount("home", at: home, under: "volumes") }

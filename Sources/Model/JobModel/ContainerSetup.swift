@@ -100,7 +100,11 @@ package struct Ulimit: Sendable, Codable, Equatable {
     /// How far a program may raise that; no less than `soft`.
     package var hard: Int64
 
-    package init(_ name: Name, soft: Int64, hard: Int64) { (self.name, self.soft, self.hard) = (name, soft, hard) }
+    package init(_ name: Name, soft: Int64, hard: Int64) {
+        self.name = name
+        self.soft = soft
+        self.hard = hard
+    }
 
     /// One value as a document has it.
     package static func text(_ value: Int64) -> String { value == unlimited ? "unlimited" : "\(value)" }

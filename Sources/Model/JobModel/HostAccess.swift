@@ -10,7 +10,8 @@ package struct HostAccess: Sendable, Equatable {
     package var allowsNetwork: Bool
 
     package init(devices: [String] = [], allowsNetwork: Bool = false) {
-        (self.devices, self.allowsNetwork) = (devices, allowsNetwork)
+        self.devices = devices
+        self.allowsNetwork = allowsNetwork
     }
 
     /// That of a node with these labels.

@@ -14,7 +14,8 @@ package struct JobNumber: Sendable, Hashable, CustomStringConvertible {
         let parts = text.trimmingPrefix("#").split(separator: "_", omittingEmptySubsequences: false)
         let numbers = parts.compactMap { $0.utf8.count < 12 && $0.allSatisfy(\.isNumber) ? Int($0) : nil }
         guard numbers.count == parts.count, parts.count <= 2 else { return nil }
-        (value, index) = (numbers[0], numbers.dropFirst().first)
+        value = numbers[0]
+        index = numbers.dropFirst().first
         isUnambiguous = text.hasPrefix("#") || parts.count == 2
     }
 

@@ -10,7 +10,9 @@ package struct ExtraKey: Sendable, Codable, Equatable {
     package var isPrivate: Bool
 
     package init(_ text: String, version: Int, isPrivate: Bool) {
-        (self.text, self.version, self.isPrivate) = (text, version, isPrivate)
+        self.text = text
+        self.version = version
+        self.isPrivate = isPrivate
     }
 }
 

@@ -129,7 +129,10 @@ extension JobSpecification {
         package var name: String
         /// Any text, also empty.
         package var value: String
-        package init(name: String, value: String) { (self.name, self.value) = (name, value) }
+        package init(name: String, value: String) {
+            self.name = name
+            self.value = value
+        }
     }
 
     /// A folder or file of the node, seen inside the container.
@@ -141,7 +144,9 @@ extension JobSpecification {
         /// Whether the container may only read it.
         package var isReadOnly: Bool
         package init(source: String, target: String, isReadOnly: Bool) {
-            (self.source, self.target, self.isReadOnly) = (source, target, isReadOnly)
+            self.source = source
+            self.target = target
+            self.isReadOnly = isReadOnly
         }
     }
 

@@ -13,7 +13,10 @@ extension JobSpecification {
         /// Which ends are told.
         package var on = Dependency.Condition.end
 
-        package init(url: String? = nil, mail: String? = nil) { (self.url, self.mail) = (url, mail) }
+        package init(url: String? = nil, mail: String? = nil) {
+            self.url = url
+            self.mail = mail
+        }
 
         /// Those that it names.
         package var ways: [Way] { (url == nil ? [] : [.url]) + (mail == nil ? [] : [.mail]) }

@@ -10,7 +10,10 @@ package struct SchedulingOptions: Sendable, Codable, Hashable {
         /// How long before the end it is sent.
         package var grace: Duration
 
-        package init(signal: Int32, grace: Duration) { (self.signal, self.grace) = (signal, grace) }
+        package init(signal: Int32, grace: Duration) {
+            self.signal = signal
+            self.grace = grace
+        }
 
         /// Such as `USR1`.
         package var signalName: String { SignalName.text(signal) }

@@ -17,7 +17,9 @@ package struct VolumeMount: Sendable, Codable, Equatable {
     package var nodes: JobSpecification.Constraints?
 
     package init(name: String, target: String, isReadOnly: Bool = false) {
-        (self.name, self.target, self.isReadOnly) = (name, target, isReadOnly)
+        self.name = name
+        self.target = target
+        self.isReadOnly = isReadOnly
     }
 }
 

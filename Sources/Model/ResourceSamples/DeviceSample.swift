@@ -17,7 +17,10 @@ package struct DeviceSample: Sendable, Equatable, Codable {
         package var isMPSClient = false
 
         /// Puts it together.
-        package init(id: Int32, memory: ByteCount?) { (self.id, self.memory) = (id, memory) }
+        package init(id: Int32, memory: ByteCount?) {
+            self.id = id
+            self.memory = memory
+        }
     }
 
     /// Where a MIG slice is.
@@ -32,7 +35,10 @@ package struct DeviceSample: Sendable, Equatable, Codable {
         package var instance: UInt32?
 
         package init(card: Int, cardUUID: String, slot: Int, instance: UInt32?) {
-            (self.card, self.cardUUID, self.slot, self.instance) = (card, cardUUID, slot, instance)
+            self.card = card
+            self.cardUUID = cardUUID
+            self.slot = slot
+            self.instance = instance
         }
     }
 

@@ -21,7 +21,8 @@ package struct MemorySample: Sendable, Equatable, Codable {
             ("Cached:", \.cached), ("SwapTotal:", \.swapTotal), ("SwapFree:", \.swapFree),
         ]
         var cursor = LineCursor()
-        var (hasTotal, hasAvailable) = (false, false)
+        var hasTotal = false
+        var hasAvailable = false
         while let line = cursor.next(in: text) {
             var words = WordCursor(line)
             guard let key = words.next(in: text), let (name, path) = keys.first(where: { text.equals(key, $0.0) })

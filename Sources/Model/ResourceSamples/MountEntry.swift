@@ -48,10 +48,14 @@ package struct MountEntry: Sendable, Equatable {
             if text.equals(word, "-") { break }
         }
         guard let type = words.string(in: text), let source = words.string(in: text) else { return nil }
-        (self.id, self.parent, self.device) = (id, parent, device)
-        (self.root, mountPoint) = (Self.unescape(root), Self.unescape(point))
+        self.id = id
+        self.parent = parent
+        self.device = device
+        self.root = Self.unescape(root)
+        mountPoint = Self.unescape(point)
         self.options = Self.list(options)
-        (fileSystem, self.source) = (type, Self.unescape(source))
+        fileSystem = type
+        self.source = Self.unescape(source)
         superOptions = Self.list(words.string(in: text) ?? "")
     }
 

@@ -133,8 +133,11 @@ package struct LoadAverage: Sendable, Equatable, Codable {
             let running = text.unsigned(threads.lowerBound..<slash),
             let total = text.unsigned(slash + 1..<threads.upperBound)
         else { throw failure() }
-        (oneMinute, fiveMinutes, fifteenMinutes) = (averages[0], averages[1], averages[2])
-        (runnableThreads, self.threads) = (running, total)
+        oneMinute = averages[0]
+        fiveMinutes = averages[1]
+        fifteenMinutes = averages[2]
+        runnableThreads = running
+        self.threads = total
     }
 }
 

@@ -27,7 +27,10 @@ package struct WordCursor: Sendable {
     private let end: Int
 
     /// Starts at the beginning of the line.
-    package init(_ line: Range<Int>) { (offset, end) = (line.lowerBound, line.upperBound) }
+    package init(_ line: Range<Int>) {
+        offset = line.lowerBound
+        end = line.upperBound
+    }
 
     /// The bytes of the next word, or nil at the end of the line.
     package mutating func next(in text: Span<UInt8>) -> Range<Int>? {
@@ -88,7 +91,8 @@ extension Span<UInt8> {
 
     /// The whole text without blanks and line ends at its ends.
     var trimmedBounds: Range<Int> {
-        var (start, end) = (0, count)
+        var start = 0
+        var end = count
         func isSpace(_ byte: UInt8) -> Bool { byte == 32 || (9...13).contains(byte) }
         while start < end, isSpace(self[start]) { start += 1 }
         while end > start, isSpace(self[end - 1]) { end -= 1 }

@@ -46,7 +46,10 @@ package struct FrameHeader: Sendable, Equatable {
     package var stream: UInt32
 
     package init(kind: FrameKind, flags: UInt8 = 0, stream: UInt32 = 0, payloadByteCount: Int) {
-        (self.kind, self.flags, self.stream, self.payloadByteCount) = (kind, flags, stream, payloadByteCount)
+        self.kind = kind
+        self.flags = flags
+        self.stream = stream
+        self.payloadByteCount = payloadByteCount
     }
 
     /// Whether this is the last frame that its sender sends on the stream.
@@ -123,7 +126,8 @@ package struct RequestPrefix: Sendable, Equatable {
     package var timeoutMilliseconds: UInt32
 
     package init(method: UInt16, timeoutMilliseconds: UInt32) {
-        (self.method, self.timeoutMilliseconds) = (method, timeoutMilliseconds)
+        self.method = method
+        self.timeoutMilliseconds = timeoutMilliseconds
     }
 
     /// Reads the prefix at the start of a request's payload.

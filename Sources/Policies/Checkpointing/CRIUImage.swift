@@ -5,7 +5,10 @@ package struct CRIUImageError: Error, Sendable, Equatable, CustomStringConvertib
     /// What is there, in a few words.
     package var problem: String
 
-    package init(place: String, problem: String) { (self.place, self.problem) = (place, problem) }
+    package init(place: String, problem: String) {
+        self.place = place
+        self.problem = problem
+    }
 
     package var description: String { "\(place): \(problem)" }
 }
@@ -38,7 +41,8 @@ struct CRIUImage: Sendable {
     private(set) var entryNumber = 0
 
     init(name: String, _ bytes: [UInt8], magic: UInt32) throws(CRIUImageError) {
-        (self.name, self.bytes) = (name, bytes)
+        self.name = name
+        self.bytes = bytes
         guard bytes.count <= Self.byteLimit else {
             throw CRIUImageError(place: name, problem: "\(bytes.count) bytes are more than such a file can need")
         }

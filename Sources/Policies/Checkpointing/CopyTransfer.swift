@@ -128,11 +128,15 @@ package struct CopyTransfer: Sendable {
         limits: CopyTransferLimits = CopyTransferLimits(),
         now: ContinuousClock.Instant
     ) {
-        (self.sources, self.limits) = (sources, limits)
+        self.sources = sources
+        self.limits = limits
         failures = Array(repeating: 0, count: sources.count)
         isExcluded = Array(repeating: false, count: sources.count)
         if let early, early.byteCount > 0, let source = sources.firstIndex(of: early.source) {
-            (offset, contributors, next, hasEarly) = (early.byteCount, [source], source, true)
+            offset = early.byteCount
+            contributors = [source]
+            next = source
+            hasEarly = true
         }
         ask(now: now)
     }

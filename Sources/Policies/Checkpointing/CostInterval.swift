@@ -82,7 +82,8 @@ package struct CostInterval: Sendable, Equatable {
     ///   - meanTimeBetweenFailures: Above zero.
     /// - Returns: The interval between the ends of two checkpoints.
     package static func dalyInterval(cost: Duration, meanTimeBetweenFailures: Duration) -> Duration {
-        let (cost, mean) = (cost.inSeconds, meanTimeBetweenFailures.inSeconds)
+        let cost = cost.inSeconds
+        let mean = meanTimeBetweenFailures.inSeconds
         guard cost > 0, mean > 0 else { return meanTimeBetweenFailures }
         guard cost < 2 * mean else { return meanTimeBetweenFailures }
         let ratio = cost / (2 * mean)

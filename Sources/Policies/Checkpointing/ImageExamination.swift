@@ -10,7 +10,10 @@ package struct DamagedRegion: Sendable, Equatable {
     package var length: UInt64
 
     package init(file: String, region: Int, offset: UInt64, length: UInt64) {
-        (self.file, self.region, self.offset, self.length) = (file, region, offset, length)
+        self.file = file
+        self.region = region
+        self.offset = offset
+        self.length = length
     }
 }
 
@@ -28,7 +31,9 @@ package struct ImageExamination: Sendable, Equatable {
 
     /// Nothing is wrong unless it is said.
     package init(damaged: [DamagedRegion] = [], damagedCount: Int = 0, problem: String? = nil) {
-        (self.damaged, self.damagedCount, self.problem) = (damaged, damagedCount, problem)
+        self.damaged = damaged
+        self.damagedCount = damagedCount
+        self.problem = problem
     }
 }
 
@@ -38,5 +43,8 @@ package struct ReadingProgress: Sendable, Equatable {
     package var checked: UInt64
     /// Bytes that there are.
     package var total: UInt64
-    package init(checked: UInt64, total: UInt64) { (self.checked, self.total) = (checked, total) }
+    package init(checked: UInt64, total: UInt64) {
+        self.checked = checked
+        self.total = total
+    }
 }

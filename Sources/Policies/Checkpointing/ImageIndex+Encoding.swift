@@ -368,7 +368,8 @@ extension ImageIndex {
             }
             let (end, overflow) = at.addingReportingOverflow(UInt64(extent.length))
             guard !overflow else { return .invalid(place: "index", problem: "a stored offset beyond all files") }
-            (at, last) = (end, extent)
+            at = end
+            last = extent
         }
         guard at == dataLength else {
             return .invalid(place: "index", problem: "a data file of \(dataLength) bytes, but its regions end at \(at)")

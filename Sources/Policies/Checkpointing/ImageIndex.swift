@@ -242,8 +242,12 @@ package struct StoredExtent: Sendable, Hashable {
         contentLength: UInt32,
         checksum: UInt64
     ) {
-        (self.source, self.offset, self.length) = (source, offset, length)
-        (self.encoding, self.contentLength, self.checksum) = (encoding, contentLength, checksum)
+        self.source = source
+        self.offset = offset
+        self.length = length
+        self.encoding = encoding
+        self.contentLength = contentLength
+        self.checksum = checksum
     }
 
     /// Bit n: the nth page in it may be there.
@@ -268,7 +272,9 @@ package struct RegionPart: Sendable, Equatable {
     package var pages: UInt64
 
     package init(extent: StoredExtent, taken: UInt64, pages: UInt64) {
-        (self.extent, self.taken, self.pages) = (extent, taken, pages)
+        self.extent = extent
+        self.taken = taken
+        self.pages = pages
     }
 }
 
@@ -299,8 +305,10 @@ extension ImageRegion {
         var region = self
         if let extent {
             guard let new = try place(extent) else { return nil }
-            (region.source, region.storedOffset) = (new.source, new.offset)
-            (region.storedLength, region.checksum) = (new.length, new.checksum)
+            region.source = new.source
+            region.storedOffset = new.offset
+            region.storedLength = new.length
+            region.checksum = new.checksum
         }
         for index in parts.indices {
             guard let new = try place(parts[index].extent) else { return nil }

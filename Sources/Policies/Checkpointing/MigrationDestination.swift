@@ -153,7 +153,10 @@ package struct MigrationDestinationOperation: Sendable {
         limits: MigrationDestinationLimits = MigrationDestinationLimits(),
         now: ContinuousClock.Instant
     ) {
-        (self.isHandedOver, self.isLazy, self.hasAddress, self.limits) = (isHandedOver, isLazy, hasAddress, limits)
+        self.isHandedOver = isHandedOver
+        self.isLazy = isLazy
+        self.hasAddress = hasAddress
+        self.limits = limits
         phase = .fetching
         lastProgress = now
         deadline = isHandedOver ? now + limits.stall : nil
@@ -179,11 +182,13 @@ package struct MigrationDestinationOperation: Sendable {
             isFetchPaused = false
             if isHandedOver { restore(now: now) } else { enter(.awaiting, until: nil, []) }
         case (.fetching, .handedOver(let lacksMemory)) where !isHandedOver:
-            (isHandedOver, isLazy) = (true, lacksMemory)
+            isHandedOver = true
+            isLazy = lacksMemory
             lastProgress = now
             if !isFetchPaused { deadline = now + limits.stall }
         case (.awaiting, .handedOver(let lacksMemory)):
-            (isHandedOver, isLazy) = (true, lacksMemory)
+            isHandedOver = true
+            isLazy = lacksMemory
             restore(now: now)
         case (.restoring, .restored):
             effects.append(.restoreQuota)

@@ -21,8 +21,12 @@ package struct MigrationSourceRequest: Sendable, Equatable {
         hasAddress: Bool = false,
         expectedBytes: ByteCount = .zero
     ) {
-        (self.job, self.number, self.incarnation) = (job, number, incarnation)
-        (self.isLazy, self.hasAddress, self.expectedBytes) = (isLazy, hasAddress, expectedBytes)
+        self.job = job
+        self.number = number
+        self.incarnation = incarnation
+        self.isLazy = isLazy
+        self.hasAddress = hasAddress
+        self.expectedBytes = expectedBytes
     }
 }
 
@@ -161,7 +165,8 @@ package struct MigrationSourceOperation: Sendable {
         limits: CheckpointLimits = CheckpointLimits(),
         now: ContinuousClock.Instant
     ) {
-        (self.request, self.limits) = (request, limits)
+        self.request = request
+        self.limits = limits
         phase = .preparing
         deadline = now + limits.prepare
         effects = [.prepare]
@@ -173,7 +178,8 @@ package struct MigrationSourceOperation: Sendable {
         limits: CheckpointLimits = CheckpointLimits(),
         now: ContinuousClock.Instant
     ) {
-        (self.request, self.limits) = (request, limits)
+        self.request = request
+        self.limits = limits
         phase = .handingOver
         deadline = now + Self.patience
         effects = [.settle]
@@ -287,7 +293,8 @@ package struct MigrationSourceOperation: Sendable {
 
     /// Gives up what was not handed over: the container runs first, then the state hears of it.
     private mutating func undo(_ why: String, now: ContinuousClock.Instant) {
-        (reason, mustGiveUp) = (why, true)
+        reason = why
+        mustGiveUp = true
         if phase == .preparing {
             effects.append(.removeWorkFiles)
             return giveUp()

@@ -17,8 +17,10 @@ package struct PageAlignment: Sendable, Equatable {
         package var byteCount: UInt64
 
         package init(offset: UInt64, earlierFile: String, earlierOffset: UInt64, byteCount: UInt64) {
-            (self.offset, self.byteCount) = (offset, byteCount)
-            (self.earlierFile, self.earlierOffset) = (earlierFile, earlierOffset)
+            self.offset = offset
+            self.byteCount = byteCount
+            self.earlierFile = earlierFile
+            self.earlierOffset = earlierOffset
         }
     }
 

@@ -18,7 +18,10 @@ package struct PageMap: Sendable, Equatable {
         package var pageBytes: UInt64
 
         package init(address: UInt64, pageCount: UInt64, flags: PageFlags, offset: UInt64, pageBytes: UInt64 = 4096) {
-            (self.address, self.pageCount, self.flags, self.offset) = (address, pageCount, flags, offset)
+            self.address = address
+            self.pageCount = pageCount
+            self.flags = flags
+            self.offset = offset
             self.pageBytes = pageBytes
         }
 
@@ -32,7 +35,10 @@ package struct PageMap: Sendable, Equatable {
     package var pagesFile: String
     package var runs: [Run]
 
-    package init(pagesFile: String, runs: [Run]) { (self.pagesFile, self.runs) = (pagesFile, runs) }
+    package init(pagesFile: String, runs: [Run]) {
+        self.pagesFile = pagesFile
+        self.runs = runs
+    }
 
     /// The length that the file of pages must have.
     package var fileLength: UInt64 {

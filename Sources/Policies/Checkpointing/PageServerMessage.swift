@@ -48,8 +48,11 @@ package struct PageServerMessage: Sendable, Equatable {
         address: UInt64 = 0,
         owner: UInt64 = 0
     ) {
-        (self.command, self.flags) = (command, flags)
-        (self.pageCount, self.address, self.owner) = (pageCount, address, owner)
+        self.command = command
+        self.flags = flags
+        self.pageCount = pageCount
+        self.address = address
+        self.owner = owner
     }
 
     /// The answer to a `get` of which these pages follow.

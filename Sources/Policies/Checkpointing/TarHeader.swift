@@ -20,7 +20,9 @@ package struct TarHeader: Sendable, Equatable {
     package var modified: UInt64
 
     package init(name: String, size: UInt64, modified: UInt64 = 0) {
-        (self.name, self.size, self.modified) = (name, size, modified)
+        self.name = name
+        self.size = size
+        self.modified = modified
     }
 
     /// Zeros after content of this size.

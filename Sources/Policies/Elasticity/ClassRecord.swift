@@ -42,7 +42,10 @@ struct ClassRecord: Sendable {
     private var isTimed = (boot: false, wake: false)
 
     init(_ settings: MachineClass, machines: Range<Int>, now: Double) {
-        (self.machines, boot, wake, chargedUntil) = (machines, settings.boot, settings.wake ?? settings.boot, now)
+        self.machines = machines
+        boot = settings.boot
+        wake = settings.wake ?? settings.boot
+        chargedUntil = now
         spendings = settings.budgets.map { Spending(budget: $0) }
         hasPilots = settings.hasPilots
     }
@@ -53,8 +56,10 @@ struct ClassRecord: Sendable {
     /// Goes on from what was stored.
     mutating func take(_ history: ClassHistory) {
         (boot, wake) = (history.boot ?? boot, history.wake ?? history.boot ?? wake)
-        (pausedUntil, lastFailure) = (history.pausedUntil, history.lastFailure)
-        (failureCount, flapCount) = (history.failureCount, history.flapCount)
+        pausedUntil = history.pausedUntil
+        lastFailure = history.lastFailure
+        failureCount = history.failureCount
+        flapCount = history.flapCount
         chargedUntil = history.chargedUntil ?? chargedUntil
         for (index, stored) in zip(spendings.indices, history.spendings) {
             (spendings[index].amount, spendings[index].end) = (stored.amount, stored.end)
@@ -66,8 +71,11 @@ struct ClassRecord: Sendable {
     func write(into history: inout ClassHistory) {
         if isTimed.boot { history.boot = boot }
         if isTimed.wake { history.wake = wake }
-        (history.pausedUntil, history.lastFailure) = (max(0, pausedUntil), max(0, lastFailure))
-        (history.failureCount, history.flapCount, history.chargedUntil) = (failureCount, flapCount, chargedUntil)
+        history.pausedUntil = max(0, pausedUntil)
+        history.lastFailure = max(0, lastFailure)
+        history.failureCount = failureCount
+        history.flapCount = flapCount
+        history.chargedUntil = chargedUntil
         history.spendings = spendings.map { .init(amount: $0.amount, end: max(0, $0.end), hasWarned: $0.hasWarned) }
     }
 
@@ -102,7 +110,8 @@ struct ClassRecord: Sendable {
         guard since > lastFailure else { return }
         if isFlap { flapCount += 1 } else { failureCount += 1 }
         let doublings = min(failureCount + flapCount - 1, 30)
-        (lastFailure, pausedUntil) = (now, now + min(pause * Double(1 << doublings), max(pause, Self.pauseLimit)))
+        lastFailure = now
+        pausedUntil = now + min(pause * Double(1 << doublings), max(pause, Self.pauseLimit))
     }
 
     /// Takes the time of a start: the newest counts for a third.

@@ -9,7 +9,10 @@ package struct Demand: Sendable {
         /// The pools whose jobs may run on it, as an index of ``Demand/pools``.
         package var group: Int
 
-        package init(node: Int, group: Int) { (self.node, self.group) = (node, group) }
+        package init(node: Int, group: Int) {
+            self.node = node
+            self.group = group
+        }
     }
 
     /// It has a node for each machine of the fleet, open while that is on, and it `packs`.
@@ -24,7 +27,9 @@ package struct Demand: Sendable {
     package var upcoming: [(ticket: Ticket, time: Double)]
 
     package init(line: Line, pools: [[Int]], upcoming: [(ticket: Ticket, time: Double)] = []) {
-        (self.line, self.pools, self.upcoming) = (line, pools, upcoming)
+        self.line = line
+        self.pools = pools
+        self.upcoming = upcoming
     }
 
     func seat(of machine: Int, kind: Int) -> Seat { seats?[machine] ?? Seat(node: machine, group: kind) }

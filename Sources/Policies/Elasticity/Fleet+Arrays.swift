@@ -27,8 +27,12 @@ extension Fleet {
         var coming = machines.indices.filter { machines[$0].power == .booting }.map {
             (seat: seats[$0], time: max(readiness(of: $0, now: now), now + pace))
         }.sorted { $0.time > $1.time }
-        var (rehearsal, left, count) = (rehearsal(of: demand, now: now), tasks - (saved ?? 0), 0)
-        var (last, end, ends) = (now, now, [Int: Double]())
+        var rehearsal = rehearsal(of: demand, now: now)
+        var left = tasks - (saved ?? 0)
+        var count = 0
+        var last = now
+        var end = now
+        var ends = [Int: Double]()
         for arrival in coming { rehearsal.wake(at: arrival.time) }
         while left > 0, let starts = rehearsal.step() {
             count += starts.count

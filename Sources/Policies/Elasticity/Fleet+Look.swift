@@ -66,12 +66,15 @@ extension Fleet {
         allowances: [Int],
         now: Double
     ) -> (chosen: [Growth.Arrival], forecast: Growth.Forecast) {
-        var (sources, coming, horizon) = ([Growth.Source](), [Growth.Arrival](), -Double.infinity)
+        var sources = [Growth.Source]()
+        var coming = [Growth.Arrival]()
+        var horizon = -Double.infinity
         let isWanted = demand.pools.indices.map(demand.concerns)
         for kind in classes.indices where (demand.seats != nil || isWanted[kind]) && !isFixed(kind) {
             let first = sources.count
             for number in machines(of: kind) {
-                let (machine, seat) = (machines[number], demand.seat(of: number, kind: kind))
+                let machine = machines[number]
+                let seat = demand.seat(of: number, kind: kind)
                 guard isWanted[seat.group] else { continue }
                 if machine.power == .booting {
                     let due = max(readiness(of: number, now: now), now + pace)
@@ -113,7 +116,8 @@ extension Fleet {
         _ found: (chosen: [Growth.Arrival], forecast: Growth.Forecast),
         by seats: [Demand.Seat]
     ) -> (chosen: [Growth.Arrival], forecast: Growth.Forecast) {
-        var (chosen, forecast) = (found.chosen, Growth.Forecast())
+        var chosen = found.chosen
+        var forecast = Growth.Forecast()
         for (number, seat) in seats.enumerated() {
             forecast.served[number] = found.forecast.served[seat.node]
             forecast.firstUse[number] = found.forecast.firstUse[seat.node]
@@ -204,7 +208,8 @@ extension Fleet {
     private func spareLevel(of kind: Int, _ forecast: Growth.Forecast) -> Int {
         let settings = classes[kind]
         guard settings.spare > 0 || settings.spareMillis > 0 else { return 0 }
-        var (busy, millis) = (0, records[kind].heldMillis + settings.spareMillis)
+        var busy = 0
+        var millis = records[kind].heldMillis + settings.spareMillis
         for number in machines(of: kind) {
             let starts = forecast.served[number] ?? []
             if machines[number].jobCount > 0 || !starts.isEmpty { busy += 1 }
@@ -254,7 +259,8 @@ extension Fleet {
 
     /// Drains what a class cannot pay for; returns how many machines it may start for jobs now.
     private mutating func keepBudget(of kind: Int, _ plan: inout Plan, now: Double) -> Int {
-        let (settings, allowance) = (classes[kind], isPaused(kind, now: now) ? 0 : allowance(of: kind))
+        let settings = classes[kind]
+        let allowance = isPaused(kind, now: now) ? 0 : allowance(of: kind)
         guard settings.price > 0, !settings.isFrozen, let left = records[kind].spendings.map(\.left).min() else {
             return allowance
         }

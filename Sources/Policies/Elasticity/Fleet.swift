@@ -39,9 +39,12 @@ package struct Fleet: Sendable {
     ) {
         records[machines[number].kind].count(record.power)
         records[machines[number].kind].barredCount += isBarred ? 1 : 0
-        (machines[number].power, machines[number].since) = (record.power, record.since.seconds)
-        (machines[number].suspends, machines[number].lastUsed) = (record.suspends, lastUsed)
-        (machines[number].isKept, machines[number].isBarred) = (isKept, isBarred)
+        machines[number].power = record.power
+        machines[number].since = record.since.seconds
+        machines[number].suspends = record.suspends
+        machines[number].lastUsed = lastUsed
+        machines[number].isKept = isKept
+        machines[number].isBarred = isBarred
     }
 
     /// Writes down what was learnt about a class and spent on it until now.
@@ -83,7 +86,8 @@ package struct Fleet: Sendable {
     /// Takes news, and says what follows at once; news that comes late or twice changes nothing.
     package mutating func receive(_ news: Machine.News, of number: Int, now: Double) -> Order? {
         let machine = machines[number]
-        let (kind, pause) = (machine.kind, classes[machine.kind].pause)
+        let kind = machine.kind
+        let pause = classes[machine.kind].pause
         switch (news, machine.power) {
         case (.joined, .booting):
             // More than the limit is the time for which nobody looked.
@@ -129,7 +133,8 @@ package struct Fleet: Sendable {
     package mutating func enforceLimits(_ plan: inout Plan, now: Double) {
         guard records.contains(where: { $0.changingCount > 0 }) else { return }
         for number in machines.indices where machines[number].power == .booting || machines[number].power == .stopping {
-            let (machine, settings) = (machines[number], classes[machines[number].kind])
+            let machine = machines[number]
+            let settings = classes[machines[number].kind]
             let limit = machine.power == .booting ? settings.effectiveBootLimit : settings.shutdownLimit
             if now < machine.since + limit {
                 plan.deadline = min(plan.deadline, machine.since + limit)
@@ -166,6 +171,7 @@ package struct Fleet: Sendable {
         records[kind].charge(price: classes[kind].price, until: now)
         records[kind].count(machines[machine].power, times: -1)
         records[kind].count(power)
-        (machines[machine].power, machines[machine].since) = (power, now)
+        machines[machine].power = power
+        machines[machine].since = now
     }
 }

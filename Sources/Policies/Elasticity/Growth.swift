@@ -47,7 +47,9 @@ struct Growth {
         allowances: [Int],
         beside coming: [Arrival]
     ) -> (chosen: [Arrival], forecast: Forecast) {
-        var (sources, allowances, chosen) = (sources, allowances, [Arrival]())
+        var sources = sources
+        var allowances = allowances
+        var chosen = [Arrival]()
         var forecast = rehearse(coming, sources)
         // A source has a turn for its full machines and one for the rest; what is left over waits for the next look.
         for _ in 0..<4 * sources.count {
@@ -56,7 +58,8 @@ struct Growth {
             let ranking = sources.indices.filter { !bids[$0].isEmpty }.sorted { rank($0) < rank($1) }
             guard let best = ranking.first else { break }
             let rival = ranking.dropFirst().first.map { bids[$0][0] } ?? .infinity
-            let (count, source) = (bids[best].count { $0 <= rival }, sources[best])
+            let count = bids[best].count { $0 <= rival }
+            let source = sources[best]
             chosen += source.machines.prefix(count).map {
                 Arrival(machine: $0, kind: source.kind, group: source.group, time: source.ready)
             }
@@ -81,7 +84,8 @@ struct Growth {
         _ forecast: Forecast
     ) -> [Arrival] {
         guard sources.count > 1, forecast.moments.values.contains(where: \.line.hasWaitingGang) else { return [] }
-        var (all, allowances) = ([Arrival](), allowances)
+        var all = [Arrival]()
+        var allowances = allowances
         for source in sources {
             let machines = source.machines.prefix(allowances[source.kind])
             all += machines.map { Arrival(machine: $0, kind: source.kind, group: source.group, time: source.ready) }
@@ -114,7 +118,9 @@ struct Growth {
 
     /// Runs the queue up to the horizon, with machines that join on the way.
     private func rehearse(_ arrivals: [Arrival], _ sources: [Source]) -> Forecast {
-        var (rehearsal, forecast, arrived) = (rehearsal, Forecast(), Set<Int>())
+        var rehearsal = rehearsal
+        var forecast = Forecast()
+        var arrived = Set<Int>()
         let joining = Dictionary(grouping: arrivals, by: \.time)
         func advance(to moment: Double) -> [Rehearsal.Start] {
             rehearsal.wake(at: moment)

@@ -47,7 +47,10 @@ package struct MachineClass: Sendable, Equatable {
     package var budgets: [Budget] = []
 
     package init(name: String, room: Room, maximum: Int, boot: Double) {
-        (self.name, self.room, self.maximum, self.boot) = (name, room, maximum, boot)
+        self.name = name
+        self.room = room
+        self.maximum = maximum
+        self.boot = boot
     }
 
     /// How long a machine may take to join.
@@ -64,7 +67,10 @@ package struct Budget: Sendable, Equatable {
     /// Seconds, at whose multiples periods begin; nil: the months of the calendar, in UTC.
     package var period: Double?
 
-    package init(amount: Double, period: Double?) { (self.amount, self.period) = (amount, period) }
+    package init(amount: Double, period: Double?) {
+        self.amount = amount
+        self.period = period
+    }
 
     /// The period in which a moment lies.
     func period(at moment: Double) -> Range<Double> {

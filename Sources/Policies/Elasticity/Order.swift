@@ -44,7 +44,9 @@ package struct Order: Sendable, Equatable {
     package var reason: Reason
 
     package init(machine: Int, action: Action, reason: Reason) {
-        (self.machine, self.action, self.reason) = (machine, action, reason)
+        self.machine = machine
+        self.action = action
+        self.reason = reason
     }
 }
 
@@ -63,7 +65,8 @@ package struct Plan: Sendable {
 extension Fleet {
     /// An order with its reason and its price, as one sentence.
     package func sentence(for order: Order) -> String {
-        let (machine, settings) = (machines[order.machine], classes[machines[order.machine].kind])
+        let machine = machines[order.machine]
+        let settings = classes[machines[order.machine].kind]
         let why =
             switch order.reason {
             case .jobs(let first, let count, let ready):

@@ -29,7 +29,9 @@ package struct Listing: Sendable {
 
     /// `since` is when the trigger got its source.
     package init(of trigger: FunctionTrigger, handled: HandledObjects, since: Timestamp = .epoch, limit: Int = limit) {
-        (self.trigger, self.handled, self.limit) = (trigger, handled, limit)
+        self.trigger = trigger
+        self.handled = handled
+        self.limit = limit
         self.since = since
     }
 

@@ -20,7 +20,8 @@ package struct CopyPlan: Sendable {
 
     /// Takes the values as they are.
     package init(limitForNode: Int = 2, repairDelay: Duration = .seconds(600)) {
-        (self.limitForNode, self.repairDelay) = (limitForNode, repairDelay)
+        self.limitForNode = limitForNode
+        self.repairDelay = repairDelay
     }
 
     /// What to propose now.
@@ -131,7 +132,9 @@ package struct CopyPlan: Sendable {
         var fetching: [NodeID: Int] = [:]
 
         init(_ state: ClusterState, suspects: Set<NodeID>, now: Timestamp, plan: CopyPlan) {
-            (self.suspects, self.now, self.plan) = (suspects, now, plan)
+            self.suspects = suspects
+            self.now = now
+            self.plan = plan
             spreadsSince = state.sites.firstJoined
             nodes = Dictionary(state.nodes.filter { $0.state != .left }.map { ($0.node, $0) }) { first, _ in first }
             for job in state.jobs(in: .checkpointed) {

@@ -14,7 +14,8 @@ package struct IncompatibleNodes: Sendable {
     /// Nil if a node is compatible and only lacks capacity.
     init?(for job: PlacementCandidate, of record: JobRecord, among views: [NodeView]) {
         guard let resumption = record.resumption, job.platform != nil else { return nil }
-        (generation, jobName) = (resumption.generation, record.specification.name)
+        generation = resumption.generation
+        jobName = record.specification.name
         for view in views where view.record.state != .left {
             if case .platform(let obstacle) = UnschedulableReason.first(to: job, on: view) {
                 nodes.append((view.record.node, obstacle))

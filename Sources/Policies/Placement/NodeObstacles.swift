@@ -72,7 +72,8 @@ package struct NodeObstacles: Sendable {
     }
 
     private func explanation(of best: Shortage) -> String {
-        let (others, text) = (others, best.resource.text)
+        let others = others
+        let text = best.resource.text
         let head = "it needs \(text(best.needed)); "
         var rest = others.isEmpty ? "" : " Other nodes: \(count(others))."
         if found.contains(where: { if case .gpu(.memory(_, _, _, true)) = $0.obstacle { true } else { false } }) {
@@ -150,15 +151,25 @@ struct Shortage {
         self.node = node
         switch obstacle {
         case .memory(let left, let all, let wanted):
-            (resource, free) = (.memory, Double(left.rawValue))
-            (total, needed) = (Double(all.rawValue), Double(wanted.rawValue))
+            resource = .memory
+            free = Double(left.rawValue)
+            total = Double(all.rawValue)
+            needed = Double(wanted.rawValue)
         case .gpu(.memory(let left, let all, let wanted, _)):
-            (resource, free) = (.gpuMemory, Double(left.rawValue))
-            (total, needed) = (Double(all.rawValue), Double(wanted.rawValue))
+            resource = .gpuMemory
+            free = Double(left.rawValue)
+            total = Double(all.rawValue)
+            needed = Double(wanted.rawValue)
         case .devices(let left, let all, let wanted):
-            (resource, free, total, needed) = (.gpus, Double(left), Double(all), Double(wanted))
+            resource = .gpus
+            free = Double(left)
+            total = Double(all)
+            needed = Double(wanted)
         case .pinned(let all, let wanted), .tooSmall(let all, let wanted):
-            (resource, free, total, needed) = (.vcpus, all.rawValue, all.rawValue, wanted.rawValue)
+            resource = .vcpus
+            free = all.rawValue
+            total = all.rawValue
+            needed = wanted.rawValue
         default: return nil
         }
     }

@@ -91,7 +91,8 @@ package struct NodeView: Sendable {
     /// The same node without its jobs.
     var emptied: NodeView {
         var view = NodeView(record, isSuspect: isSuspect)
-        (view.reservations, view.freeAddresses) = (reservations, freeAddresses)
+        view.reservations = reservations
+        view.freeAddresses = freeAddresses
         return view
     }
 

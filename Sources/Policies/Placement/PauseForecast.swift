@@ -72,7 +72,8 @@ struct PauseForecast: Sendable {
     /// all.
     private func full(_ bytes: Double) -> Double {
         // The assumption counts like half a move of this size, so that one odd measurement does not decide.
-        var (sum, weights) = (0.5, 0.5)
+        var sum = 0.5
+        var weights = 0.5
         for move in moves {
             let weight = min(max(1, bytes), max(1, move.bytes)) / max(1, bytes, move.bytes)
             sum += weight * move.part

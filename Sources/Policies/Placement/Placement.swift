@@ -118,7 +118,8 @@ extension Placement {
 
     /// The vCPUs that a job asks for, or those of the largest node; nil when no node is smaller than that.
     private static func preferredSize(for job: PlacementCandidate, among nodes: some Sequence<NodeMeans>) -> Double? {
-        var (least, most) = (job.width, 0.0)
+        var least = job.width
+        var most = 0.0
         for node in nodes where node.isOpen && node.takesJobs {
             (least, most) = (min(least, node.vcpus), max(most, node.vcpus))
         }
@@ -177,7 +178,8 @@ private struct Ranked {
         tie = job.holdsCPU ? 0 : TieBreak.mix(job.seed, means.seed)
         distance = job.checkpoint?.distance(to: nodes[index].record) ?? 0
         let alike = job.likeness.isEmpty ? 0 : Double(nodes[index].likenesses[job.likeness] ?? 0)
-        let (wanted, capacity) = (job.isBestEffort ? job.width : job.rate, max(0.01, means.vcpus))
+        let wanted = job.isBestEffort ? job.width : job.rate
+        let capacity = max(0.01, means.vcpus)
         let hasRoom = load + min(wanted, capacity) / capacity <= 1 + 1e-9
         // Instances prefer permanent nodes too, but spread over machines instead of filling them.
         let rank = job.isInstance ? means.machineRank.map { _ in 0 } : means.machineRank
@@ -216,7 +218,8 @@ extension Placement {
         let record = node.record
         var promise = "\(node.promised) of \(record.vcpus) vCPUs"
         if job.memory > .zero { promise += " and \(node.memory) of \(record.memory) of memory" }
-        let (count, keeping) = (selection.possibleCount, selection.keepingCount)
+        let count = selection.possibleCount
+        let keeping = selection.keepingCount
         let why: String
         if let checkpoint = job.checkpoint, checkpoint.holders == [record.node] {
             why = "the only node that has its checkpoint"

@@ -90,7 +90,8 @@ package struct PlacementCandidate: Sendable {
             { heldGPUs[node] = record.gpuClaims(on: node) }
         }
         guard record.instance != nil, let service = record.parent else { return }
-        (isInstance, likeness) = (true, service.rawValue)
+        isInstance = true
+        likeness = service.rawValue
         if spread == .nodes { spread = .sites }
     }
 
@@ -118,7 +119,8 @@ package struct PlacementCandidate: Sendable {
         id = view.id
         self.specification = specification
         submitted = view.submitted
-        (self.now, runTimeLeft) = (now, specification.terms.longestRun)
+        self.now = now
+        runTimeLeft = specification.terms.longestRun
         self.memory = memory ?? .zero
         pinned = view.pinnedAllocation
         deadline = view.deadline
@@ -151,7 +153,8 @@ package struct PlacementCandidate: Sendable {
         demand.deadline -= pause.inSeconds
         guard demand.deadline > 0 else { return nil }
         var copy = self
-        (copy.demand, copy.now) = (demand, now + pause)
+        copy.demand = demand
+        copy.now = now + pause
         copy.rate = min(demand.limit, demand.work / demand.deadline)
         return copy
     }
@@ -160,7 +163,8 @@ package struct PlacementCandidate: Sendable {
     var withRunTimeAsDemand: PlacementCandidate {
         guard specification.resources.gpuOptions.runTime != nil else { return self }
         var copy = self
-        (copy.demand, copy.pinned) = (work, nil)
+        copy.demand = work
+        copy.pinned = nil
         return copy
     }
 
@@ -174,7 +178,8 @@ package struct PlacementCandidate: Sendable {
     /// The same job, which runs on a node and is to go on elsewhere with its memory.
     func leaving(_ node: NodeRecord?) -> PlacementCandidate {
         var copy = self
-        (copy.platform, copy.isLeaving) = (node?.platform, true)
+        copy.platform = node?.platform
+        copy.isLeaving = true
         if copy.platform != nil { copy.isUnconstrained = false }
         return copy
     }
@@ -200,7 +205,9 @@ package struct CheckpointWay: Sendable, Equatable {
     let platform: NodePlatform?
 
     init(_ entry: CatalogEntry, lastNode: NodeID?) {
-        (holders, travels, self.lastNode) = (entry.holders, entry.seal != nil, lastNode)
+        holders = entry.holders
+        travels = entry.seal != nil
+        self.lastNode = lastNode
         platform = entry.platform
     }
 

@@ -26,7 +26,11 @@ package struct RescuePlan: Sendable {
         package var reason: String
 
         /// Takes the values as they are.
-        package init(job: JobID, way: Way, reason: String) { (self.job, self.way, self.reason) = (job, way, reason) }
+        package init(job: JobID, way: Way, reason: String) {
+            self.job = job
+            self.way = way
+            self.reason = reason
+        }
     }
 
     /// How long there must be trouble before something is done; default 5 s, since a forecast may be wrong for a
@@ -94,8 +98,11 @@ package struct RescuePlan: Sendable {
         bytesPerSecond: Int64 = 100 << 20,
         assumedSize: ByteCount = .gibibytes(1)
     ) {
-        (self.patience, self.stay, self.pause) = (patience, stay, pause)
-        (self.bytesPerSecond, self.assumedSize) = (max(1, bytesPerSecond), assumedSize)
+        self.patience = patience
+        self.stay = stay
+        self.pause = pause
+        self.bytesPerSecond = max(1, bytesPerSecond)
+        self.assumedSize = assumedSize
     }
 
     /// What to do now.
@@ -151,7 +158,8 @@ package struct RescuePlan: Sendable {
 
     /// Nobody makes way for a job that could not take the place.
     static func lacksOnlyRoom(_ job: JobRecord, _ state: ClusterState, now: Timestamp) -> Bool {
-        let (terms, account) = (job.specification.terms, job.shareAccount)
+        let terms = job.specification.terms
+        let account = job.shareAccount
         return !job.isOnHold && !job.isGated && terms.queue.flatMap(state.shares.queue)?.isStopped != true
             && terms.reservation.flatMap(state.shares.reservation)?.end ?? now <= now
             && state.shares.rules(of: account).quota.exceeded(
@@ -296,7 +304,8 @@ package struct RescuePlan: Sendable {
         in state: ClusterState,
         suspects: Set<NodeID>
     ) -> (node: NodeID, wait: Duration)? {
-        let (now, usual) = (record.submitted, RescuePlan())
+        let now = record.submitted
+        let usual = RescuePlan()
         // A job that has just started is preempted later.
         let delay = usual.stay + usual.patience * 2
         let situation = Situation(state: state, now: now, scenes: scenes(of: state, suspects: suspects, now: now))
@@ -327,7 +336,8 @@ package struct RescuePlan: Sendable {
         on index: Int,
         _ situation: Situation
     ) -> Option? {
-        let (scene, now) = (situation.scenes[index], situation.now)
+        let scene = situation.scenes[index]
+        let now = situation.now
         let node = scene.view.record
         var missingMemory = job.memory.rawValue - (node.memory.rawValue - scene.view.memory.rawValue)
         // One that would stand before it in line would only take its own place again.
@@ -343,7 +353,8 @@ package struct RescuePlan: Sendable {
                 && $0.record.specification.terms.reservation.flatMap(situation.state.shares.reservation) == nil
                 && standsBehind($0.record) && (mayMove($0.record, now) || mayYield($0.record, now))
         }.sorted { left, right in
-            let (first, second) = (left.record.specification.weight, right.record.specification.weight)
+            let first = left.record.specification.weight
+            let second = right.record.specification.weight
             if first != second { return first < second }
             if left.candidate.memory != right.candidate.memory { return left.candidate.memory > right.candidate.memory }
             return left.record.id < right.record.id
@@ -397,7 +408,8 @@ package struct RescuePlan: Sendable {
 
     /// The gangs to preempt on a node, so that an admitted deadline is kept there.
     private static func preemption(for record: JobRecord, on index: Int, _ situation: Situation) -> Option? {
-        let (view, state) = (situation.scenes[index].view, situation.state)
+        let view = situation.scenes[index].view
+        let state = situation.state
         guard record.hasPromise,
             let found = GangPreemption(
                 for: PlacementCandidate(record, now: situation.now),

@@ -26,7 +26,8 @@ package enum ReservationPlan {
         suspects: Set<NodeID>,
         now: Timestamp
     ) -> (commands: [Command], instances: Set<JobID>) {
-        var (commands, instances) = ([Command](), Set<JobID>())
+        var commands = [Command]()
+        var instances = Set<JobID>()
         var views: [NodeView]?
         var asked: Set<JobID> = []
         for reservation in state.shares.reservations where reservation.end > now && reservation.start - now <= horizon {
@@ -127,7 +128,8 @@ package enum ReservationPlan {
             // A reservation needs whole GPUs, so the first share on a device counts for all of it.
             let ids = job.gpus(on: node.node)?.ids
             if let ids { need.gpus = Int64(Set(ids).subtracting(devices).count) * GPURequest.unitsPerDevice }
-            (need.millis, need.jobs) = (job.holdsCPU ? need.millis : 0, 0)
+            need.millis = job.holdsCPU ? need.millis : 0
+            need.jobs = 0
             guard need.fits(left) else { return true }
             left -= need
             devices.formUnion(ids ?? [])

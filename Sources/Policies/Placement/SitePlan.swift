@@ -98,7 +98,8 @@ package struct CutOff: Sendable {
 
     /// `fencing` is that of the whole cluster.
     package init(_ site: SiteID, since: Timestamp, _ state: ClusterState, _ fencing: FencingConfiguration) {
-        (self.site, self.since) = (site, since)
+        self.site = site
+        self.since = since
         self.fencing = fencing.raised(to: state.sites[site].partitionTimeout.settled)
     }
 

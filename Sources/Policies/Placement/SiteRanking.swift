@@ -47,7 +47,8 @@ package struct SiteRanking: Sendable {
         hasData = !stored.isEmpty
         for site in sites.sorted() {
             let record = state.sites[site]
-            let (preference, price) = (record.policy?.preference ?? 0, record.policy?.price ?? 0)
+            let preference = record.policy?.preference ?? 0
+            let price = record.policy?.price ?? 0
             let availability = record.availability(at: now)
             let downtime: Double = (1 - availability) * 100 * Self.pointsPerPercentDown
             let cost: Double = price / highestPrice * Self.pointsForHighestPrice

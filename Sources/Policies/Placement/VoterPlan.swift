@@ -89,7 +89,8 @@ package struct VoterPlan: Sendable, Equatable {
 
     /// The defaults are 60 s and 5 min.
     package init(settle: Duration = .seconds(60), replaceAfter: Duration = .seconds(300)) {
-        (self.settle, self.replaceAfter) = (settle, replaceAfter)
+        self.settle = settle
+        self.replaceAfter = replaceAfter
     }
 
     /// How many of the members that can be counted on should vote, given the site of each: 1, 3 or 5.

@@ -43,7 +43,8 @@ enum DeadlineSelection {
         func search(_ position: Int, _ weight: Double) {
             guard weight + suffix[position] > bestWeight + 1e-12 else { return }
             guard position < order.count else {
-                (best, bestWeight) = (chosen, weight)
+                best = chosen
+                bestWeight = weight
                 return
             }
             chosen[order[position]] = true

@@ -9,7 +9,9 @@ package struct FluidDemand: Sendable, Equatable {
 
     /// Takes the values as they are.
     package init(work: Double, deadline: Double, limit: Double) {
-        (self.work, self.deadline, self.limit) = (work, deadline, limit)
+        self.work = work
+        self.deadline = deadline
+        self.limit = limit
     }
 }
 
@@ -56,7 +58,8 @@ package enum FluidSchedule {
             }
             index = first - 1
         }
-        var (excess, total) = (0.0, 0.0)
+        var excess = 0.0
+        var total = 0.0
         for active in 0..<count {
             excess += demands[active].limit * levels[active]
             total += demands[active].work
@@ -83,7 +86,9 @@ package enum FluidSchedule {
             breakpoints.append((max(0, levels[active] - length), -demands[active].limit))
         }
         breakpoints.sort { $0.level > $1.level }
-        var (used, slope, height) = (0.0, 0.0, breakpoints.first?.level ?? 0)
+        var used = 0.0
+        var slope = 0.0
+        var height = breakpoints.first?.level ?? 0
         for breakpoint in breakpoints {
             let step = slope * (height - breakpoint.level)
             if used + step >= budget, slope > 0 { return height - (budget - used) / slope }

@@ -96,7 +96,9 @@ package struct MeasuredIteration: Sendable, Codable, Equatable {
 
     /// Takes the values as they are.
     package init(duration: Duration, vcpus: VCPUCount, consumed: Duration) {
-        (self.duration, self.vcpus, self.consumed) = (duration, vcpus, consumed)
+        self.duration = duration
+        self.vcpus = vcpus
+        self.consumed = consumed
     }
 }
 

@@ -10,7 +10,8 @@ struct Overrun {
         // The smallest unit that `Duration.text` shows of the longer one.
         let longer = max(needed, left)
         let step: Double = longer < 10 ? 0.1 : longer < 3600 ? 1 : longer < 86400 ? 60 : 3600
-        (self.needed, self.left) = ((needed / step).rounded() * step, (left / step).rounded() * step)
+        self.needed = (needed / step).rounded() * step
+        self.left = (left / step).rounded() * step
     }
 
     /// For example ` by about 5.0 s`; empty when the rounded times are equal.

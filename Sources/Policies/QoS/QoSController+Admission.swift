@@ -167,7 +167,8 @@ private struct Room {
 
     /// Mean vCPUs that a job could have until then without breaking a promise.
     func meanRate(until deadline: Double, limit: Double) -> Double {
-        var (low, high) = (0.0, limit)
+        var low = 0.0
+        var high = limit
         for _ in 0..<30 {
             let middle = (low + high) / 2
             let demand = FluidDemand(work: middle * deadline, deadline: deadline, limit: limit)

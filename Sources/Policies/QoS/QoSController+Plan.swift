@@ -163,7 +163,8 @@ extension QoSController {
             FluidSchedule.latest(kept.map { $0.work.demand(quantile) }, capacity: capacity).isFeasible
         }
         if kept.isEmpty || fits(1) { return 1 }
-        var (low, high) = (0.0, 1.0)
+        var low = 0.0
+        var high = 1.0
         for _ in 0..<6 {
             let middle = (low + high) / 2
             if fits(middle) { low = middle } else { high = middle }

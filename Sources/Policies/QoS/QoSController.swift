@@ -198,7 +198,9 @@ package struct QoSController: Sendable, Codable, Equatable {
         let isBetween = job.isRunning && job.iterationStarted == nil
         memory.startingSince = isBetween ? memory.startingSince ?? situation.now : nil
         if let before = memory.limit, limit > before {
-            (memory.usable, memory.width, memory.pace) = (limit, limit, nil)
+            memory.usable = limit
+            memory.width = limit
+            memory.pace = nil
         }
         memory.limit = limit
         memory.usable = min(memory.usable, limit)
@@ -260,7 +262,8 @@ package struct QoSController: Sendable, Codable, Equatable {
         let pinned = running.reduce(0) { $0 + (jobs[$1].pinnedAllocation?.rawValue ?? 0) }
         let floors = paper.map { min(outcomes[$0].allocation, max(need($0), configuration.minimumAllocation)) }
         let extras = zip(paper, floors).map { outcomes[$0].allocation - $1 }
-        let (left, wanted) = (max(0, floors.reduce(situation.capacity - pinned - promised, -)), extras.reduce(0, +))
+        let left = max(0, floors.reduce(situation.capacity - pinned - promised, -))
+        let wanted = extras.reduce(0, +)
         guard wanted > left else { return }
         for (place, index) in paper.enumerated() {
             outcomes[index].allocation = floors[place] + extras[place] * left / wanted
@@ -275,7 +278,8 @@ package struct QoSController: Sendable, Codable, Equatable {
     private mutating func paper(_ job: JobView, _ situation: Situation, _ outcome: inout Outcome) {
         guard let objective = job.objective, var memory = memories[job.id] else { return }
         defer { memories[job.id] = memory }
-        let (now, start) = (situation.now, job.started ?? job.submitted)
+        let now = situation.now
+        let start = job.started ?? job.submitted
         let share = job.allocation?.rawValue ?? configuration.paperStart
         outcome.allocation = share
         outcome.condition = memory.paperCondition ?? .ontime

@@ -50,7 +50,8 @@ struct RemainingWork {
         due = max(left - configuration.deadlineGuard.inSeconds, left / 2)
         switch view.objective {
         case .cpuTime(let amount, _):
-            let (declared, used) = (amount.inSeconds, view.consumed.inSeconds)
+            let declared = amount.inSeconds
+            let used = view.consumed.inSeconds
             let low = max(used, (1 - configuration.workUncertainty) * declared)
             let high = max(
                 (1 + configuration.workUncertainty) * declared,

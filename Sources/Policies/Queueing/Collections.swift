@@ -75,10 +75,12 @@ struct NodeSet: Sendable {
 
     /// The least member above a number; -1 gives the first.
     func next(after node: Int) -> Int? {
-        var (index, mask) = ((node + 1) >> 6, UInt64.max &<< UInt64((node + 1) & 63))
+        var index = (node + 1) >> 6
+        var mask = UInt64.max &<< UInt64((node + 1) & 63)
         while index < words.count {
             if words[index] & mask != 0 { return index << 6 + (words[index] & mask).trailingZeroBitCount }
-            (index, mask) = (index + 1, .max)
+            index += 1
+            mask = .max
         }
         return nil
     }

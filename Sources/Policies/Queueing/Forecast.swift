@@ -22,7 +22,10 @@ package struct Forecast: Sendable {
         var submitted: Int64
 
         init(_ ticket: Ticket) {
-            (id, whole, pool, submitted) = (ticket.id, ticket.array ?? ticket.id, ticket.pool, ticket.rank.submitted)
+            id = ticket.id
+            whole = ticket.array ?? ticket.id
+            pool = ticket.pool
+            submitted = ticket.rank.submitted
         }
     }
 
@@ -103,7 +106,9 @@ package struct Forecast: Sendable {
             used[account] += work(turns[turn].index)
         }
         turns.sort { $0.priority != $1.priority ? $0.priority > $1.priority : $0.share < $1.share }
-        var (all, ofPools, ofAccounts) = (Usage(), line.pools.map { _ in Usage() }, line.accounts.map { _ in Usage() })
+        var all = Usage()
+        var ofPools = line.pools.map { _ in Usage() }
+        var ofAccounts = line.accounts.map { _ in Usage() }
         for turn in turns {
             let ((ticket, times), work) = (jobs[turn.index], work(turn.index))
             let wait = max(
@@ -129,7 +134,8 @@ package struct Forecast: Sendable {
         // Of the jobs so far, those that stood farthest back.
         var suspects: [(entry: Entry, place: (Int, Int64))] = []
         for entry in running.filter({ !ran.contains($0.id) }) + order {
-            let (was, before) = (place(entry), earlier[entry.id])
+            let was = place(entry)
+            let before = earlier[entry.id]
             var names = before?.overtakers ?? []
             if let last = suspects.first, last.place > was, let old = before?.start ?? told[entry.id],
                 let new = estimates[entry.id]?.start, new >= old + 1
@@ -152,13 +158,15 @@ extension Line {
     ///
     /// `rests` are tasks of arrays that are not in the line yet.
     package func roughEstimate(for ticket: Ticket, rests: [(ticket: Ticket, count: Int)], now: Double) -> Estimate {
-        let (key, pool) = (Lane.Key(ticket), pools[ticket.pool])
+        let key = Lane.Key(ticket)
+        let pool = pools[ticket.pool]
         var sums = lanes.filter { $0.count > 0 }.map {
             (key: $0.key, work: $0.work(guessing: guess(for: $0.key.account)), count: $0.count)
         }
         sums += rests.map { (Lane.Key($0), Usage($0.load, for: expected(of: $0) * Double($1)), $1) }
         sums.removeAll { $0.key.priority < key.priority || !pools[$0.key.pool].nodes.meets(pool.nodes) }
-        var (higher, equal) = (accounts.map(\.used), accounts.map { _ in Usage() })
+        var higher = accounts.map(\.used)
+        var equal = accounts.map { _ in Usage() }
         for sum in sums {
             if sum.key.priority > key.priority {
                 higher[sum.key.account] += sum.work
@@ -168,7 +176,9 @@ extension Line {
         }
         // Other accounts go first until they have the share that this one will have then.
         let level = (higher[key.account] + equal[key.account]).seconds(of: capacity) / accounts[key.account].weight
-        var (ahead, own, count) = (Usage(), Usage(), 0.0)
+        var ahead = Usage()
+        var own = Usage()
+        var count = 0.0
         for (lane, work, jobs) in sums {
             let due = level * accounts[lane.account].weight - higher[lane.account].seconds(of: capacity)
             let isBefore = lane.priority > key.priority || lane.account == key.account

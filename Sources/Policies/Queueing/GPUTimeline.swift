@@ -80,7 +80,8 @@ struct GPUTimeline: Sendable {
 
     private func isWithinLimits(_ chosen: [GPUDevice], _ new: Hold, now: Double) -> Bool {
         for limit in limits[new.node] ?? [] where limit.count < devices.count {
-            let (start, end) = (max(limit.from, new.from), min(limit.until, new.until))
+            let start = max(limit.from, new.from)
+            let end = min(limit.until, new.until)
             let used = holds.filter { _, all in
                 all.contains { $0.node == new.node && $0.overlaps(start, end, now: now) }
             }

@@ -12,9 +12,12 @@ struct Lane: Sendable {
         var gang: Ticket.Gang?
 
         init(_ ticket: Ticket) {
-            (account, pool, holdsCPU) = (ticket.account, ticket.pool, ticket.holdsCPU)
+            account = ticket.account
+            pool = ticket.pool
+            holdsCPU = ticket.holdsCPU
             priority = ticket.isPromised ? .max : ticket.priority
-            (isExclusive, gang) = (ticket.isExclusive, ticket.gang)
+            isExclusive = ticket.isExclusive
+            gang = ticket.gang
         }
 
         func need(_ size: Room) -> Room { Ticket.need(size, holdsCPU: holdsCPU, isExclusive: isExclusive) }
@@ -86,7 +89,8 @@ struct Shelf: Sendable {
         pieces[piece].tickets.insert(ticket, at: index)
         pieces[piece].least.add(ticket.size, ticket.length)
         guard pieces[piece].tickets.count >= Self.pieceLimit else { return }
-        let (all, half) = (pieces[piece].tickets, Self.pieceLimit / 2)
+        let all = pieces[piece].tickets
+        let half = Self.pieceLimit / 2
         pieces[piece...piece] = [Piece(Array(all[..<half])), Piece(Array(all[half...]))]
     }
 

@@ -47,7 +47,8 @@ extension Line {
     /// Whether running jobs leave enough of the devices, whatever quota and reservations say.
     func hasUnusedGPUs(for ticket: Ticket, on node: Int, now: Double) -> Bool {
         guard ticket.size.gpus > 0, let machine = gpuMachines[node] else { return true }
-        var (line, query) = (self, ticket.gpuQuery)
+        var line = self
+        var query = ticket.gpuQuery
         line.gpuTimelines[machine]?.limits = [:]
         query.units = .max
         return line.hasGPUs(query, on: node, now: now)

@@ -81,10 +81,12 @@ extension Line {
 
     /// Why a gang that is within its quota did not start.
     func hindrance(to gang: Ticket.Gang, _ ticket: Ticket, now: Double) -> Hindrance {
-        let (need, set) = (ticket.need, pools[ticket.pool].nodes)
+        let need = ticket.need
+        let set = pools[ticket.pool].nodes
         let density = density(of: gang, need, pool: ticket.pool)
         let found = slots(for: need, among: set, density: density ?? (gang.sharesNodes ? gang.count : 1)) { slot in
-            let (node, room) = (nodes[slot.node], room(need, upTo: slot))
+            let node = nodes[slot.node]
+            let room = room(need, upTo: slot)
             guard density != nil else { return room.fits(node.capacity) }
             return now + ticket.length <= node.window(for: room, now: now) && sparesServices(need, upTo: slot)
                 && hasGPUs(ticket.gpuQuery, on: slot.node, members: slot.level, now: now)
@@ -114,7 +116,8 @@ extension Line {
     ///
     /// A node that was opened later comes later, so that no machine is started in place of one that is on.
     private func slots(for need: Room, among set: NodeSet, density: Int, where isUsable: (Slot) -> Bool) -> [Slot] {
-        var (found, last) = ([Slot](), -1)
+        var found = [Slot]()
+        var last = -1
         while let node = set.next(after: last) {
             last = node
             for level in 1...density {

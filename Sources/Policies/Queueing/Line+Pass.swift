@@ -85,7 +85,8 @@ extension Line {
             if !mayBook, !accounts[key.account].hasQuota { cursor.isAtHead = false }
             let found = cursor.isAtHead ? head(of: cursor.lane) : firstToFit(of: cursor.lane, pass.openings, pass.now)
             guard let (shelf, rank) = found else { continue }
-            (cursor.rank, cursor.share) = (rank, key.priority == .max ? 0 : share(of: key.account))
+            cursor.rank = rank
+            cursor.share = key.priority == .max ? 0 : share(of: key.account)
             if let other = pass.cursors?.first, other < cursor {
                 pass.cursors?.push(cursor)
                 continue
@@ -163,7 +164,8 @@ extension Line {
         var isOpen = false
         pass.openings.reserveCapacity(shapes.count)
         for shape in shapes.indices {
-            var (opening, last) = (Pass.Opening(), -1)
+            var opening = Pass.Opening()
+            var last = -1
             while shapes[shape].count > 0, let node = shapes[shape].roomy.next(after: last) {
                 last = node
                 if !nodes[node].hasRoom(for: shapes[shape].floor) { shapes[shape].roomy[node] = false }
@@ -188,7 +190,8 @@ extension Line {
     }
 
     private func head(of lane: Int) -> (shelf: Int, rank: Rank)? {
-        let (key, shelves) = (lanes[lane].key, lanes[lane].shelves)
+        let key = lanes[lane].key
+        let shelves = lanes[lane].shelves
         var best: (shelf: Int, rank: Rank)?
         for shelf in shelves.indices {
             let rank = shelves[shelf].first(before: best?.rank) { size, _ in isPossible(size, key) }
@@ -198,10 +201,12 @@ extension Line {
     }
 
     private func firstToFit(of lane: Int, _ openings: [Pass.Opening], _ now: Double) -> (shelf: Int, rank: Rank)? {
-        let (key, shelves) = (lanes[lane].key, lanes[lane].shelves)
+        let key = lanes[lane].key
+        let shelves = lanes[lane].shelves
         var best: (shelf: Int, rank: Rank)?
         for shelf in shelves.indices {
-            let (shape, least) = (shelves[shelf].shape, shelves[shelf].least)
+            let shape = shelves[shelf].shape
+            let least = shelves[shelf].least
             let opening = openings[shape]
             guard now + least.length <= opening.until else { continue }
             func fits(_ size: Room, _ length: Double) -> Bool {
@@ -301,8 +306,12 @@ extension Line {
 
     private func earliest(for ticket: Ticket, from: Double, now: Double) -> (nodes: [Int], start: Double)? {
         if let gang = ticket.gang { return earliest(for: gang, ticket, from: from, now: now) }
-        let (need, length, makesWay, set) = (ticket.need, ticket.length, ticket.makesWay, pools[ticket.pool].nodes)
-        var (best, last) = ((node: -1, start: Double.infinity), -1)
+        let need = ticket.need
+        let length = ticket.length
+        let makesWay = ticket.makesWay
+        let set = pools[ticket.pool].nodes
+        var best = (node: -1, start: Double.infinity)
+        var last = -1
         while best.start > from, let node = set.next(after: last) {
             last = node
             let need = nodes[node].clamped(need)
@@ -361,23 +370,27 @@ extension Line {
         let account = accounts[ticket.account]
         guard ticket.total.fits(account.quota.free) else { return .quota(account.held + ticket.total) }
         if let gang = ticket.gang { return hindrance(to: gang, ticket, now: now) }
-        var (found, roomy, last, mostFree) = (Hindrance.nodes, [Int](), -1, Int64.min)
+        var found = Hindrance.nodes
+        var roomy = [Int]()
+        var last = -1
+        var mostFree = Int64.min
         while let node = pools[ticket.pool].nodes.next(after: last) {
             last = node
-            let (need, free) = (nodes[node].clamped(ticket.need), nodes[node].free)
+            let need = nodes[node].clamped(ticket.need)
+            let free = nodes[node].free
             let until = nodes[node].window(for: need, makesWay: ticket.makesWay, now: now)
             var unlimited = ticket.gpuQuery
             unlimited.units = need.gpus == 0 ? 0 : .max
             if now + ticket.length <= until, hasGPUs(ticket.gpuQuery, on: node, now: now) {
                 roomy.append(node)
             } else if now + ticket.length <= until, hasGPUs(unlimited, on: node, now: now) {
-                (found, mostFree) = (.quota(account.held + Room(gpus: GPURequest.unitsPerDevice)), .max)
+                found = .quota(account.held + Room(gpus: GPURequest.unitsPerDevice))
+                mostFree = .max
             } else if !hasUnusedGPUs(for: ticket, on: node, now: now) {
                 continue
             } else if need.fits(free) {
-                (found, mostFree) = (
-                    .reservation(node: node, from: now + ticket.length <= until ? now : max(now, until)), .max
-                )
+                found = .reservation(node: node, from: now + ticket.length <= until ? now : max(now, until))
+                mostFree = .max
             } else if Room(bytes: need.bytes, gpus: need.gpus).fits(free), free.millis > mostFree {
                 mostFree = free.millis
                 found = free.jobs >= need.jobs ? .vcpus(node: node, free: max(0, free.millis)) : .jobs(node: node)

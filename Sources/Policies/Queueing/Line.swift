@@ -96,7 +96,8 @@ package struct Line: Sendable {
 
     /// Says on which nodes the jobs of a pool may start now.
     package mutating func setPool(_ number: Int, nodes members: some Sequence<Int>) {
-        var (pool, kinds) = (Pool(), Set<Room>())
+        var pool = Pool()
+        var kinds = Set<Room>()
         for node in members {
             var kind = nodes[node].capacity
             pool.nodes[node] = true
@@ -201,7 +202,8 @@ package struct Line: Sendable {
         if ticket.isPromised {
             promises.insert(ticket, at: promises.firstSortedIndex(where: { $0.rank >= ticket.rank }))
         }
-        let (key, shape) = (Lane.Key(ticket), enterShape(ticket))
+        let key = Lane.Key(ticket)
+        let shape = enterShape(ticket)
         let lane = laneNumbers[key] ?? lanes.count
         if lane == lanes.count {
             laneNumbers[key] = lane
@@ -255,7 +257,8 @@ package struct Line: Sendable {
             lanes[place.lane].tally(ticket, times: -1)
             waitingCount -= 1
         } else if let run = runs.remove(id) {
-            let (account, size) = (run.ticket.account, run.ticket.total)
+            let account = run.ticket.account
+            let size = run.ticket.total
             accounts[account].held -= size
             if run.ticket.neverEnds { services.remove(run) }
             if accounts[account].hasQuota { accounts[account].quota.giveBack(size, takenUntil: run.end) }
@@ -282,7 +285,8 @@ package struct Line: Sendable {
             shapeNumbers[key] = shape
             shapes.append(Shape(key: key))
         }
-        let (need, isFirst) = (ticket.need, shapes[shape].count == 0)
+        let need = ticket.need
+        let isFirst = shapes[shape].count == 0
         shapes[shape].least = isFirst ? need : need.least(shapes[shape].least)
         shapes[shape].most = isFirst ? need : need.most(shapes[shape].most)
         if !shapes[shape].floor.fits(need) {

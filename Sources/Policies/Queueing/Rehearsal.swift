@@ -41,7 +41,8 @@ package struct Rehearsal: Sendable {
     private var events: Heap<Event>
 
     package init(_ line: Line, now: Double) {
-        (self.line, self.now) = (line, now)
+        self.line = line
+        self.now = now
         let ends = line.runs.values.filter { !$0.ticket.neverEnds }.map { run in
             // What outlasts a guess is taken to be half done.
             let end = run.since + line.expected(of: run.ticket)
@@ -87,9 +88,11 @@ package struct Rehearsal: Sendable {
                 if rests[array]?.allowed == 1 { beget(array) }
             }
         }
-        var (pass, starts) = (line.beginPass(now: now), [Start]())
+        var pass = line.beginPass(now: now)
+        var starts = [Start]()
         while let offer = line.next(in: &pass) {
-            let (ticket, nodes) = (offer.ticket, line.preferredNodes(of: offer))
+            let ticket = offer.ticket
+            let nodes = line.preferredNodes(of: offer)
             line.run(ticket, on: nodes, since: now)
             if !ticket.neverEnds { events.push(Event(time: now + line.expected(of: ticket), job: ticket.id)) }
             for (member, node) in nodes.enumerated() {

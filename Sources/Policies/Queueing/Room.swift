@@ -10,7 +10,10 @@ package struct Room: Sendable, Hashable {
     package var jobs: Int64
 
     package init(millis: Int64 = 0, bytes: Int64 = 0, gpus: Int64 = 0, jobs: Int64 = 0) {
-        (self.millis, self.bytes, self.gpus, self.jobs) = (millis, bytes, gpus, jobs)
+        self.millis = millis
+        self.bytes = bytes
+        self.gpus = gpus
+        self.jobs = jobs
     }
 
     /// More than anybody has, and still safe to add to.
@@ -69,12 +72,17 @@ package struct Usage: Sendable, Equatable {
     var jobs: Double
 
     package init(millis: Double = 0, bytes: Double = 0, gpus: Double = 0, jobs: Double = 0) {
-        (self.millis, self.bytes, self.gpus, self.jobs) = (millis, bytes, gpus, jobs)
+        self.millis = millis
+        self.bytes = bytes
+        self.gpus = gpus
+        self.jobs = jobs
     }
 
     init(_ room: Room, for seconds: Double) {
-        (millis, bytes) = (Double(room.millis) * seconds, Double(room.bytes) * seconds)
-        (gpus, jobs) = (Double(room.gpus) * seconds, Double(room.jobs) * seconds)
+        millis = Double(room.millis) * seconds
+        bytes = Double(room.bytes) * seconds
+        gpus = Double(room.gpus) * seconds
+        jobs = Double(room.jobs) * seconds
     }
 
     /// The seconds that it takes of the resource of which it takes most.

@@ -13,7 +13,9 @@ package struct Ticket: Sendable {
         let sharesNodes: Bool
 
         package init(count: Int, spansSites: Bool = false, sharesNodes: Bool = false) {
-            (self.count, self.spansSites, self.sharesNodes) = (count, spansSites, sharesNodes)
+            self.count = count
+            self.spansSites = spansSites
+            self.sharesNodes = sharesNodes
         }
     }
 
@@ -55,7 +57,10 @@ package struct Ticket: Sendable {
     /// Nil for a job on one node.
     package var gang: Gang?
 
-    package init(id: JobID, size: Room) { (self.id, self.size) = (id, size) }
+    package init(id: JobID, size: Room) {
+        self.id = id
+        self.size = size
+    }
 
     /// What it takes of a node.
     package var need: Room { Self.need(size, holdsCPU: holdsCPU, isExclusive: isExclusive) }

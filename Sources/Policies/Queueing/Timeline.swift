@@ -11,7 +11,10 @@ package struct Booking: Sendable, Equatable {
     package var isFar: Bool
 
     package init(_ room: Room, from: Double, until: Double, isFar: Bool = false) {
-        (self.room, self.from, self.until, self.isFar) = (room, from, until, isFar)
+        self.room = room
+        self.from = from
+        self.until = until
+        self.isFar = isFar
     }
 }
 
@@ -40,7 +43,8 @@ struct Timeline: Sendable {
 
     mutating func set(_ capacity: Room, reserved bookings: [Booking] = []) {
         free += capacity - self.capacity
-        (self.capacity, changes) = (capacity, [])
+        self.capacity = capacity
+        changes = []
         for booking in bookings { book(booking) }
         reserved = changes
     }
@@ -95,7 +99,10 @@ struct Timeline: Sendable {
         before limit: Double = .infinity,
         now: Double
     ) -> (from: Double, until: Double)? {
-        var (room, time, ended, changed) = (free, from, 0, 0)
+        var room = free
+        var time = from
+        var ended = 0
+        var changed = 0
         var start: Double?
         let soon = now + Self.overdue
         while true {

@@ -51,7 +51,8 @@ extension Rollout {
         roster.surplus.reverse()
         guard service.bounds == .everyNode else { return roster }
         // Each node keeps an instance: one goes first where its successor is, and comes first where there is none.
-        let (served, wanted) = (Set(roster.kept.filter(isAvailable).map(place)), Set(places))
+        let served = Set(roster.kept.filter(isAvailable).map(place))
+        let wanted = Set(places)
         let occupied = Set((roster.kept + roster.surplus).map(place))
         roster.misplaced = roster.surplus.filter { !wanted.contains(place(of: $0)) }
         let rest = roster.surplus.filter { wanted.contains(place(of: $0)) }
@@ -71,7 +72,8 @@ extension Rollout {
     private func places(of candidates: [JobRecord]) -> [NodeID?] {
         guard !service.isRemoving else { return [] }
         guard service.bounds == .everyNode else { return Array(repeating: nil, count: max(0, status.desired)) }
-        let (job, occupied) = (service.record.specification, Set(candidates.map(place)))
+        let job = service.record.specification
+        let occupied = Set(candidates.map(place))
         return state.members.filter { node in
             guard node.state == .active, !node.isDraining, UnschedulableReason.constraint(of: job, on: node) == nil
             else { return false }
@@ -112,7 +114,8 @@ extension Rollout {
     ///
     /// Healthy ones come first; then those that keep the service spread, and that hold no autoscaled machine.
     private func byValue(_ jobs: [JobRecord]) -> [JobRecord] {
-        var (onNode, onSite) = ([Slot: Int](), [SiteID?: Int]())
+        var onNode = [Slot: Int]()
+        var onSite = [SiteID?: Int]()
         let ranks = jobs.enumerated().map { age, job in
             let node = (job.assignedNode ?? job.node).flatMap(state.node)
             let health = [isAvailable(job), job.isServing, job.isDormant, job.state.mayHaveContainer, true]

@@ -11,7 +11,8 @@ extension Rollout {
     /// The command that ends the present phase of the update; nil while that goes on.
     func verdict(_ roster: Roster) -> ServiceCommand? {
         guard let update = status.update else { return nil }
-        let (id, version) = (service.record.id, status.target)
+        let id = service.record.id
+        let version = status.target
         let new = roster.kept.filter { $0.instance?.version == version }
         if update.phase != .paused, let failure = failure(of: update, new) {
             return .failUpdate(service: id, version: version, failure: failure, time: now)
@@ -68,7 +69,8 @@ extension Rollout {
     private func errors() -> UpdateFailure? {
         // The errors of a version that has just failed must not excuse those of the next.
         let failed: [Int?] = status.versions.filter { $0.failure != nil }.map(\.number)
-        var (new, old) = (ServiceLoad.Counts(), ServiceLoad.Counts())
+        var new = ServiceLoad.Counts()
+        var old = ServiceLoad.Counts()
         for (id, counts) in load.traffic(of: service.record.id, within: ServiceLoad.retention, now: now).byInstance {
             let version = state.job(id)?.instance?.version
             if version == status.target { new = new + counts } else if !failed.contains(version) { old = old + counts }

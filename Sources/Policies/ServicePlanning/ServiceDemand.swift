@@ -20,11 +20,14 @@ struct ServiceReading {
     let traffic: ServiceLoad.Traffic
 
     init(_ service: ServiceView, load: ServiceLoad, now: Timestamp) {
-        let (id, resources) = (service.record.id, service.record.specification.resources)
-        (desired, guarantee) = (service.status.desired, service.status.guarantee.rawValue)
+        let id = service.record.id
+        let resources = service.record.specification.resources
+        desired = service.status.desired
+        guarantee = service.status.guarantee.rawValue
         width = min(resources.cpus, resources.cpuLimit ?? resources.cpus).rawValue
         let instances = service.instances.filter(\.isServing)
-        (limit, serving) = (service.status.limit, instances.count)
+        limit = service.status.limit
+        serving = instances.count
         let timeout = service.settings.update.progressTimeout
         let failing = service.instances.count { Self.isStuck($0, startTimeout: timeout, now: now) }
         stuck = min(failing, max(0, service.status.desired - instances.count))
@@ -149,7 +152,8 @@ struct ServiceDemand {
             limit = .notCPUBound
         } else {
             if reading.guarantee >= reading.width {
-                (model.peak, model.wasOverloaded) = (max(model.peak, 0.5 * min(1, reading.width)), true)
+                model.peak = max(model.peak, 0.5 * min(1, reading.width))
+                model.wasOverloaded = true
             }
             if busiest >= 0.85, reading.width > 1.1 { limitAtMaximum = .singleThread }
         }

@@ -157,7 +157,8 @@ package struct ServiceLoad: Sendable {
         }
         guard let used = mean(samples.map(\.used.rawValue)) else { return nil }
         var usage = InstanceUsage()
-        (usage.used, usage.pressure) = (VCPUCount(used), mean(samples.map(\.pressure)) ?? 0)
+        usage.used = VCPUCount(used)
+        usage.pressure = mean(samples.map(\.pressure)) ?? 0
         usage.busiestThread = mean(samples.compactMap(\.busiestThread?.rawValue)).map { VCPUCount($0) }
         usage.allocation = samples.first?.allocation
         usage.isBusy = samples.first?.isBusy

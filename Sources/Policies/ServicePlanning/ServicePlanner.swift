@@ -63,7 +63,8 @@ struct ServiceNodes {
     let views: [NodeView]
 
     init(_ state: ClusterState, doubted: Set<NodeID>, silent: Set<NodeID>, now: Timestamp) {
-        (self.doubted, self.silent) = (doubted, silent)
+        self.doubted = doubted
+        self.silent = silent
         let active = state.members.filter { $0.state == .active }
         ingress = active.filter(\.isIngress).map(\.node)
         hasSilentIngress = state.nodes.contains {

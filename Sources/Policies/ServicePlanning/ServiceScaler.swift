@@ -39,7 +39,10 @@ package struct ServiceScaler: Sendable {
                 since = nil
                 return nil
             }
-            if since == nil { (since, peak) = (now, need) }
+            if since == nil {
+                since = now
+                peak = need
+            }
             peak = max(peak, need)
             guard let start = since, now - start >= delay else { return nil }
             since = nil
@@ -61,12 +64,16 @@ package struct ServiceScaler: Sendable {
         isLoadKnown: Bool = true,
         now: Timestamp
     ) -> ServiceCommand? {
-        let (id, status) = (service.record.id, service.status)
+        let id = service.record.id
+        let status = service.status
         if memories[id] == nil { memories = memories.filter { now - $0.value.seen < Self.instanceDelay } }
         var memory = memories[id] ?? Memory(seen: now, limitChanged: now)
         memory.seen = now
         defer { memories[id] = memory }
-        if !isLoadKnown { (memory.lastBusy, memory.instances) = (now, Surplus()) }
+        if !isLoadKnown {
+            memory.lastBusy = now
+            memory.instances = Surplus()
+        }
         if service.instances.contains(where: { Self.isWorking($0, load: load, now: now) }) { memory.lastBusy = now }
 
         let reading = ServiceReading(service, load: load, now: now)
@@ -83,7 +90,9 @@ package struct ServiceScaler: Sendable {
                 desired = min(maximum, hasRequests || staysAwake ? 1 : 0)
                 if hasRequests { cause = .request }
             } else if Self.isIdle(service, load: load, since: memory.lastBusy, now: now) {
-                (desired, limit, cause) = (0, nil, .idle)
+                desired = 0
+                limit = nil
+                cause = .idle
             }
         }
         if desired > 0, desired < status.desired {
@@ -113,7 +122,8 @@ package struct ServiceScaler: Sendable {
         func bounded(_ vcpus: Double) -> Double {
             min(reading.width, max(leastGuarantee, (vcpus * 20).rounded(.up) / 20))
         }
-        let (present, need) = (reading.guarantee, bounded(demand.guarantee))
+        let present = reading.guarantee
+        let need = bounded(demand.guarantee)
         let lower = memory.guarantee.settled(need: need, isSurplus: need < 0.7 * present, for: guaranteeDelay, now: now)
         // A margin on the way up saves a write for each small rise.
         if need > present { return bounded(1.2 * demand.guarantee) }
@@ -128,8 +138,12 @@ package struct ServiceScaler: Sendable {
         now: Timestamp
     ) -> (desired: Int, limit: ScalingLimit?) {
         let status = service.status
-        var (least, most) = (status.desired, status.desired)
-        if case .range(let minimum, let maximum) = service.bounds { (least, most) = (max(1, minimum), maximum) }
+        var least = status.desired
+        var most = status.desired
+        if case .range(let minimum, let maximum) = service.bounds {
+            least = max(1, minimum)
+            most = maximum
+        }
         var desired = min(most, max(least, status.desired))
         guard least < most || service.settings.target != nil else { return (desired, nil) }
 

@@ -10,7 +10,8 @@ extension ServiceView {
         guard !isRemoving, record.lock == nil else { return nil }
         let name = record.specification.name
         let active = instances.filter { $0.instance?.retirement == nil && !$0.isAsleep }
-        let (ready, wanted) = (active.count(where: \.isServing), bounds == .everyNode ? active.count : status.desired)
+        let ready = active.count(where: \.isServing)
+        let wanted = bounds == .everyNode ? active.count : status.desired
         let stuck = active.first { job in
             !job.isServing
                 && (job.instance?.restarts ?? 0 >= Rollout.restartLimit || now - job.stateSince >= Self.startAllowance)

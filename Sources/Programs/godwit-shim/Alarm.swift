@@ -16,7 +16,8 @@ struct Alarm {
         var pendingTime: Int64 { wasSent || time == 0 ? .max : time }
 
         mutating func set(_ time: Int64, _ signal: Int64) {
-            (self.time, self.signal) = (time, Int32(clamping: signal))
+            self.time = time
+            self.signal = Int32(clamping: signal)
             // An agent that restarts names the same moment again; a job that gets more time is told anew.
             if time > wallClockNanoseconds() { wasSent = false }
         }
@@ -31,7 +32,8 @@ struct Alarm {
     /// Readable when there is a new line.
     let event: Int32
     private var end: Int64 = 0
-    private var (warning, stop) = (Notice(), Notice())
+    private var warning = Notice()
+    private var stop = Notice()
 
     init() {
         _ = unsafe mkfifo("alarm", 0o600)

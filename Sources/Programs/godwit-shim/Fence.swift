@@ -36,7 +36,9 @@ final class Fence: Sendable {
     /// nil when the container has no lease; one that has expired already is closed from the beginning.
     init?(_ specification: ShimSpecification, governor: Governor?) {
         guard let lease = specification.lease else { return nil }
-        (path, processes, freezer) = (lease, specification.processes, Freezer(specification, governor: governor))
+        path = lease
+        processes = specification.processes
+        freezer = Freezer(specification, governor: governor)
         var ends: (Int32, Int32) = (-1, -1)
         guard unsafe godwit_pipe(&ends.0, &ends.1) == 0 else { fail("cannot make a pipe: error \(errno)") }
         (event, bell) = ends
@@ -110,7 +112,9 @@ private struct Freezer {
 
     init?(_ specification: ShimSpecification, governor: Governor?) {
         guard let mark = specification.leaseMark else { return nil }
-        (file, self.governor, markFile) = (specification.freezer, governor, mark)
+        file = specification.freezer
+        self.governor = governor
+        markFile = mark
     }
 
     func freeze() -> Bool {

@@ -56,18 +56,22 @@ final class Governor: Sendable {
     private static let (slice, period): (Int64, Int64) = (20_000, 250_000)
 
     private func run(runtime: pid_t?) {
-        let (firstCount, firstTime) = (countedTime, ProcessTable.reapedTime)
+        let firstCount = countedTime
+        let firstTime = ProcessTable.reapedTime
         var (used, budget, last, lastDemand): (Int64, Int64, Int64, Int64) = (0, 0, microseconds, 0)
         var isStopped = false
         while true {
-            let (isLast, began) = (isEnding.load(ordering: .acquiring), microseconds)
+            let isLast = isEnding.load(ordering: .acquiring)
+            let began = microseconds
             let table = ProcessTable(runtime: runtime)
             // /proc misses children that nobody waits for, and the counter what has run a setuid program.
             let total = max(used, countedTime - firstCount, table.cpuTime + ProcessTable.reapedTime - firstTime)
             self[GODWIT_CPU_TIME] = total * 1000
             if isLast { return }
             watchMemory(table)
-            let (freeze, limit, now) = (self[GODWIT_FREEZE], cpuLimit, microseconds)
+            let freeze = self[GODWIT_FREEZE]
+            let limit = cpuLimit
+            let now = microseconds
             if !isStopped, now - lastDemand >= Self.period {
                 self[GODWIT_DEMAND] = (3 * self[GODWIT_DEMAND] + 1000 * table.runnableThreads) / 4
                 lastDemand = now
@@ -85,7 +89,8 @@ final class Governor: Sendable {
                 isStopped = true
             } else if budget < 0 {
                 _ = table.stop()
-                (isStopped, pause) = (true, min(Self.period, -budget * 1000 / limit))
+                isStopped = true
+                pause = min(Self.period, -budget * 1000 / limit)
             } else if isStopped {
                 table.signal(SIGCONT)
                 isStopped = false
@@ -113,7 +118,8 @@ final class Governor: Sendable {
 
     /// In thousandths of a vCPU; 0 is none.
     private var cpuLimit: Int64 {
-        let (quota, share) = (self[GODWIT_CPU_QUOTA], self[GODWIT_CPU_SHARE])
+        let quota = self[GODWIT_CPU_QUOTA]
+        let share = self[GODWIT_CPU_SHARE]
         return quota > 0 && share > 0 ? min(quota, share) : max(quota, share)
     }
 

@@ -38,7 +38,9 @@ struct LogWriter {
     private(set) var droppedLineCount = 0
 
     init(folder: String, fileBytes: Int, fileCount: Int) {
-        (self.folder, self.fileBytes, self.fileCount) = (folder, fileBytes, fileCount)
+        self.folder = folder
+        self.fileBytes = fileBytes
+        self.fileCount = fileCount
     }
 
     mutating func write(_ batch: LogBatch) {

@@ -20,7 +20,8 @@ struct Pacemaker {
         guard list >= 0 else { return }
         defer { close(list) }
         guard let ended = beget({}) else { return }
-        let (shim, number) = (getpid(), Array("\(ended)".utf8))
+        let shim = getpid()
+        let number = Array("\(ended)".utf8)
         _ = beget {
             // Without the shim the number is free for a stranger.
             for _ in 0..<Self.moveLimit where getppid() == shim {

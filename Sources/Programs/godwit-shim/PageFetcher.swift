@@ -86,7 +86,8 @@ struct PageFetcher {
                     _ = unsafe unlink(Self.mark)
                     godwit_trace_continue(process, 0)
                 } else {
-                    (isHeld, hasFailed) = (true, true)
+                    isHeld = true
+                    hasFailed = true
                 }
             } else if status & 0xFF == 0x7F {
                 // A signal on its way to it, or, with an event in the third byte, a stop of its group.

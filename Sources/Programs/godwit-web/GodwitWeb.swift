@@ -108,7 +108,8 @@ struct GodwitWeb: AsyncParsableCommand {
     }
 
     private func serve() async throws {
-        let (settings, link) = (try makeSettings(), OwnerLink(opensBrowser: open, workspace: workspace))
+        let settings = try makeSettings()
+        let link = OwnerLink(opensBrowser: open, workspace: workspace)
         let server = WebServer(settings, show: link.show)
         if local { try await server.checkOwner() }
         let channel = try await startListening(for: server)

@@ -27,7 +27,10 @@ final class DatasetTransfer {
     private var missingBytes = Int64.max
 
     init(_ request: WireDatasetOpenRequest, options: ClusterOptions, in context: CommandContext) {
-        (self.request, self.options, self.context, lastShown) = (request, options, context, context.now())
+        self.request = request
+        self.options = options
+        self.context = context
+        lastShown = context.now()
     }
 
     /// Only creates the data set.
@@ -58,11 +61,13 @@ final class DatasetTransfer {
             guard case let source = given ?? opened.source, !source.place.isEmpty else {
                 throw CommandFailure(.usage, "\(request.name) refers to no source; name the folder to upload")
             }
-            var (scan, digest) = (WireDatasetScanRequest(), "")
+            var scan = WireDatasetScanRequest()
+            var digest = ""
             (scan.node, scan.name, scan.source) = (opened.node, request.name, source)
             scan.allowWithdrawn = allowsWithdrawn
             try await agent.stream(.datasetScan, scan) {
-                (digest, transferred) = ($0.manifest, Int64(clamping: $0.readBytes))
+                digest = $0.manifest
+                transferred = Int64(clamping: $0.readBytes)
                 show("reading", transferred, of: Int64(clamping: $0.totalBytes))
             }
             return try await commit(digest, on: opened.node, source: source, through: agent)
@@ -76,7 +81,9 @@ final class DatasetTransfer {
         }
         return try await retrying(.download) { agent, opened in
             var read = WireDatasetReadRequest()
-            (read.node, read.name, read.version) = (opened.node, opened.version.name, opened.version.version)
+            read.node = opened.node
+            read.name = opened.version.name
+            read.version = opened.version.version
             request.name = "\(read.name)@\(read.version)"
             let manifest = try await manifest(read, digest: opened.version.manifest, through: agent)
             let target = TargetFolder(root: "\(path).part-\(manifest.digest.prefix(12))", manifest: manifest)
@@ -89,7 +96,8 @@ final class DatasetTransfer {
             let missing = try target.prepare()
             let writer = ContentWriter(missing, into: target)
             missingBytes = missing.size(in: manifest)
-            (read.files.bitmap, read.files.offsetBytes) = (Data(missing.bitmap), UInt64(missing.offset))
+            read.files.bitmap = Data(missing.bitmap)
+            read.files.offsetBytes = UInt64(missing.offset)
             defer { transferred += writer.received }
             try await agent.stream(.datasetDownload, read) {
                 try writer.append($0.data)
@@ -134,7 +142,9 @@ final class DatasetTransfer {
         through agent: any AgentConnection
     ) async throws {
         var first = WireDatasetUploadRequest()
-        (first.node, first.name, first.manifestBytes) = (node, request.name, UInt64(manifest.bytes.count))
+        first.node = node
+        first.name = request.name
+        first.manifestBytes = UInt64(manifest.bytes.count)
         first.allowWithdrawn = allowsWithdrawn
         let call = try agent.exchange(.datasetUpload, first)
         defer { call.cancel() }
@@ -149,7 +159,8 @@ final class DatasetTransfer {
                 offset: reply.missing.offsetBytes,
                 in: manifest
             )
-            let (reader, before) = (ContentReader(missing, of: manifest, in: folder), transferred)
+            let reader = ContentReader(missing, of: manifest, in: folder)
+            let before = transferred
             missingBytes = missing.size(in: manifest)
             while let piece = try reader.next() {
                 try await call.send(.with { $0.data = piece })
@@ -168,7 +179,10 @@ final class DatasetTransfer {
         through agent: any AgentConnection
     ) async throws -> WireDatasetTransferReply {
         var commit = WireDatasetCommitRequest()
-        (commit.node, commit.name, commit.manifest, commit.source) = (node, request.name, digest, source)
+        commit.node = node
+        commit.name = request.name
+        commit.manifest = digest
+        commit.source = source
         return try await agent.call(.datasetCommit, commit)
     }
 
@@ -178,19 +192,25 @@ final class DatasetTransfer {
         _ body: (any AgentConnection, WireDatasetOpenReply) async throws -> WireDatasetTransferReply
     ) async throws -> WireDatasetTransferReply {
         request.purpose = purpose
-        var (tries, leastMissing, node) = (0, Int64.max, String?.none)
+        var tries = 0
+        var leastMissing = Int64.max
+        var node = String?.none
         return try await reporting {
             while true {
                 do {
                     var reply = try await options.withConnection(in: context) { agent in
                         let opened = try await agent.call(.datasetOpen, request)
-                        (request.create, node) = (false, opened.node)
+                        request.create = false
+                        node = opened.node
                         return try await body(agent, opened)
                     }
                     reply.transferredBytes = UInt64(transferred)
                     return reply
                 } catch {
-                    if missingBytes < leastMissing { (leastMissing, tries) = (missingBytes, 0) }
+                    if missingBytes < leastMissing {
+                        leastMissing = missingBytes
+                        tries = 0
+                    }
                     tries += 1
                     let code = (error as? any AgentFailure)?.rpcFailure.code
                     guard let node, tries < Self.tryLimit else { throw error }

@@ -69,7 +69,8 @@ extension CommandFailure: AgentFailure {
             case .timedOut: .deadlineExceeded
             default: .invalid
             }
-        (wire.message, wire.problems) = (message, problems)
+        wire.message = message
+        wire.problems = problems
         if let reason { wire.reason = reason.wire }
         return RPCFailure(wire)
     }

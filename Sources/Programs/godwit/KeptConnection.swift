@@ -48,7 +48,8 @@ private final class KeptConnection: AgentConnection {
     private let isSound = Atomic(true)
 
     init(_ connection: any AgentConnection, _ shelf: ConnectionShelf) {
-        (self.connection, self.shelf) = (connection, shelf)
+        self.connection = connection
+        self.shelf = shelf
     }
 
     var user: String? { connection.user }

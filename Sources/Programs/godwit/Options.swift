@@ -118,15 +118,21 @@ struct GlobalOptions<Format: OutputChoice>: ParsableArguments {
 
     var outputOptions: PrintingOptions<Format> {
         var options = PrintingOptions<Format>()
-        (options.output, options.color, options.raw) = (output, color, raw)
+        options.output = output
+        options.color = color
+        options.raw = raw
         return options
     }
 
     /// The same with a format that every command has.
     func printing(_ format: OutputFormat) -> ClusterOptions {
         var options = ClusterOptions()
-        (options.output, options.color, options.raw) = (format, color, raw)
-        (options.agents, options.identity, options.timeout) = (agents, identity, timeout)
+        options.output = format
+        options.color = color
+        options.raw = raw
+        options.agents = agents
+        options.identity = identity
+        options.timeout = timeout
         return options
     }
 

@@ -17,7 +17,10 @@ final class OutputChannel: Sendable {
 
     /// `writeBytes` writes all bytes, and returns false when nobody reads any more.
     init(isTerminal: Bool, width: Int?, height: Int?, writeBytes: @escaping @Sendable ([UInt8]) -> Bool) {
-        (self.isTerminal, self.width, self.height, self.writeBytes) = (isTerminal, width, height, writeBytes)
+        self.isTerminal = isTerminal
+        self.width = width
+        self.height = height
+        self.writeBytes = writeBytes
     }
 
     /// Writes and does not care whether anybody reads.

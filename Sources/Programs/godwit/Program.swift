@@ -135,7 +135,9 @@ enum Program {
     static func hoistingGlobalOptions(_ arguments: [String]) -> [String] {
         guard arguments.prefix(3).contains(where: { $0.hasPrefix("-") }) else { return arguments }
         let valued = ["--agent", "--identity", "--timeout", "--color", "--output", "-o"]
-        var (words, hoisted, rest) = ([String](), [String](), arguments[...])
+        var words = [String]()
+        var hoisted = [String]()
+        var rest = arguments[...]
         var command: (any ParsableCommand.Type)?
         while let first = rest.first, command?.configuration.subcommands.isEmpty != true {
             if valued.contains(String(first.prefix { $0 != "=" })) || first == "--raw" {

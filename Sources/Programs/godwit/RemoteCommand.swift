@@ -23,7 +23,8 @@ struct RemoteCommand: Sendable {
             .with { ($0.job.nameOrID, $0.command, $0.isOwn) = (job, words, words.isEmpty) }
         )
         var first = Self.message(terminal)
-        (first.node, first.pass) = (pass.node, pass.pass)
+        first.node = pass.node
+        first.pass = pass.pass
         call = try agent.exchange(.portConnect, first)
     }
 

@@ -7,7 +7,8 @@ struct TarCopy {
 
     /// `isFolder`: whether the destination is a folder, or a link to one.
     init(source: String, destination: String, isFolder: Bool) {
-        let (from, to) = (Self.split(source), Self.split(destination))
+        let from = Self.split(source)
+        let to = Self.split(destination)
         let isContent = ["", ".", ".."].contains(from.name)
         // A final slash follows a link, and makes anything but a folder an error.
         let isEntered = isContent || source.hasSuffix("/") || !isFolder && destination.hasSuffix("/")

@@ -29,7 +29,8 @@ package struct DialPlan: Sendable {
 
     /// Those whom a node should dial now.
     package func wanted(by own: Station, linked: Set<Station>, hasWay: (NodeID) -> Bool) -> [Station] {
-        let (isOutward, hasRoom) = (isOutward(own), hasRoom(own, linked: linked))
+        let isOutward = isOutward(own)
+        let hasRoom = hasRoom(own, linked: linked)
         return outward.filter { other in
             guard other.node != own.node, !linked.contains(other) else { return false }
             if other.site == own.site { return other.isGateway }

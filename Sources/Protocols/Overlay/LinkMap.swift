@@ -8,7 +8,9 @@ package struct Station: Sendable, Hashable {
     package let isGateway: Bool
 
     package init(_ node: NodeID, site: SiteID, isGateway: Bool) {
-        (self.node, self.site, self.isGateway) = (node, site, isGateway)
+        self.node = node
+        self.site = site
+        self.isGateway = isGateway
     }
 }
 
@@ -61,7 +63,8 @@ package struct LinkMap: Sendable {
     ///
     /// Both ends must name it. Only for the workers of its own site a gateway's word is enough.
     package func roundTrip(from one: Station, to other: Station) -> Duration? {
-        let (there, back) = (adverts[one.node]?.links[other.node], adverts[other.node]?.links[one.node])
+        let there = adverts[one.node]?.links[other.node]
+        let back = adverts[other.node]?.links[one.node]
         guard one.isGateway || other.isGateway else { return nil }
         if let there, let back { return max(there, back) }
         guard one.site == other.site else { return nil }

@@ -42,7 +42,8 @@ package struct Pace: Sendable {
         } else if flow > Self.range.lowerBound, now >= nextEasing {
             eased = max(Self.range.lowerBound, 0.7 * min(flow, eased ?? flow))
             // Until then the beats tell of the old rate.
-            (calmBeats, nextEasing) = (0, now + queueing + Pulse.period * 3)
+            calmBeats = 0
+            nextEasing = now + queueing + Pulse.period * 3
         }
     }
 }

@@ -29,7 +29,9 @@ package struct Entry: Sendable, Equatable {
     package let payload: Payload
 
     package init(term: Term, index: LogIndex, payload: Payload) {
-        (self.term, self.index, self.payload) = (term, index, payload)
+        self.term = term
+        self.index = index
+        self.payload = payload
     }
 
     /// Bytes that count against every limit: the payload's, and 24 for what surrounds it.
@@ -55,7 +57,9 @@ package struct HardState: Sendable, Equatable {
     package var commit: LogIndex
 
     package init(term: Term = .zero, vote: RaftMemberID? = nil, commit: LogIndex = 0) {
-        (self.term, self.vote, self.commit) = (term, vote, commit)
+        self.term = term
+        self.vote = vote
+        self.commit = commit
     }
 }
 
@@ -69,7 +73,9 @@ package struct SnapshotMetadata: Sendable, Equatable {
     package var membership: Membership
 
     package init(index: LogIndex, term: Term, membership: Membership) {
-        (self.index, self.term, self.membership) = (index, term, membership)
+        self.index = index
+        self.term = term
+        self.membership = membership
     }
 }
 
@@ -79,5 +85,8 @@ package struct Snapshot: Sendable, Equatable {
     /// Bytes that only the state machine understands; at most `RaftConfiguration.snapshotByteLimit`.
     package var data: [UInt8]
 
-    package init(metadata: SnapshotMetadata, data: [UInt8]) { (self.metadata, self.data) = (metadata, data) }
+    package init(metadata: SnapshotMetadata, data: [UInt8]) {
+        self.metadata = metadata
+        self.data = data
+    }
 }

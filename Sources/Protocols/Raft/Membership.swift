@@ -27,7 +27,9 @@ package struct Membership: Sendable, Equatable {
     package init(voters: [RaftMemberID] = [], learners: [RaftMemberID] = []) {
         self.voters = Set(voters).sorted()
         self.learners = Set(learners).subtracting(voters).sorted()
-        (outgoingVoters, nextLearners, leavesAutomatically) = ([], [], false)
+        outgoingVoters = []
+        nextLearners = []
+        leavesAutomatically = false
     }
 
     /// Whether two majorities are needed (thesis, section 4.3).
@@ -77,7 +79,8 @@ package struct MembershipChange: Sendable, Equatable {
     package var transition: Transition
 
     package init(_ steps: [Step], transition: Transition = .automatic) {
-        (self.steps, self.transition) = (steps, transition)
+        self.steps = steps
+        self.transition = transition
     }
 
     /// Ends a joint membership that is not left automatically.

@@ -12,7 +12,10 @@ package struct Message: Sendable, Equatable {
     package var body: Body
 
     package init(from: RaftMemberID, to: RaftMemberID, term: Term, body: Body) {
-        (self.from, self.to, self.term, self.body) = (from, to, term, body)
+        self.from = from
+        self.to = to
+        self.term = term
+        self.body = body
     }
 
     /// What the sender says.

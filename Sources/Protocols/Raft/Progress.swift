@@ -63,8 +63,12 @@ struct Progress: Sendable {
     var removedBy: LogIndex?
 
     init(id: RaftMemberID, isVoter: Bool, next: LogIndex, contact: ContinuousClock.Instant) {
-        (self.id, self.isVoter, self.next, self.contact) = (id, isVoter, next, contact)
-        (countsSince, newsAt) = (contact, contact)
+        self.id = id
+        self.isVoter = isVoter
+        self.next = next
+        self.contact = contact
+        countsSince = contact
+        newsAt = contact
     }
 
     var isReplicating: Bool {
@@ -99,14 +103,17 @@ struct Progress: Sendable {
         inflightByteCount -= arrived.reduce(0) { $0 + $1.byteCount }
         inflight.removeFirst(arrived.count)
         guard index > match else { return false }
-        (match, matchRound) = (index, round)
+        match = index
+        matchRound = round
         next = max(next, index + 1)
         return true
     }
 
     /// Takes back what it has acknowledged: it is not there any more.
     mutating func forget(next: LogIndex) {
-        (match, matchRound, sentCommit) = (0, 0, 0)
+        match = 0
+        matchRound = 0
+        sentCommit = 0
         becomeProbe(next: next)
     }
 
@@ -127,7 +134,8 @@ struct Progress: Sendable {
     private mutating func enter(_ state: State) {
         self.state = state
         inflight.removeAll(keepingCapacity: true)
-        (inflightByteCount, needsCheck) = (0, false)
+        inflightByteCount = 0
+        needsCheck = false
     }
 }
 
@@ -141,7 +149,10 @@ struct RoundTrip: Sendable {
     var shortest: Duration? { count < 3 ? nil : newer.map { min($0, older ?? $0) } }
 
     mutating func add(_ time: Duration) {
-        if count.isMultiple(of: 32) { (older, newer) = (newer, nil) }
+        if count.isMultiple(of: 32) {
+            older = newer
+            newer = nil
+        }
         count += 1
         newer = min(newer ?? time, time)
     }

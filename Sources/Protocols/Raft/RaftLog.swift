@@ -16,7 +16,9 @@ struct RaftLog: Sendable {
     private(set) var byteCount: Int
 
     init(offset: LogIndex, offsetTerm: Term, entries: [Entry]) {
-        (self.offset, self.offsetTerm, self.entries) = (offset, offsetTerm, entries)
+        self.offset = offset
+        self.offsetTerm = offsetTerm
+        self.entries = entries
         byteCount = entries.reduce(0) { $0 + $1.byteCount }
         handed = entries.last?.index ?? offset
         persisted = handed
@@ -39,8 +41,10 @@ struct RaftLog: Sendable {
 
     /// Entries of a range that has not been compacted, from its start, up to a number of bytes and one at least.
     func slice(_ range: ClosedRange<LogIndex>, byteLimit: Int) -> ArraySlice<Entry> {
-        let (first, last) = (position(range.lowerBound), position(range.upperBound))
-        var (end, bytes) = (first, 0)
+        let first = position(range.lowerBound)
+        let last = position(range.upperBound)
+        var end = first
+        var bytes = 0
         while end <= last {
             bytes += entries[end].byteCount
             if bytes > byteLimit, end > first { break }
@@ -78,13 +82,16 @@ struct RaftLog: Sendable {
         let count = Int(index - offset)
         byteCount -= entries[..<count].reduce(0) { $0 + $1.byteCount }
         entries.removeSubrange(..<count)
-        (offset, offsetTerm) = (index, term)
+        offset = index
+        offsetTerm = term
     }
 
     /// Replaces everything by a snapshot that the shell has still to persist.
     mutating func reset(to metadata: SnapshotMetadata) {
         entries = []
-        (offset, offsetTerm, byteCount) = (metadata.index, metadata.term, 0)
+        offset = metadata.index
+        offsetTerm = metadata.term
+        byteCount = 0
         (handed, persisted) = (metadata.index, min(persisted, metadata.index))
     }
 

@@ -8,7 +8,8 @@ extension RaftNode {
     mutating func follow(_ leader: RaftMemberID) -> Bool {
         guard holds(!isLeader, "members \(id) and \(leader) both lead term \(term)") else { return false }
         state = .follower(leader: leader)
-        (leaderContact, leaderRests) = (now, false)
+        leaderContact = now
+        leaderRests = false
         restartElectionTimer()
         return true
     }
@@ -63,10 +64,12 @@ extension RaftNode {
 
     /// Whether the entries follow each other, as every member's do.
     private func isConsistent(_ append: Append) -> Bool {
-        var (index, term) = (append.previousIndex, append.previousTerm)
+        var index = append.previousIndex
+        var term = append.previousTerm
         for entry in append.entries {
             guard entry.index == index + 1, entry.term >= term, entry.term <= self.term else { return false }
-            (index, term) = (entry.index, entry.term)
+            index = entry.index
+            term = entry.term
         }
         return true
     }

@@ -37,7 +37,8 @@ extension RaftNode {
         asLeader.uncommittedByteCount += entry.byteCount
         var progress = asLeader.progress
         for position in progress.indices {
-            let (member, isVoter) = (progress[position].id, next.isVoter(progress[position].id))
+            let member = progress[position].id
+            let isVoter = next.isVoter(progress[position].id)
             if isVoter, !progress[position].isVoter { progress[position].countsSince = now }
             progress[position].isVoter = isVoter
             if isVoter || next.contains(member) {
@@ -77,7 +78,9 @@ extension RaftNode {
 
     /// Forgets removed members that know of it or do not answer.
     mutating func forgetRemovedMembers() {
-        let (commit, now, patience) = (commitIndex, now, configuration.electionTimeout * 4)
+        let commit = commitIndex
+        let now = now
+        let patience = configuration.electionTimeout * 4
         asLeader.progress.removeAll { progress in
             guard let removal = progress.removedBy, removal <= commit else { return false }
             return (progress.match >= removal && progress.sentCommit >= removal) || progress.contact + patience <= now

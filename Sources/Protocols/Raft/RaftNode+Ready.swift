@@ -17,8 +17,13 @@ extension RaftNode {
             ready.hardState?.commit = min(hardState.commit, log.persisted)
             handedHardState = hardState
         }
-        (ready.prompt, ready.messages, ready.reads) = (prompt, messages, reads)
-        (prompt, messages, reads, pendingSnapshot) = ([], [], [], nil)
+        ready.prompt = prompt
+        ready.messages = messages
+        ready.reads = reads
+        prompt = []
+        messages = []
+        reads = []
+        pendingSnapshot = nil
         ready.committed = takeCommitted()
         let hasWork = ready.needsPersisting || !ready.prompt.isEmpty || !ready.messages.isEmpty
         guard hasWork || !ready.committed.isEmpty || !ready.reads.isEmpty else { return nil }

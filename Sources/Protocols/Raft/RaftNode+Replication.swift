@@ -126,11 +126,13 @@ extension RaftNode {
     }
 
     private mutating func forward(_ proposals: [[UInt8]], to leader: RaftMemberID) {
-        var (batch, byteCount) = ([[UInt8]](), 0)
+        var batch = [[UInt8]]()
+        var byteCount = 0
         for proposal in proposals {
             if !batch.isEmpty, byteCount + proposal.count + 4 > RaftConfiguration.absoluteProposalByteLimit {
                 send(.proposals(batch), to: leader)
-                (batch, byteCount) = ([], 0)
+                batch = []
+                byteCount = 0
             }
             batch.append(proposal)
             byteCount += proposal.count + 4

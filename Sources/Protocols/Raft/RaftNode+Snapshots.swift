@@ -85,7 +85,9 @@ extension RaftNode {
         if transfer.movedAt + configuration.electionTimeout <= now {
             // A chunk or its answer was lost: go on after what is known to be there.
             guard isAlive(asLeader.progress[position]) else { return }
-            (transfer.sent, transfer.hasBegun, transfer.movedAt) = (transfer.acknowledged, false, now)
+            transfer.sent = transfer.acknowledged
+            transfer.hasBegun = false
+            transfer.movedAt = now
         }
         let window = configuration.snapshotWindow * configuration.snapshotChunkBytes
         while !transfer.hasBegun || (transfer.sent < data.count && transfer.sent - transfer.acknowledged < window) {
@@ -98,7 +100,8 @@ extension RaftNode {
                 round: asLeader.round
             )
             sendPrompt(.snapshotChunk(chunk), to: asLeader.progress[position].id)
-            (transfer.sent, transfer.hasBegun) = (end, true)
+            transfer.sent = end
+            transfer.hasBegun = true
             asLeader.progress[position].noteNews(round: asLeader.round, at: now)
         }
         asLeader.progress[position].state = .snapshot(transfer)
@@ -115,7 +118,9 @@ extension RaftNode {
             transfer.movedAt = now
         } else if received < transfer.acknowledged {
             // It restarted and has lost what it had.
-            (transfer.acknowledged, transfer.sent, transfer.hasBegun) = (received, received, false)
+            transfer.acknowledged = received
+            transfer.sent = received
+            transfer.hasBegun = false
         }
         asLeader.progress[position].state = .snapshot(transfer)
     }

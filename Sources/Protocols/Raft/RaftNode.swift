@@ -93,7 +93,8 @@ package struct RaftNode: Sendable {
         let entries = Array(persisted.entries.drop { $0.index <= base.index })
         try Self.validate(entries, after: base, term: persisted.hardState.term)
         self.id = id
-        (self.configuration, shortest) = (configuration, configuration)
+        self.configuration = configuration
+        shortest = configuration
         snapshot = persisted.snapshot
         log = RaftLog(offset: base.index, offsetTerm: base.term, entries: entries)
         memberships = [(base.index, base.membership)]
@@ -123,11 +124,13 @@ package struct RaftNode: Sendable {
         after base: SnapshotMetadata,
         term: Term
     ) throws(RestartError) {
-        var (index, last) = (base.index, base.term)
+        var index = base.index
+        var last = base.term
         for entry in entries {
             guard entry.index == index + 1 else { throw .gap(expected: index + 1, found: entry.index) }
             guard entry.term >= last, entry.term <= term else { throw .disorder(entry.index) }
-            (index, last) = (entry.index, entry.term)
+            index = entry.index
+            last = entry.term
         }
     }
 }
@@ -347,7 +350,8 @@ extension RaftNode {
             hardState.term = term
             hardState.vote = nil
         }
-        (state, leaderRests) = (.follower(leader: leader), false)
+        state = .follower(leader: leader)
+        leaderRests = false
         restartElectionTimer()
     }
 

@@ -34,7 +34,10 @@ package struct ReadAnswer: Sendable, Equatable {
     /// Serve the read from a state machine that has applied this entry; nil: leadership was lost, ask the new leader.
     package var index: LogIndex?
 
-    package init(context: UInt64, index: LogIndex?) { (self.context, self.index) = (context, index) }
+    package init(context: UInt64, index: LogIndex?) {
+        self.context = context
+        self.index = index
+    }
 }
 
 /// What a member finds on its disk when it starts.
@@ -46,7 +49,9 @@ package struct PersistedState: Sendable, Equatable {
     package var entries: [Entry]
 
     package init(hardState: HardState, snapshot: Snapshot, entries: [Entry]) {
-        (self.hardState, self.snapshot, self.entries) = (hardState, snapshot, entries)
+        self.hardState = hardState
+        self.snapshot = snapshot
+        self.entries = entries
     }
 
     /// The disk of a new member.

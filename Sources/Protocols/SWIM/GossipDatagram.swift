@@ -71,7 +71,10 @@ package struct GossipEntry: Sendable, Hashable {
     package var facts: NodeFacts
 
     package init(node: NodeID, endpoint: MemberEndpoint, incarnation: MemberIncarnation, facts: NodeFacts = .none) {
-        (self.node, self.endpoint, self.incarnation, self.facts) = (node, endpoint, incarnation, facts)
+        self.node = node
+        self.endpoint = endpoint
+        self.incarnation = incarnation
+        self.facts = facts
     }
 
     init(_ member: Member) {
@@ -85,5 +88,8 @@ package struct GossipDatagram: Sendable, Hashable {
     /// In the order in which they are to be taken.
     package var messages: [GossipMessage]
 
-    package init(sender: MemberKey, messages: [GossipMessage]) { (self.sender, self.messages) = (sender, messages) }
+    package init(sender: MemberKey, messages: [GossipMessage]) {
+        self.sender = sender
+        self.messages = messages
+    }
 }

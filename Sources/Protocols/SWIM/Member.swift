@@ -30,7 +30,10 @@ package struct NodeFacts: Hashable, Sendable {
     /// At most `MembershipConfiguration.factsByteLimit` of them.
     package var bytes: [UInt8]
 
-    package init(version: UInt32, bytes: [UInt8]) { (self.version, self.bytes) = (version, bytes) }
+    package init(version: UInt32, bytes: [UInt8]) {
+        self.version = version
+        self.bytes = bytes
+    }
 
     /// Nothing said yet.
     package static let none = NodeFacts(version: 0, bytes: [])
@@ -55,8 +58,11 @@ package struct Member: Hashable, Sendable {
         facts: NodeFacts = .none
     ) {
         key = MemberKey(node)
-        (self.node, self.endpoint, self.incarnation) = (node, endpoint, incarnation)
-        (self.status, self.facts) = (status, facts)
+        self.node = node
+        self.endpoint = endpoint
+        self.incarnation = incarnation
+        self.status = status
+        self.facts = facts
     }
 
     /// What anti-entropy compares: two views are equal when their live members, incarnations and versions of facts are.

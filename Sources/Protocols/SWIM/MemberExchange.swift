@@ -53,7 +53,9 @@ package struct MemberExchange: Sendable, Hashable {
         package var ageSeconds: UInt32
 
         package init(_ member: GossipEntry, status: MemberStatus, ageSeconds: UInt32 = 0) {
-            (self.member, self.status, self.ageSeconds) = (member, status, ageSeconds)
+            self.member = member
+            self.status = status
+            self.ageSeconds = ageSeconds
         }
     }
 
@@ -68,14 +70,21 @@ package struct MemberExchange: Sendable, Hashable {
     package var pools: [PoolEntry] = []
 
     package init(part: Part, sender: MemberKey, buckets: BucketSet, entries: [Entry]) {
-        (self.part, self.sender, self.buckets, self.entries) = (part, sender, buckets, entries)
+        self.part = part
+        self.sender = sender
+        self.buckets = buckets
+        self.entries = entries
     }
 
     /// An exchange about another pool.
     package init(part: Part, sender: MemberKey, tag: UInt32, buckets: BucketSet, pools: [PoolEntry]) {
         precondition(part.isAboutOtherPool)
-        (self.part, self.sender, self.buckets, entries) = (part, sender, buckets, [])
-        (self.tag, self.pools) = (tag, pools)
+        self.part = part
+        self.sender = sender
+        self.buckets = buckets
+        entries = []
+        self.tag = tag
+        self.pools = pools
     }
 
     /// The document as bytes, without the last entries if it would otherwise be longer than `limit`.

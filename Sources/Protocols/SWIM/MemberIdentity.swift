@@ -54,7 +54,9 @@ package struct MemberEndpoint: Hashable, Sendable, CustomStringConvertible {
     package let port: UInt16
 
     package init(ipv6High high: UInt64, low: UInt64, port: UInt16) {
-        (self.high, self.low, self.port) = (high, low, port)
+        self.high = high
+        self.low = low
+        self.port = port
     }
 
     package init(ipv4 address: UInt32, port: UInt16) {

@@ -111,7 +111,9 @@ extension Membership {
         let moment = clock - age
         elsewhere[claim.pool]?.update(key) {
             if isLater {
-                ($0.incarnation, $0.status, $0.endpoint) = (news.incarnation, claim.entry.status, news.endpoint)
+                $0.incarnation = news.incarnation
+                $0.status = claim.entry.status
+                $0.endpoint = news.endpoint
                 if $0.status != before { $0.changedAt = moment }
             }
             if hasFacts { $0.facts = news.facts }

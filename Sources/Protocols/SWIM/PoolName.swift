@@ -46,7 +46,10 @@ package struct PoolEntry: Sendable, Hashable {
     package var entry: MemberExchange.Entry
 
     /// Puts it together.
-    package init(pool: PoolName, entry: MemberExchange.Entry) { (self.pool, self.entry) = (pool, entry) }
+    package init(pool: PoolName, entry: MemberExchange.Entry) {
+        self.pool = pool
+        self.entry = entry
+    }
 }
 
 /// The fingerprint of all that is known of one other pool.
@@ -57,5 +60,8 @@ package struct PoolFingerprint: Sendable, Hashable {
     package var root: UInt64
 
     /// Puts it together.
-    package init(tag: UInt32, root: UInt64) { (self.tag, self.root) = (tag, root) }
+    package init(tag: UInt32, root: UInt64) {
+        self.tag = tag
+        self.root = root
+    }
 }

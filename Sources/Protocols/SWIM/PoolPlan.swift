@@ -16,7 +16,9 @@ package struct PoolPlan: Sendable, Equatable {
 
         /// Puts it together.
         package init(node: NodeID, site: SiteID, isGateway: Bool) {
-            (self.node, self.site, self.isGateway) = (node, site, isGateway)
+            self.node = node
+            self.site = site
+            self.isGateway = isGateway
         }
     }
 

@@ -40,7 +40,8 @@ package enum Scaling {
         // x = m 2^e with m in 1..<2; ln m = 2 artanh((m - 1) / (m + 1)), whose series converges by a factor of 9 per
         // term.
         let ratio = (value.significand - 1) / (value.significand + 1)
-        var (term, sum) = (ratio, 0.0)
+        var term = ratio
+        var sum = 0.0
         for odd in stride(from: 1.0, through: 33, by: 2) {
             sum += term / odd
             term *= ratio * ratio

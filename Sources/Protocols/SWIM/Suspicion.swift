@@ -15,7 +15,9 @@ struct Suspicion: Sendable {
     var noticeCount = 0
 
     init(incarnation: MemberIncarnation, startedAt: Int64, stamp: UInt32) {
-        (self.incarnation, self.startedAt, self.stamp) = (incarnation, startedAt, stamp)
+        self.incarnation = incarnation
+        self.startedAt = startedAt
+        self.stamp = stamp
     }
 
     /// Adds those who are not there yet, up to `limit`.

@@ -43,9 +43,8 @@ package struct AccessToken: Sendable {
                 "the token is incomplete or damaged: one begins with \(Self.prefix), and comes from `godwit token create`"
             )
         }
-        (key, user) = (
-            try TokenKey(secret: [UInt8](wire.secret)), wire.user.isEmpty ? nil : UserID(rawValue: wire.user)
-        )
+        key = try TokenKey(secret: [UInt8](wire.secret))
+        user = wire.user.isEmpty ? nil : UserID(rawValue: wire.user)
     }
 
     /// Draws a key, has `call` register it, and returns the reply with the token's text.

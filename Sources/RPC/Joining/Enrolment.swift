@@ -30,14 +30,20 @@ package struct Enrolment: Sendable {
     /// For an autoscaled machine, which tries until its certificate expires; nil unless that is a newcomer's.
     package init?(newcomer bundle: IdentityBundle, file: String) {
         guard case .newcomer(let cluster, let site, let name, _) = bundle.identity else { return nil }
-        (credential, authority, deadline, keyFile) = (bundle, nil, bundle.certificate.notAfter, file + ".key")
+        credential = bundle
+        authority = nil
+        deadline = bundle.certificate.notAfter
+        keyFile = file + ".key"
         wanted = .node(cluster: cluster, site: site, node: name, role: .worker)
     }
 
     /// For the holder of a token; `file` is where the identity will be stored.
     package init(_ token: InvitationToken, for identity: PeerIdentity, file: String) throws {
-        (credential, wanted, authority) = (try token.key.bundle(in: token.cluster), identity, token.authority)
-        (deadline, keyFile) = (WallClock.now() + Self.tokenTimeout, file + ".key")
+        credential = try token.key.bundle(in: token.cluster)
+        wanted = identity
+        authority = token.authority
+        deadline = WallClock.now() + Self.tokenTimeout
+        keyFile = file + ".key"
     }
 
     /// Asks the agents in turn until one answers, and hands the new identity to `store`.
@@ -58,7 +64,8 @@ package struct Enrolment: Sendable {
         let pending = try PendingCertificate(of: credential, for: wanted, keyFile: keyFile)
         let tls = try TLSContext(.client, credential)
         let began = ContinuousClock.now
-        var (pause, told) = (Duration.milliseconds(100), Set<String>())
+        var pause = Duration.milliseconds(100)
+        var told = Set<String>()
         while WallClock.now() < deadline {
             var refusalCount = 0
             for address in addresses {

@@ -33,8 +33,12 @@ package struct InvitationToken: Sendable {
     package static func text(of reply: WireInviteReply, key: TokenKey) throws -> String {
         let digits = Array(reply.caFingerprint)
         let wire = WireInvitationToken.with { wire in
-            (wire.secret, wire.cluster, wire.addresses) = (Data(key.secret), reply.cluster, reply.addresses)
-            (wire.user, wire.site, wire.role) = (reply.invitation.user, reply.invitation.site, reply.invitation.role)
+            wire.secret = Data(key.secret)
+            wire.cluster = reply.cluster
+            wire.addresses = reply.addresses
+            wire.user = reply.invitation.user
+            wire.site = reply.invitation.site
+            wire.role = reply.invitation.role
             if wire.role == PeerIdentity.ownedUnit { wire.owner = reply.invitation.createdBy }
             wire.caFingerprint = Data(
                 stride(from: 1, to: digits.count, by: 2).compactMap { UInt8(String(digits[$0 - 1...$0]), radix: 16) }
@@ -97,7 +101,8 @@ package struct InvitationToken: Sendable {
         } else {
             throw damaged
         }
-        (cluster, addresses) = (ClusterID(rawValue: wire.cluster), wire.addresses)
+        cluster = ClusterID(rawValue: wire.cluster)
+        addresses = wire.addresses
         authority = wire.caFingerprint.map { ($0 < 16 ? "0" : "") + String($0, radix: 16) }.joined()
         key = try TokenKey(secret: [UInt8](wire.secret))
     }

@@ -12,7 +12,8 @@ extension WireJobListRequest {
         request.pageSize = 250
         var page = try await ask(request)
         while !page.nextPageToken.isEmpty {
-            (request.pageSize, request.pageToken) = (1000, page.nextPageToken)
+            request.pageSize = 1000
+            request.pageToken = page.nextPageToken
             let following = request
             async let next = ask(following)
             try receive(page)

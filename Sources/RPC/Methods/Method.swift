@@ -56,7 +56,9 @@ package struct Method<Request: Message, Reply: Message>: Sendable {
         timeout: @escaping @Sendable (Request) -> Duration = { _ in .seconds(30) }
     ) {
         precondition(repeated == nil || flow == .once, "what was handed out of a stream cannot be taken back")
-        (self.timeout, self.lineage, self.repeated) = (timeout, lineage, repeated)
+        self.timeout = timeout
+        self.lineage = lineage
+        self.repeated = repeated
         // A request that cannot be read names nothing; its route tells the caller what is wrong.
         facts = MethodFacts(
             number: number,

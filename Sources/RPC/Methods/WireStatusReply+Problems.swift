@@ -24,7 +24,9 @@ extension WireStatusReply {
     /// Fills in `problems`, `problemDetails` and `verdict`; `health` must be complete.
     package mutating func report(_ reported: [Problem], now: Timestamp) {
         let all = healthReasons(beside: reported, now: now.seconds).map { Problem($0) } + reported
-        (problems, problemDetails, verdict) = (reported.map(\.line), all.map(\.wire), Health(of: all).rawValue)
+        problems = reported.map(\.line)
+        problemDetails = all.map(\.wire)
+        verdict = Health(of: all).rawValue
     }
 
     private func healthReasons(beside reported: [Problem], now: Double) -> [Reason] {
@@ -89,7 +91,9 @@ extension Problem {
 
     fileprivate var wire: WireProblem {
         .with {
-            ($0.reason, $0.severity, $0.message) = (reason.wire, severity.rawValue, message)
+            $0.reason = reason.wire
+            $0.severity = severity.rawValue
+            $0.message = message
             $0.reportedBy = reportedBy.map(\.rawValue)
         }
     }

@@ -191,7 +191,8 @@ struct PEMContents {
     /// An encrypted key is refused like a missing one: an agent starts without anybody to type a passphrase.
     init(_ text: [UInt8]) throws {
         LibSSL.enter()
-        (key, certificates) = (nil, [])
+        key = nil
+        certificates = []
         try unsafe text.withUnsafeBufferPointer { bytes in
             guard let forKey = unsafe BIO_new_mem_buf(bytes.baseAddress, Int32(bytes.count)) else {
                 throw TLSError.library("reading PEM")

@@ -110,7 +110,8 @@ package struct PendingCertificate: Sendable {
     ///
     /// With `keyFile` the key is kept there, and one that is there already is used again.
     package init(of bundle: IdentityBundle, for other: PeerIdentity? = nil, keyFile: String? = nil) throws {
-        (old, wanted) = (bundle, other ?? bundle.identity)
+        old = bundle
+        wanted = other ?? bundle.identity
         let kept = keyFile.flatMap { try? PEMContents(SecretFile.read($0, isSecret: true, missingHint: "")).key }
         key = try kept ?? PrivateKey.random()
         if let keyFile, kept == nil {

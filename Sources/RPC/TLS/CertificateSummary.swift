@@ -33,8 +33,13 @@ package struct CertificateSummary: Sendable, Hashable {
         issuerSerial: String = "",
         delegation: Delegation? = nil
     ) {
-        (self.identity, self.serial, self.issued, self.notAfter) = (identity, serial, issued, notAfter)
-        (self.authority, self.issuerSerial, self.delegation) = (authority, issuerSerial, delegation)
+        self.identity = identity
+        self.serial = serial
+        self.issued = issued
+        self.notAfter = notAfter
+        self.authority = authority
+        self.issuerSerial = issuerSerial
+        self.delegation = delegation
     }
 
     /// How long it was issued for.

@@ -19,7 +19,10 @@ package struct IdentityBundle: Sendable {
         authorities: [Certificate],
         key: PrivateKey
     ) {
-        (self.identity, self.certificate, self.authorities, self.key) = (identity, certificate, authorities, key)
+        self.identity = identity
+        self.certificate = certificate
+        self.authorities = authorities
+        self.key = key
         self.chain = chain
     }
 

@@ -38,7 +38,8 @@ package final class ReloadableTLSContext: Sendable {
         // Before the content: a change in between is then seen as one, not missed.
         let stamp = FileStamp(path)
         let bundle = try IdentityBundle.load(path)
-        (self.path, self.revocations) = (path, revocations)
+        self.path = path
+        self.revocations = revocations
         server = try TLSContext(.server, bundle, trusting: authorities, revocations: revocations)
         client = try TLSContext(.client, bundle, trusting: authorities, revocations: revocations)
         state = Mutex(
@@ -77,7 +78,9 @@ package final class ReloadableTLSContext: Sendable {
                     && bundle.authorities.map(\.fingerprint) == state.bundle.authorities.map(\.fingerprint)
                 let summary = try bundle.certificate.summary
                 if !isSame { try use(bundle, state.authorities) }
-                (state.bundle, state.summary, state.problem) = (bundle, summary, nil)
+                state.bundle = bundle
+                state.summary = summary
+                state.problem = nil
                 return !isSame
             } catch let error as TLSError {
                 state.problem = "The changed identity file is not used: \(error.message)."
@@ -143,7 +146,9 @@ private struct FileStamp: Equatable {
     init?(_ path: String) {
         var status = stat()
         guard unsafe stat(path, &status) == 0 else { return nil }
-        (device, inode, size) = (UInt(status.st_dev), UInt(status.st_ino), Int(status.st_size))
+        device = UInt(status.st_dev)
+        inode = UInt(status.st_ino)
+        size = Int(status.st_size)
         modified = [status.st_mtim.tv_sec, status.st_mtim.tv_nsec]
         changed = [status.st_ctim.tv_sec, status.st_ctim.tv_nsec]
     }

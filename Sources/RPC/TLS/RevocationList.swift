@@ -101,7 +101,9 @@ package final class RevocationList: Sendable {
         }
         let replacement = fresh
         contents.withLock {
-            ($0.serials, $0.identities, $0.digest) = (replacement.serials, replacement.identities, replacement.digest)
+            $0.serials = replacement.serials
+            $0.identities = replacement.identities
+            $0.digest = replacement.digest
         }
     }
 

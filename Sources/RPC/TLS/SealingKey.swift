@@ -19,7 +19,8 @@ package struct SealingKey: Sendable, CustomReflectable {
         LibSSL.enter()
         let key = unsafe EVP_PKEY_new_raw_private_key(NID_X25519, nil, secret, secret.count)
         defer { unsafe EVP_PKEY_free(key) }
-        var (bytes, count) = ([UInt8](repeating: 0, count: Self.byteCount), Self.byteCount)
+        var bytes = [UInt8](repeating: 0, count: Self.byteCount)
+        var count = Self.byteCount
         guard unsafe key != nil, unsafe EVP_PKEY_get_raw_public_key(key, &bytes, &count) == 1 else {
             throw TLSError.library("reading a sealing key")
         }
@@ -51,7 +52,8 @@ package struct SealingKey: Sendable, CustomReflectable {
             throw TLSError.library("reading a sealing key")
         }
         defer { unsafe EVP_PKEY_CTX_free(context) }
-        var (shared, count) = ([UInt8](repeating: 0, count: Self.byteCount), Self.byteCount)
+        var shared = [UInt8](repeating: 0, count: Self.byteCount)
+        var count = Self.byteCount
         // libcrypto refuses points of small order here.
         guard unsafe EVP_PKEY_derive_init(context) == 1, unsafe EVP_PKEY_derive_set_peer(context, peer) == 1,
             unsafe EVP_PKEY_derive(context, &shared, &count) == 1

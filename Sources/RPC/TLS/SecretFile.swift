@@ -60,7 +60,8 @@ enum SecretFile {
         try create(fresh, mode: mode, bytes, replaceHint: "it is left from an interrupted renewal: remove it")
         do {
             // Root renews what belongs to others; anybody else can only own it already.
-            let (user, group) = (geteuid(), getegid())
+            let user = geteuid()
+            let group = getegid()
             if status.st_uid != user || status.st_gid != group {
                 guard unsafe chown(fresh, status.st_uid, status.st_gid) == 0 else {
                     throw failure("give the owner of \(path) to", fresh)

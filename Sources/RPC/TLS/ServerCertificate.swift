@@ -20,7 +20,9 @@ package struct ServerCertificate: Sendable {
         guard let certificate = all.first, certificate.matches(key) else {
             throw TLSError(.file, "\(certificateFile) does not begin with the certificate of the key in \(keyFile)")
         }
-        (self.certificate, self.key, chain) = (certificate, key, Array(all.dropFirst()))
+        self.certificate = certificate
+        self.key = key
+        chain = Array(all.dropFirst())
     }
 
     /// Reads `https.key` and `https.crt` from a folder, and first creates whichever is missing.
@@ -29,7 +31,8 @@ package struct ServerCertificate: Sendable {
     /// shows this self-signed one, which clients pin: it needs neither the CA's key nor renewals, and no agent accepts
     /// it as an identity. The DNS name is `godwit` on every node, so one client configuration fits all agents.
     package init(folder: String, node: NodeID, now: Timestamp) throws {
-        let (keyPath, path) = (folder + "/https.key", folder + "/https.crt")
+        let keyPath = folder + "/https.key"
+        let path = folder + "/https.crt"
         let remedy =
             "delete https.key and https.crt in \(folder), restart the agent, and give clients the new https.crt"
         if unsafe access(keyPath, F_OK) != 0 {
@@ -54,7 +57,8 @@ package struct ServerCertificate: Sendable {
         guard let certificate = contents.certificates.first, certificate.matches(key) else {
             throw TLSError(.file, "\(path) is not the certificate of \(keyPath): \(remedy)")
         }
-        (self.certificate, self.key) = (certificate, key)
+        self.certificate = certificate
+        self.key = key
     }
 
     /// Makes a connection of libssl show this certificate instead of its context's.

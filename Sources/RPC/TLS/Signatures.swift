@@ -9,7 +9,10 @@ package struct Signature: Sendable {
     /// As libcrypto writes it: DER for ECDSA.
     package var bytes: [UInt8]
 
-    package init(certificates: [UInt8], bytes: [UInt8]) { (self.certificates, self.bytes) = (certificates, bytes) }
+    package init(certificates: [UInt8], bytes: [UInt8]) {
+        self.certificates = certificates
+        self.bytes = bytes
+    }
 
     /// The signer's certificate, and the one of these CAs that issued it; nil when it cannot be read.
     package func certificate(among authorities: [Certificate]) -> (own: Certificate, authority: Certificate?)? {
@@ -113,7 +116,8 @@ final class KnownSigners: Sendable {
         under list: RevocationList,
         judge: ([Certificate]) throws -> Void
     ) throws -> [Certificate] {
-        let (known, revocations) = (trusted.withLock { $0[pem] }, list.current)
+        let known = trusted.withLock { $0[pem] }
+        let revocations = list.current
         let second = time(nil)
         if let known, known.second == second, known.revocations == revocations { return known.chain }
         let chain = try known?.chain ?? ((1...Self.byteLimit).contains(pem.count) ? PEMContents(pem).certificates : [])

@@ -28,7 +28,9 @@ package final class TLSContext: Sendable {
         trusting authorities: [Certificate] = [],
         revocations: RevocationList = RevocationList()
     ) throws {
-        (self.role, self.identity, self.revocations) = (role, bundle.identity, revocations)
+        self.role = role
+        self.identity = bundle.identity
+        self.revocations = revocations
         settings = Mutex(try LibSSLContext(role, bundle, authorities, revocations))
     }
 

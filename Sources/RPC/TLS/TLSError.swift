@@ -43,7 +43,9 @@ package struct TLSError: Error, Sendable, Equatable, CustomStringConvertible {
     package var reason: Reason?
 
     package init(_ code: Code, _ message: String, reason: Reason? = nil) {
-        (self.code, self.message, self.reason) = (code, message, reason)
+        self.code = code
+        self.message = message
+        self.reason = reason
     }
 
     package var description: String { message }

@@ -92,7 +92,8 @@ package final class TLSHandler: ChannelDuplexHandler {
         // One BIO for both directions; libssl takes over one reference for each when they are the same.
         unsafe SSL_set_bio(ssl, bio, bio)
         if context?.role == .client { unsafe SSL_set_connect_state(ssl) } else { unsafe SSL_set_accept_state(ssl) }
-        (self.context, self.handshakeTimeout) = (context, handshakeTimeout)
+        self.context = context
+        self.handshakeTimeout = handshakeTimeout
         unsafe (self.ssl, self.window) = (ssl, window)
     }
 

@@ -18,7 +18,8 @@ package struct TokenKey: Sendable {
             throw TLSError.library("reading the key of a token")
         }
         let key = unsafe PrivateKey(owning: pointer)
-        (self.secret, self.key) = (secret, key)
+        self.secret = secret
+        self.key = key
         hash = try Self.certificate(for: key, subject: [(NID_commonName, "invitation")], names: []).keyHash
     }
 

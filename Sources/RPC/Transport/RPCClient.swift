@@ -26,8 +26,11 @@ package struct RPCClientConfiguration: Sendable {
         connectTimeout: TimeAmount = .seconds(5),
         lifeCheckInterval: TimeAmount = .seconds(10)
     ) {
-        (self.software, self.limits, self.versions) = (software, limits, versions)
-        (self.connectTimeout, self.lifeCheckInterval) = (connectTimeout, lifeCheckInterval)
+        self.software = software
+        self.limits = limits
+        self.versions = versions
+        self.connectTimeout = connectTimeout
+        self.lifeCheckInterval = lifeCheckInterval
     }
 }
 
@@ -65,10 +68,17 @@ package final class RPCClient: Sendable {
         _ greeting: ClientGreeting,
         window: Int
     ) {
-        (self.channel, self.queue, self.connection, self.window) = (channel, queue, connection, window)
-        (peer, agentSoftware, version) = (greeting.peer, greeting.software, greeting.version)
-        (certificate, agentFrameLimit) = (greeting.certificate, greeting.frameLimit)
-        (revocationsDigest, isAgentStarting) = (greeting.revocationsDigest, greeting.isStarting)
+        self.channel = channel
+        self.queue = queue
+        self.connection = connection
+        self.window = window
+        peer = greeting.peer
+        agentSoftware = greeting.software
+        version = greeting.version
+        certificate = greeting.certificate
+        agentFrameLimit = greeting.frameLimit
+        revocationsDigest = greeting.revocationsDigest
+        isAgentStarting = greeting.isStarting
         eventLoop = channel.eventLoop
     }
 

@@ -51,7 +51,10 @@ final class RPCClientConnection: ChannelInboundHandler {
         place: String,
         greeting: EventLoopPromise<ClientGreeting>
     ) {
-        (self.configuration, self.identity, self.place, self.greeting) = (configuration, identity, place, greeting)
+        self.configuration = configuration
+        self.identity = identity
+        self.place = place
+        self.greeting = greeting
     }
 
     // MARK: Life
@@ -444,7 +447,8 @@ final class RPCClientConnection: ChannelInboundHandler {
         lifeCheck = context?.eventLoop.assumeIsolated().scheduleTask(in: interval) { [weak self] () -> Void in
             guard let self else { return }
             if self.calls.isEmpty {
-                (self.lifeCheck, self.hasHeardSinceCheck) = (nil, true)
+                self.lifeCheck = nil
+                self.hasHeardSinceCheck = true
             } else if self.hasHeardSinceCheck {
                 self.hasHeardSinceCheck = false
                 self.outbound.writeFrame(.ping, stream: 0, ByteBuffer(integer: UInt64(0)))

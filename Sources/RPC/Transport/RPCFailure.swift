@@ -64,7 +64,10 @@ package struct RPCFailure: Error, Sendable, Equatable, CustomStringConvertible {
         wasNotBegun: Bool = false
     ) {
         self.reason = reason ?? code.reason
-        (self.code, self.message, self.problems, self.wasNotBegun) = (code, message, problems, wasNotBegun)
+        self.code = code
+        self.message = message
+        self.problems = problems
+        self.wasNotBegun = wasNotBegun
     }
 
     package var description: String { ([message] + problems.map(\.description)).joined(separator: "\n") }

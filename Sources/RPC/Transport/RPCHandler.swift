@@ -51,8 +51,11 @@ package struct RPCRequest: Sendable {
         certificate: CertificateSummary? = nil,
         address: String = ""
     ) {
-        (self.method, self.payload, self.peer) = (method, payload, peer)
-        (self.certificate, self.address) = (certificate, address)
+        self.method = method
+        self.payload = payload
+        self.peer = peer
+        self.certificate = certificate
+        self.address = address
     }
 
     /// Reads the request message.
@@ -115,7 +118,10 @@ package final class RPCCall: Sendable {
         sink: any RPCSink,
         incoming: RPCIncoming = RPCIncoming()
     ) {
-        (self.request, self.deadline, self.sink, self.incoming) = (request, deadline, sink, incoming)
+        self.request = request
+        self.deadline = deadline
+        self.sink = sink
+        self.incoming = incoming
     }
 
     /// Which method is called; always one that this version knows.

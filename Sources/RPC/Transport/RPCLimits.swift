@@ -71,7 +71,8 @@ extension RPCLimits {
     func fitting(_ peer: PeerIdentity) -> RPCLimits {
         var limits = self
         if peer.isVisitor {
-            (limits.maximumFrameBytes, limits.maximumStreamsPerConnection) = (min(maximumFrameBytes, 256 << 10), 2)
+            limits.maximumFrameBytes = min(maximumFrameBytes, 256 << 10)
+            limits.maximumStreamsPerConnection = 2
         }
         guard peer.node != nil else { return limits }
         limits.maximumStreamsPerConnection = maximumStreamsPerNodeConnection

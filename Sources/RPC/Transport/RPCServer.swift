@@ -38,7 +38,10 @@ package struct RPCServerConfiguration: Sendable {
         observe: @escaping @Sendable (RPCServerEvent) -> Void = { _ in },
         isEndless: @escaping @Sendable (RPCRequest) -> Bool = { _ in false }
     ) {
-        (self.software, self.limits, self.versions, self.observe) = (software, limits, versions, observe)
+        self.software = software
+        self.limits = limits
+        self.versions = versions
+        self.observe = observe
         self.isEndless = isEndless
     }
 }
@@ -90,7 +93,10 @@ package final class RPCServer: Sendable {
         handler: any RPCHandler
     ) {
         precondition(tls.role == .server, "an RPC server needs a server's TLS context")
-        (self.configuration, self.tls, self.group, self.handler) = (configuration, tls, group, handler)
+        self.configuration = configuration
+        self.tls = tls
+        self.group = group
+        self.handler = handler
         cluster = tls.identity.cluster
     }
 
@@ -161,7 +167,8 @@ package final class RPCServer: Sendable {
         let id = ObjectIdentifier(channel)
         var refusal: String?
         let isWelcome = state.withLock { state in
-            let (open, handshakes) = (state.statistics.connectionCount, state.statistics.handshakeCount)
+            let open = state.statistics.connectionCount
+            let handshakes = state.statistics.handshakeCount
             let wasFull = state.isFull
             state.isFull = open >= limits.maximumConnections || handshakes >= limits.maximumHandshakes
             guard !state.isStopping, !state.isFull else {

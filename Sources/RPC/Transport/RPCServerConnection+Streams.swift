@@ -23,7 +23,8 @@ extension RPCServerConnection {
     }
 
     func receiveRequest(_ peer: PeerIdentity, _ header: FrameHeader, _ payload: ByteBuffer) {
-        let (stream, isBothWays) = (header.stream, header.flags & FrameHeader.bothWaysFlag != 0)
+        let stream = header.stream
+        let isBothWays = header.flags & FrameHeader.bothWaysFlag != 0
         guard allowsBothWays || !isBothWays else { return refuse(misplaced: "a request that streams both ways") }
         guard let prefix = try? RequestPrefix.decode(payload.readableBytesUInt8Span) else { return }
         var message = payload

@@ -86,7 +86,10 @@ final class RPCStreamStorage: Sendable {
     let outbox: Outbox?
 
     init(stream: UInt32, window: Int, queue: LoopQueue<ClientEvent>, outbox: Outbox? = nil) {
-        (self.stream, self.window, self.queue, self.outbox) = (stream, window, queue, outbox)
+        self.stream = stream
+        self.window = window
+        self.queue = queue
+        self.outbox = outbox
     }
 
     /// Cancels the call unless it has ended.

@@ -20,8 +20,10 @@ package struct SignedRequest: Sendable {
     package init?(_ request: RPCRequest) {
         guard let signed = try? request.decode(WireSignedRequest.self), signed.hasProof else { return nil }
         let proof = signed.proof
-        (time, nonce) = (Timestamp(rawValue: proof.timeUnixNanoseconds), proof.nonce)
-        (method, content) = (request.method, signed.unknownFields.data)
+        time = Timestamp(rawValue: proof.timeUnixNanoseconds)
+        nonce = proof.nonce
+        method = request.method
+        content = signed.unknownFields.data
         signature = Signature(certificates: Array(proof.certificates), bytes: Array(proof.signature))
     }
 
@@ -50,8 +52,10 @@ package struct SignedRequest: Sendable {
             throw RPCFailure(.internal, "the request cannot be signed: \(error)", wasNotBegun: true)
         }
         var signed = WireSignedRequest()
-        (signed.proof.timeUnixNanoseconds, signed.proof.nonce) = (time.rawValue, nonce)
-        (signed.proof.certificates, signed.proof.signature) = (Data(signature.certificates), Data(signature.bytes))
+        signed.proof.timeUnixNanoseconds = time.rawValue
+        signed.proof.nonce = nonce
+        signed.proof.certificates = Data(signature.certificates)
+        signed.proof.signature = Data(signature.bytes)
         var payload = content
         payload.writeImmutableBuffer(ByteBuffer(message: signed))
         return payload

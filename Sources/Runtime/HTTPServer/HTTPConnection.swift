@@ -48,7 +48,9 @@ final class HTTPConnection: ChannelDuplexHandler {
         keepsAlive: Bool,
         respond: @escaping @Sendable (HTTPListener.Request) async -> HTTPListener.Response
     ) {
-        (self.limits, self.keepsAlive, self.respond) = (limits, keepsAlive, respond)
+        self.limits = limits
+        self.keepsAlive = keepsAlive
+        self.respond = respond
     }
 
     // MARK: Life of the channel
@@ -59,7 +61,8 @@ final class HTTPConnection: ChannelDuplexHandler {
     }
 
     func handlerRemoved(context: ChannelHandlerContext) {
-        (self.context, upgraded) = (nil, nil)
+        self.context = nil
+        upgraded = nil
         timer?.cancel()
         task?.cancel()
         exchange?.reader.take()?.fail(HTTPListener.BodyFailure.connectionClosed)
@@ -118,7 +121,8 @@ final class HTTPConnection: ChannelDuplexHandler {
             allowance: limits.stall,
             owesContinue: head.version == .http1_1 && head.headers.first(name: "expect")?.lowercased() == "100-continue"
         )
-        let (bound, number) = (NIOLoopBound(self, eventLoop: loop), requestCount)
+        let bound = NIOLoopBound(self, eventLoop: loop)
+        let number = requestCount
         var request = HTTPListener.Request(head.method, head.uri, headers: head.headers)
         request.client = client
         request.readBody = { try await loop.flatSubmit { bound.value.nextPiece(of: number, on: loop) }.get() }
@@ -136,7 +140,8 @@ final class HTTPConnection: ChannelDuplexHandler {
             exchange?.owesContinue = false
             context.writeAndFlush(wrapOutboundOut(.head(.init(version: .http1_1, status: .continue))), promise: nil)
         }
-        let (reader, start) = (loop.makePromise(of: ByteBuffer?.self), NIODeadline.now())
+        let reader = loop.makePromise(of: ByteBuffer?.self)
+        let start = NIODeadline.now()
         exchange?.reader = reader
         defer { serveReader() }
         // A WebSocket may be silent for any time.

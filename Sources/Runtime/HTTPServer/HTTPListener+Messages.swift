@@ -26,7 +26,8 @@ extension HTTPListener {
         package var host: String? { headers.first(name: "host") }
 
         package init(path: [String], host: String? = nil, client: PeerIdentity? = nil) {
-            (self.path, self.client) = (path, client)
+            self.path = path
+            self.client = client
             if let host { headers.add(name: "host", value: host) }
         }
 
@@ -36,7 +37,9 @@ extension HTTPListener {
             path = parts[0].split(separator: UInt8(ascii: "/")).map { String(decoding: $0, as: UTF8.self) }
             hasTrailingSlash = parts[0].last == UInt8(ascii: "/")
             if parts.count > 1 { query = String(decoding: parts[1], as: UTF8.self) }
-            (self.method, self.target, self.headers) = (method, target, headers)
+            self.method = method
+            self.target = target
+            self.headers = headers
         }
     }
 
@@ -72,7 +75,9 @@ extension HTTPListener {
         package var text: String { if case .whole(let bytes) = body { String(buffer: bytes) } else { "" } }
 
         package init(_ status: HTTPResponseStatus, headers: HTTPHeaders = [:], body: Body = .whole(ByteBuffer())) {
-            (self.status, self.headers, self.body) = (status, headers, body)
+            self.status = status
+            self.headers = headers
+            self.body = body
         }
 
         /// A text; `type` is its media type, without a character set.

@@ -51,7 +51,11 @@ package struct HTTPListener: Service {
         limits: Limits = Limits(),
         respond: @escaping @Sendable (Request) async -> Response
     ) {
-        (self.host, self.port, self.group, self.security, self.limits) = (host, port, group, security, limits)
+        self.host = host
+        self.port = port
+        self.group = group
+        self.security = security
+        self.limits = limits
         connections = OpenConnections(limit: limits.connections)
         self.respond = { request in
             guard let methods = limits.methods, !methods.contains(request.method) else { return await respond(request) }
@@ -98,7 +102,8 @@ package struct HTTPListener: Service {
         case nil: break
         }
         var decoder = NIOHTTPDecoderLimitConfiguration()
-        (decoder.maxHeaderFieldSize, decoder.maxHeaderListSize) = (limits.headerBytes, limits.headerBytes)
+        decoder.maxHeaderFieldSize = limits.headerBytes
+        decoder.maxHeaderListSize = limits.headerBytes
         try pipeline.configureHTTPServerPipeline(
             withEncoderConfiguration: HTTPResponseEncoder.Configuration(),
             withDecoderLimitConfiguration: decoder
@@ -124,7 +129,8 @@ private final class OpenConnections: Sendable {
 
     /// Returns whether the new connection may stay; another one may be closed for it.
     func admit(_ channel: any Channel) -> Bool {
-        let (id, address) = (ObjectIdentifier(channel), channel.remoteAddress?.ipAddress)
+        let id = ObjectIdentifier(channel)
+        let address = channel.remoteAddress?.ipAddress
         let closed = state.withLock { state in
             state.channels[id] = channel
             return state.table.add(id, of: .init(address: address ?? "")).flatMap {

@@ -15,7 +15,8 @@ package final class AgentReadiness: Sendable {
         problems: @escaping @Sendable () -> [String],
         refuses: @escaping @Sendable (CertificateSummary) -> Bool = { _ in false }
     ) {
-        (self.problems, self.refuses) = (problems, refuses)
+        self.problems = problems
+        self.refuses = refuses
     }
 
     /// Lets a user's call in, to be answered or passed on: the leader may take this agent's word for the caller.

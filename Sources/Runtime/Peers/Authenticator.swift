@@ -56,7 +56,10 @@ package struct Authenticator: Authenticating {
     private let now: @Sendable () -> Timestamp
 
     package init(node: NodeID, replica: Replica, signer: any Signer, now: @escaping @Sendable () -> Timestamp) {
-        (self.node, self.replica, self.signer, self.now) = (node, replica, signer, now)
+        self.node = node
+        self.replica = replica
+        self.signer = signer
+        self.now = now
     }
 
     package var recordsActs: Bool { get async { await replica.attributesCommands } }
@@ -85,7 +88,8 @@ package struct Authenticator: Authenticating {
         isForHolder: Bool
     ) async throws -> (PeerIdentity, CallEvidence) {
         let request = narrowedBySignature(request)
-        let (named, agent) = (request.peer, NodeID(rawValue: sender.commonName))
+        let named = request.peer
+        let agent = NodeID(rawValue: sender.commonName)
         if named == sender { return (named, .connection) }
         if sender.owner != nil {
             // Its word never counts, and another's signature must be of no use to it.
@@ -201,8 +205,12 @@ package struct Authenticator: Authenticating {
         case .connection where method.effect != .act:
             act.stamp = SignedRequest(request).map { ActStamp(time: $0.time, nonce: $0.nonce) }
         case .connection, .recorded: break
-        case .signature(let stamp, let agent): (act.stamp, act.origin.agent) = (stamp, agent)
-        case .word(let agent): (act.origin.agent, act.origin.isProved) = (agent, false)
+        case .signature(let stamp, let agent):
+            act.stamp = stamp
+            act.origin.agent = agent
+        case .word(let agent):
+            act.origin.agent = agent
+            act.origin.isProved = false
         }
         do {
             if case .handedOn(let verb) = method.effect {
@@ -222,7 +230,8 @@ package struct Authenticator: Authenticating {
 
     private func handOn(_ act: Act, to verb: String, _ request: RPCRequest, _ method: MethodFacts) async throws {
         _ = try request.decode(WireSignedRequest.self)
-        let (state, name) = (await replica.state, method.subject(request).name)
+        let state = await replica.state
+        let name = method.subject(request).name
         let command: AttributedCommand
         if method.scope == .node {
             let named = NodeID(rawValue: name)

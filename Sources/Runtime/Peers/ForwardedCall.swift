@@ -53,7 +53,8 @@ extension PeerLink {
     ///
     /// Cancelling the task cancels the call there.
     func forward(_ forwarded: ForwardedCall, to node: NodeID, answering sink: any RPCSink) async throws {
-        let (method, deadline) = (Method.forward.facts, forwarded.deadline)
+        let method = Method.forward.facts
+        let deadline = forwarded.deadline
         let payload = ByteBuffer(message: forwarded.wire)
         switch forwarded.flow {
         case .once: sink.reply(try await call(method, payload: payload, on: node, until: deadline))

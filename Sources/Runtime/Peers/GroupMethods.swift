@@ -63,7 +63,8 @@ extension PeerLink {
     ) async throws -> LogIndex? {
         // Every release understands a proposal without commands so.
         let request = WireProposeRequest.with {
-            ($0.siteRevision, $0.pauseMilliseconds) = (revision, UInt32(pause / .milliseconds(1)))
+            $0.siteRevision = revision
+            $0.pauseMilliseconds = UInt32(pause / .milliseconds(1))
         }
         let reply = try await call(.propose, request, on: leader, timeout: timeout)
         return reply.notLeader ? nil : reply.index
@@ -71,7 +72,8 @@ extension PeerLink {
 
     /// Asks whatever agent is at an address to make this one a member.
     package func join(_ request: JoinRequest, at address: PeerAddress, timeout: Duration) async throws -> JoinAnswer {
-        let (method, payload) = (Method.join, ByteBuffer(message: request.wire))
+        let method = Method.join
+        let payload = ByteBuffer(message: request.wire)
         return try await JoinAnswer(
             method.reply(call(method.facts, payload: payload, at: address, until: .now + timeout))
         )

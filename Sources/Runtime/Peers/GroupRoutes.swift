@@ -49,7 +49,9 @@ package struct GroupRoutes: Sendable {
         directory: PeerDirectory,
         heard: @escaping @Sendable (NodeID) -> Void = { _ in }
     ) {
-        (self.delegate, self.directory, self.heard) = (delegate, directory, heard)
+        self.delegate = delegate
+        self.directory = directory
+        self.heard = heard
     }
 
     /// Raft messages and pings are answered in the order in which they arrive, without a task.

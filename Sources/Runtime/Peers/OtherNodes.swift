@@ -40,7 +40,8 @@ package final class OtherNodes: Sendable {
 
     /// Asks through `link`, in the name of a node; an agent that takes longer than `timeout` does not answer.
     package init(_ node: OwnNode, link: any PeerLink, timeout: Duration) {
-        (self.link, self.timeout) = (link, timeout)
+        self.link = link
+        self.timeout = timeout
         asker = .node(cluster: node.cluster, site: node.site, node: node.node, role: node.role)
     }
 

@@ -93,7 +93,9 @@ final class PeerConnection: Sendable {
     private let state: Mutex<State>
 
     init(_ node: NodeID, lane: MethodLane, _ context: PeerContext) {
-        (self.node, self.lane, self.context) = (node, lane, context)
+        self.node = node
+        self.lane = lane
+        self.context = context
         state = Mutex(State(queue: PeerMessageQueue(limits: context.settings.queueLimits)))
     }
 
@@ -144,7 +146,8 @@ final class PeerConnection: Sendable {
                 context.counters.lost.add(batch.count)
                 continue
             }
-            let (attempt, count) = (state.attempt, batch.count)
+            let attempt = state.attempt
+            let count = batch.count
             state.inFlight.count += 1
             state.inFlight.byteCount += bytes.count
             context.counters.deliveries.add(1)
@@ -247,8 +250,10 @@ final class PeerConnection: Sendable {
 
     private func connect(_ state: inout State) {
         state.attempt += 1
-        let (attempt, failureCount) = (state.attempt, state.failureCount)
-        (state.inFlight, state.takenCount) = ((0, 0), 0)
+        let attempt = state.attempt
+        let failureCount = state.failureCount
+        state.inFlight = (0, 0)
+        state.takenCount = 0
         state.hasReportedRefusal = false
         state.phase = .connecting(
             Task(name: "connect to \(node)") {

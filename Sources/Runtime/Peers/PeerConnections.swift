@@ -91,8 +91,13 @@ final class PeerCounters: Sendable {
         }
     }
 
-    let (sent, dropped, unreachable, lost) = (Counter(), Counter(), Counter(), Counter())
-    let (deliveries, connected, failed) = (Counter(), Counter(), Counter())
+    let sent = Counter()
+    let dropped = Counter()
+    let unreachable = Counter()
+    let lost = Counter()
+    let deliveries = Counter()
+    let connected = Counter()
+    let failed = Counter()
 
     /// All numbers now.
     var statistics: PeerStatistics {

@@ -30,7 +30,8 @@ extension PeerContext {
 
     /// The agent to which this one connects in order to reach a node, which is that node if nobody need relay.
     func nextHop(to node: NodeID) throws -> NodeID {
-        let (links, uplinks) = (ways?.ownedLinks ?? OwnedLinks(), directory.uplinks)
+        let links = ways?.ownedLinks ?? OwnedLinks()
+        let uplinks = directory.uplinks
         var hop = node
         for _ in 0..<Self.hopLimit {
             // A member's name counts as a member's, whoever else has a link under it.
@@ -94,7 +95,8 @@ extension PeerConnections {
                 let (_, socket) = try await socketPair(on: context.group.next(), initializer: serve)
                 return try await Self.carry(socket, further, replies)
             }
-            let (target, call) = (NodeID(rawValue: request.node), replies.call)
+            let target = NodeID(rawValue: request.node)
+            let call = replies.call
             let isForeign = call.peer.owner.map { context.directory.uplinks[target] != nil && target.owner != $0 }
             guard isLabel(request.node), isForeign != true, request.hopCount < PeerContext.hopLimit else {
                 throw RPCFailure(.forbidden, "node \(node) opens no tunnel to \(quoted(request.node))")

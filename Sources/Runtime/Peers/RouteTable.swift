@@ -20,7 +20,9 @@ package struct RouteTable: RPCHandler {
     /// Takes at most one route for each method; `gate` keeps users out while the agent starts.
     package init(_ routes: [Route], directory: PeerDirectory, gate: AgentReadiness? = nil, metrics: AgentMetrics) {
         self.routes = Dictionary(uniqueKeysWithValues: routes.map { ($0.method.number, $0) })
-        (self.directory, self.gate, self.metrics) = (directory, gate, metrics)
+        self.directory = directory
+        self.gate = gate
+        self.metrics = metrics
     }
 
     /// The route of a method; throws `RPCFailure` with code `unimplemented` when there is none.

@@ -78,8 +78,12 @@ package struct RoutingHandler: RPCHandler {
         leaderTimeout: Duration = .seconds(2)
     ) {
         self.auditor = auditor
-        (self.node, self.routes, self.authenticator) = (node, routes, authenticator)
-        (self.link, self.routing, self.leaderTimeout) = (link, routing, leaderTimeout)
+        self.node = node
+        self.routes = routes
+        self.authenticator = authenticator
+        self.link = link
+        self.routing = routing
+        self.leaderTimeout = leaderTimeout
     }
 
     package func answerAtOnce(_ request: RPCRequest) -> ByteBuffer? { routes.answerAtOnce(request) }

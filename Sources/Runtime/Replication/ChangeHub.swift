@@ -62,7 +62,9 @@ package final class ChangeHub: Sendable {
         package let changes: AsyncStream<Void>
 
         fileprivate init(id: UInt64, hub: ChangeHub, hearsAll: Bool) {
-            (self.id, self.hub, self.hearsAll) = (id, hub, hearsAll)
+            self.id = id
+            self.hub = hub
+            self.hearsAll = hearsAll
             (changes, signal) = AsyncStream.makeStream(bufferingPolicy: .bufferingNewest(1))
         }
 

@@ -85,7 +85,8 @@ package struct ClusterRecovery: Sendable {
                     "The log does not say which node it belongs to: it ends before this node was a full member. Recover another node."
             )
         }
-        (node, records) = (record.node, produced.waiting)
+        node = record.node
+        records = produced.waiting
         (self.membership, self.state, self.decisions, self.forgotten) = (membership, state, decisions, forgotten)
         lastIndex = persisted.entries.last?.index ?? persisted.snapshot.metadata.index
         term = persisted.hardState.term
@@ -110,10 +111,15 @@ package struct ClusterRecovery: Sendable {
                     + "is (\(names)): `godwit ca issue --node NAME --site SITE` makes one."
             )
         }
-        (self.node, member, isRestore) = (node, RaftMemberID(rawValue: record.member), true)
+        self.node = node
+        member = RaftMemberID(rawValue: record.member)
+        isRestore = true
         membership = Raft.Membership()
-        (lastIndex, self.term, lastTime) = (index, term, time)
-        (decisions, forgotten) = ([], [])
+        lastIndex = index
+        self.term = term
+        lastTime = time
+        decisions = []
+        forgotten = []
     }
 
     private static func newestTime(of entries: [LogEntry]) -> Timestamp? {

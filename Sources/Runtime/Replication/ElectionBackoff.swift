@@ -23,7 +23,8 @@ struct ElectionBackoff {
         defer { leadership = (term, now) }
         guard let leadership, !isHandedOver, now < leadership.since + Self.shortTerm else { return false }
         let before = factor(at: now)
-        (factor, raisedAt) = (min(before * 2, Self.factorLimit), now)
+        factor = min(before * 2, Self.factorLimit)
+        raisedAt = now
         return factor > before
     }
 

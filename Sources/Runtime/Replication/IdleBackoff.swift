@@ -27,7 +27,8 @@ package final class IdleBackoff: Sendable {
     package let period: Duration
 
     init(after delay: Duration = .seconds(10), period: Duration = .seconds(5)) {
-        (self.delay, self.period) = (delay, period)
+        self.delay = delay
+        self.period = period
     }
 
     /// Whether somebody waits longer than his own period.

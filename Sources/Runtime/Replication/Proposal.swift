@@ -21,7 +21,9 @@ struct LoggedCommand {
     private static let headerBytes = 17
 
     init(proposer: RaftMemberID, number: UInt64, command: Command) {
-        (self.proposer, self.number, self.command) = (proposer, number, command)
+        self.proposer = proposer
+        self.number = number
+        self.command = command
     }
 
     init(decoding bytes: [UInt8]) throws {
@@ -49,12 +51,14 @@ struct LoggedCommand {
     ///
     /// `spare` bytes are kept free for what is added to the command later.
     func encoded(mayPack: Bool = false, spare: Int = 0) throws -> [UInt8] {
-        var (bytes, body) = ([Self.version], try StateCoding.encode(command))
+        var bytes = [Self.version]
+        var body = try StateCoding.encode(command)
         let isLong = Self.headerBytes + body.count + spare > RaftConfiguration.absoluteProposalByteLimit
         if mayPack, isLong, body.count + spare <= Self.commandByteLimit {
             var parts = PackedParts()
             try parts.append(command)
-            (bytes, body) = ([Self.packedVersion], parts.bytes)
+            bytes = [Self.packedVersion]
+            body = parts.bytes
         }
         for value in [proposer.rawValue, number] {
             for shift in stride(from: UInt64(56), through: 0, by: -8) { bytes.append(UInt8(value >> shift & 0xff)) }
@@ -79,7 +83,9 @@ final class ProposalWaiter {
         deadline: ContinuousClock.Instant,
         _ continuation: CheckedContinuation<[Outcome], any Error>
     ) {
-        (self.numbers, self.deadline, self.continuation) = (numbers, deadline, continuation)
+        self.numbers = numbers
+        self.deadline = deadline
+        self.continuation = continuation
     }
 
     var isComplete: Bool { outcomes.count == numbers.count }

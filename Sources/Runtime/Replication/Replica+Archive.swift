@@ -68,7 +68,8 @@ extension Replica {
                 return try await job(task.id) ?? task
             }
         }
-        let (viewer, wanted) = (visibility, QualifiedName(reference))
+        let viewer = visibility
+        let wanted = QualifiedName(reference)
         let found = Result { try state.resolve(reference, for: .present) }
         let known = try? found.get()
         if let known, known.id.rawValue == reference { return known }

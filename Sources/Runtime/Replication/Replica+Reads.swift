@@ -51,6 +51,7 @@ extension Replica {
 
     func failReads() {
         for read in reads.values { read.resume(returning: false) }
-        (reads, waitingReads) = ([:], [])
+        reads = [:]
+        waitingReads = []
     }
 }

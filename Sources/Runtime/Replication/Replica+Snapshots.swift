@@ -37,9 +37,8 @@ extension Replica {
     /// Says so when the newest snapshot is larger than other members accept.
     package var snapshotProblem: String? {
         guard pace.byteCount.last > raft.snapshotByteLimit else { return nil }
-        let (size, limit) = (
-            ByteCount.bytes(Int64(pace.byteCount.last)), ByteCount.bytes(Int64(raft.snapshotByteLimit))
-        )
+        let size = ByteCount.bytes(Int64(pace.byteCount.last))
+        let limit = ByteCount.bytes(Int64(raft.snapshotByteLimit))
         return "The snapshot of the cluster's state takes \(size), and nodes accept at most \(limit): a new or lagging "
             + "node cannot catch up. Cancel waiting jobs, or lower limits.endedJobs."
     }
@@ -66,7 +65,8 @@ extension Replica {
     /// Begins a snapshot of the state as it is; the log goes on meanwhile.
     func takeSnapshot() {
         wantsSnapshot = false
-        let (forgotten, state) = (forgetsThrough, state)
+        let forgotten = forgetsThrough
+        let state = state
         guard !isView, snapshotting == nil, applied > pace.index || forgotten != nil,
             let metadata = node.snapshotMetadata(at: applied)
         else { return }

@@ -14,7 +14,10 @@ package struct ViewUpdate: Sendable, Codable {
 
     /// `group` is how the leader sees it.
     package init(_ changes: ViewChanges, at index: LogIndex, of group: ReplicaStatus) {
-        (self.changes, self.index, term, leader) = (changes, index, group.term.rawValue, group.member.rawValue)
+        self.changes = changes
+        self.index = index
+        term = group.term.rawValue
+        leader = group.member.rawValue
         voters = (group.membership.voters + group.membership.outgoingVoters).map(\.rawValue)
     }
 }

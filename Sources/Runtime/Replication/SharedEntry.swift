@@ -10,7 +10,8 @@ enum SharedEntry {
 
     /// Packs neighbouring commands into as few entries as the limit allows.
     static func pack(_ commands: [[UInt8]]) -> [[UInt8]] {
-        var (entries, rest) = ([[UInt8]](), commands[...])
+        var entries = [[UInt8]]()
+        var rest = commands[...]
         while let first = rest.first {
             var byteCount = 1
             let fitting = rest.prefix { command in
@@ -28,7 +29,8 @@ enum SharedEntry {
     /// The commands of an entry, shared or not.
     static func commands(in entry: [UInt8]) throws -> [LoggedCommand] {
         guard entry.first == version else { return [try LoggedCommand(decoding: entry)] }
-        var (commands, rest) = ([LoggedCommand](), entry.dropFirst())
+        var commands = [LoggedCommand]()
+        var rest = entry.dropFirst()
         while !rest.isEmpty {
             let length = rest.prefix(2).reduce(0) { $0 << 8 | Int($1) }
             guard rest.count >= 2 + length else {

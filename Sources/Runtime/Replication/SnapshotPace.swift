@@ -19,7 +19,8 @@ struct SnapshotPace {
 
     init(interval: Int, after snapshot: Raft.Snapshot) {
         self.interval = UInt64(max(1, interval))
-        (index, byteCount) = (snapshot.metadata.index, (snapshot.data.count, 0))
+        index = snapshot.metadata.index
+        byteCount = (snapshot.data.count, 0)
     }
 
     /// A packed snapshot costs by its jobs, not by its bytes.
@@ -37,7 +38,8 @@ struct SnapshotPace {
 
     /// Takes note of a snapshot that was saved, or came from the leader.
     mutating func noteSaved(_ snapshot: Raft.Snapshot) {
-        (index, byteCount) = (snapshot.metadata.index, (snapshot.data.count, 0))
+        index = snapshot.metadata.index
+        byteCount = (snapshot.data.count, 0)
     }
 
     /// Has it tried again after half as many entries.

@@ -37,9 +37,11 @@ package actor LeaderLoop: Service {
         hub: ChangeHub,
         logger: Logger
     ) {
-        (self.controllers, self.leadership, self.replica, self.hub, self.logger) = (
-            controllers, leadership, replica, hub, logger
-        )
+        self.controllers = controllers
+        self.leadership = leadership
+        self.replica = replica
+        self.hub = hub
+        self.logger = logger
         slots = controllers.map { Slot(controller: $0) }
     }
 

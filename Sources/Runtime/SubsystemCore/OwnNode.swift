@@ -30,7 +30,12 @@ package struct OwnNode: Sendable {
         capabilities: [CapabilityReport],
         startedAt: ContinuousClock.Instant
     ) {
-        (self.cluster, self.site, self.node, self.role) = (cluster, site, node, role)
-        (self.kernel, self.capabilities, self.startedAt) = (kernel, capabilities, startedAt)
+        self.cluster = cluster
+        self.site = site
+        self.node = node
+        self.role = role
+        self.kernel = kernel
+        self.capabilities = capabilities
+        self.startedAt = startedAt
     }
 }

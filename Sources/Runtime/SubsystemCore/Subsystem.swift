@@ -23,8 +23,11 @@ package struct Subsystem: Sendable {
         services: [any Service] = [],
         problems: @escaping @Sendable () async -> [Problem] = { [] }
     ) {
-        (self.name, self.routes, self.controllers) = (name, routes, controllers)
-        (self.services, self.problems) = (services, problems)
+        self.name = name
+        self.routes = routes
+        self.controllers = controllers
+        self.services = services
+        self.problems = problems
     }
 
     /// The same on a node where nothing of it runs; its routes still tell where calls belong.

@@ -34,7 +34,8 @@ package struct AgentMetrics: Sendable {
     /// Declares the metrics in a registry.
     package init(registry: MetricsRegistry) {
         self.registry = registry
-        let (counter, timer) = (registry.counter, registry.timer)
+        let counter = registry.counter
+        let timer = registry.timer
         jobsSubmitted = counter("godwit_jobs_submitted_total", "Jobs that were accepted.")
         jobsCompleted = counter("godwit_jobs_completed_total", "Jobs that ended with success.")
         jobsFailed = counter("godwit_jobs_failed_total", "Jobs that ended without success.")

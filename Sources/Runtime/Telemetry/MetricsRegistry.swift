@@ -144,7 +144,10 @@ private final class Series: CounterHandler, FloatingPointCounterHandler, MeterHa
         var buckets = [Int](repeating: 0, count: Series.bounds.count)
     }
 
-    init(kind: Kind, key: SeriesKey) { (self.kind, self.key) = (kind, key) }
+    init(kind: Kind, key: SeriesKey) {
+        self.kind = kind
+        self.key = key
+    }
 
     func increment(by amount: Int64) { add(Double(amount)) }
     func increment(by amount: Double) { add(amount) }

@@ -31,7 +31,8 @@ package final class RecentLines: Sendable {
 
     /// Keeps as many of the newest lines as fit both bounds, and the very newest in any case.
     package init(lineLimit: Int = 5000, byteLimit: Int = 1 << 20) {
-        (self.lineLimit, self.byteLimit) = (lineLimit, byteLimit)
+        self.lineLimit = lineLimit
+        self.byteLimit = byteLimit
     }
 
     func append(_ whole: Substring) {

@@ -76,12 +76,14 @@ package struct IterativeTraceRun: Sendable {
                 ? configuration.paperStart : job.declared.declaredCPUSeconds / (job.declared.deadline?.seconds ?? 1)
             visited[job.declared.id] = [site]
         }
-        var (time, step) = (0.0, Double?.none)
+        var time = 0.0
+        var step = Double?.none
         while time < limit, sites.contains(where: { $0.node.residents.contains { $0.ended == nil } }) {
             place(&sites, &visited)
             for index in sites.indices { decisions += sites[index].decide(step: step, isCapped: isCapped) }
             for index in sites.indices { sites[index].node.advance(1) }
-            (time, step) = (time + 1, 1)
+            time += 1
+            step = 1
         }
         let residents = sites.flatMap(\.node.residents)
         let results = trace.applications.compactMap { application -> TraceResult? in
@@ -128,7 +130,8 @@ package struct IterativeTraceRun: Sendable {
     /// The node that has promised the least to others; the present one, then the first, when several have.
     private func least(_ sites: [Site], for job: JobID, now: Int?) -> Int {
         sites.indices.min { left, right in
-            let (a, b) = (sites[left].load(without: job), sites[right].load(without: job))
+            let a = sites[left].load(without: job)
+            let b = sites[right].load(without: job)
             return abs(a - b) > 1e-9 ? a < b : (left == now ? -1 : left) < (right == now ? -1 : right)
         } ?? 0
     }

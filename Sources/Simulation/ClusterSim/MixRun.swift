@@ -58,7 +58,9 @@ package struct MixRun: Sendable {
         policy: JobSpecification.Policy,
         configuration: QoSConfiguration = QoSConfiguration()
     ) {
-        (self.mix, self.policy, self.configuration) = (mix, policy, configuration)
+        self.mix = mix
+        self.policy = policy
+        self.configuration = configuration
     }
 
     /// Runs until every job with a deadline has ended or every deadline has passed.
@@ -66,7 +68,10 @@ package struct MixRun: Sendable {
     /// `watch` sees each second's allocations.
     package func result(watch: (Double, [JobView], [JobAllocation]) -> Void = { _, _, _ in }) -> MixResult {
         var configuration = configuration
-        if isClairvoyant { (configuration.workUncertainty, configuration.overrunReserve) = (0.02, 0.02) }
+        if isClairvoyant {
+            configuration.workUncertainty = 0.02
+            configuration.overrunReserve = 0.02
+        }
         var controller = QoSController(configuration: configuration)
         var node = NodeSimulator(capacity: mix.capacity)
         let jobs = mix.jobs.map(prepared).sorted {
@@ -104,7 +109,8 @@ package struct MixRun: Sendable {
                 capacity: VCPUCount(mix.capacity),
                 now: Timestamp(seconds: node.time)
             )
-            var (assigned, usable) = (0.0, 0.0)
+            var assigned = 0.0
+            var usable = 0.0
             for (index, allocation) in zip(active, allocations) {
                 node.set(allocation: allocation.allocation.rawValue, of: index)
                 result.decisions += allocation.decisions.count

@@ -85,7 +85,8 @@ package struct NodeSimulator: Sendable {
             residents[index].stepUsage = 0
             residents[index].stepStarved = 0
         }
-        (stepIdle, stepWasted) = (0, 0)
+        stepIdle = 0
+        stepWasted = 0
         var left = seconds
         while left > 1e-12 {
             let widths = residents.map(\.width)
@@ -125,7 +126,8 @@ package struct NodeSimulator: Sendable {
         stepIdle += idle * step
         var couldUse = 0.0
         for index in residents.indices where residents[index].ended == nil {
-            let (rate, width) = (rates[index], widths[index])
+            let rate = rates[index]
+            let width = widths[index]
             residents[index].consumed += rate * step
             residents[index].stepUsage += rate * step
             residents[index].iterationConsumed += rate * step

@@ -65,8 +65,12 @@ struct ClusterCommand: ParsableCommand {
     func run() throws {
         guard let range = Self.range(seeds) else { throw ExitCode.failure }
         var options = ClusterSimulation.Options()
-        (options.profile, options.agents) = (profile, agents)
-        if flows { (options.hasFlows, options.jobs) = (true, 3) }
+        options.profile = profile
+        options.agents = agents
+        if flows {
+            options.hasFlows = true
+            options.jobs = 3
+        }
         var total = ClusterStatistics()
         var failed: [UInt64] = []
         var events = 0

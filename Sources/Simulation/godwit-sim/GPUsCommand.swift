@@ -52,7 +52,8 @@ struct GPUsCommand: ParsableCommand {
 
     /// Without `busy` every job takes a whole device.
     private func row(_ trace: JobTrace?, busy: Double?) throws -> [String] {
-        let (size, fraction) = (ByteCount.gibibytes(memory), busy ?? 1)
+        let size = ByteCount.gibibytes(memory)
+        let fraction = busy ?? 1
         let traced = trace.map { GPUSimulation.jobs(of: $0, share: share.map { .gibibytes($0) }, busy: fraction) }
         let work = traced ?? GPUSimulation.mix(count: jobs, gpus: gpus, memory: size, busy: fraction, seed: seed)
         guard (1...GPUSimulation.jobLimit).contains(work.count) else {

@@ -18,7 +18,8 @@ struct GangsCommand: ParsableCommand {
     var seeds: UInt16 = 100
 
     func run() throws {
-        var (rows, violations) = ([[String]](), [String]())
+        var rows = [[String]]()
+        var violations = [String]()
         let sums: [KeyPath<GangSimulation.Report, Int>] = [
             \.gangs, \.attempts, \.preemptions, \.deadlines, \.violations.count,
         ]

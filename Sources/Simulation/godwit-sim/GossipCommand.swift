@@ -63,8 +63,12 @@ struct GossipCommand: ParsableCommand {
         var lines: [Line] = []
         for size in sizes.compactMap({ $0 }) {
             var shape = GossipStudy.Shape()
-            (shape.members, shape.loss, shape.starved, shape.isWide) = (size, loss, starved, wan)
-            (shape.delay, shape.watched) = (.milliseconds(delay), .seconds(watch))
+            shape.members = size
+            shape.loss = loss
+            shape.starved = starved
+            shape.isWide = wan
+            shape.delay = .milliseconds(delay)
+            shape.watched = .seconds(watch)
             let study = try GossipStudy.run(seeds: range, shape: shape, origin: ContinuousClock().systemEpoch)
             lines.append(
                 Line(

@@ -32,7 +32,8 @@ struct PathsCommand: ParsableCommand {
         let studies = range.map {
             PathStudy(gateways: gateways, pairs: gateways, failures: failures, pause: 9000, seed: $0)
         }
-        let (times, loops) = (studies.flatMap(\.healingMilliseconds), studies.map(\.loopCount).reduce(0, +))
+        let times = studies.flatMap(\.healingMilliseconds)
+        let loops = studies.map(\.loopCount).reduce(0, +)
         func row(_ name: String, _ values: [Double], decimals: Int) -> [String] {
             let sorted = values.sorted()
             return [name, "\(sorted.count)"]

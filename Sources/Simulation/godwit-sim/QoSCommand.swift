@@ -113,7 +113,8 @@ struct QoSCommand: ParsableCommand {
         case .table: show(lines)
         }
         if check {
-            let (ours, theirs) = (lines[0].missRate, lines[1].missRate)
+            let ours = lines[0].missRate
+            let theirs = lines[1].missRate
             guard ours <= 0.02, ours <= theirs / 5 else { throw ExitCode.failure }
         }
     }

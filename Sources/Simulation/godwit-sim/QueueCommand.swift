@@ -67,7 +67,9 @@ private struct QueuePass: ParsableCommand {
             accounts: load.accounts,
             using: &random
         )
-        var (ends, submissions, commands) = ([Double](), [Double](), [Command]())
+        var ends = [Double]()
+        var submissions = [Double]()
+        var commands = [Command]()
         for _ in 0..<(load.runs ?? 2000) {
             try cluster.endNext()
             ends.append(time { commands = cluster.plan() })
@@ -105,7 +107,8 @@ private struct QueueEstimate: ParsableCommand {
 
     func run() throws {
         var random = SeededGenerator(seed: load.seed)
-        var (submitted, listed) = ([Double](), [Double]())
+        var submitted = [Double]()
+        var listed = [Double]()
         for _ in 0..<(load.runs ?? 50) {
             var cluster = try QueueSimulation(
                 nodes: load.nodes ?? 20,
@@ -119,7 +122,8 @@ private struct QueueEstimate: ParsableCommand {
             let told = cluster.scheduler.prospect(of: job, by: user, limit: Scheduler.submissionLimit).estimate
             try cluster.submit(job, by: user, runs: length)
             try cluster.settle()
-            let (forecast, origin) = (Forecast(cluster.scheduler.rehearsal()), cluster.now.seconds - 30)
+            let forecast = Forecast(cluster.scheduler.rehearsal())
+            let origin = cluster.now.seconds - 30
             try cluster.run()
             for start in cluster.starts where start.seconds > 30 {
                 func error(_ estimate: Estimate?) -> Double {
@@ -193,9 +197,11 @@ private struct QueueReplay: ParsableCommand {
             if let time = traced.submitted { try cluster.run(until: (time - (trace.first?.submitted ?? 0)) / speed) }
             // No container starts in less.
             let mebibytes = max(16, Int64(min(1e9, traced.megabytes) / shrink))
-            let (cpus, length) = ((traced.cpus ?? vcpus) / shrink, traced.length / speed)
+            let cpus = (traced.cpus ?? vcpus) / shrink
+            let length = traced.length / speed
             var job = JobSpecification(name: traced.name, kind: .batch, image: .rootFolder(path: "/r"))
-            (job.resources.cpus, job.resources.memory) = (VCPUCount(cpus), .mebibytes(mebibytes))
+            job.resources.cpus = VCPUCount(cpus)
+            job.resources.memory = .mebibytes(mebibytes)
             job.terms.longestRun = .seconds(length + 60)
             if traced.nodeClass != "any" { job.constraints.labels = [.init(key: "class", value: traced.nodeClass)] }
             try cluster.submit(job, by: UserID(rawValue: "someone"), runs: length + overhead)

@@ -46,7 +46,8 @@ private struct ReplayFigure {
     }
 
     func document(title: String) -> String {
-        let (right, bottom) = (2 * (width + margin) + 30, Double(runs.count) * (height + margin) + 70)
+        let right = 2 * (width + margin) + 30
+        let bottom = Double(runs.count) * (height + margin) + 70
         var elements = [text(title, x: margin, y: 26, #"font-size="17" font-weight="600""#)]
         for (column, chart) in charts.enumerated() {
             let left = margin + Double(column) * (width + margin)

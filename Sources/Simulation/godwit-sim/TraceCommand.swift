@@ -53,7 +53,10 @@ struct ReplayOptions: ParsableArguments {
         var replays: [Replay] = []
         for kind in kinds {
             var run = IterativeTraceRun(trace: trace, policy: kind.policy)
-            (run.nodes, run.capacity, run.startOverhead, run.isCapped) = (nodes, vcpus, overhead, kind.isCapped)
+            run.nodes = nodes
+            run.capacity = vcpus
+            run.startOverhead = overhead
+            run.isCapped = kind.isCapped
             run.placesEachIteration = !fixed
             let (results, decisions) = run.run()
             replays.append(Replay(name: kind.name, met: results.count(where: \.isMet), results: results))

@@ -10,7 +10,8 @@ extension AccessPolicy {
 
     /// Returns the message for the audit log, as does the next.
     mutating func store(_ template: WorkspaceTemplate) throws(Refusal) -> String {
-        let (others, limits) = (workspaceTemplates.filter { $0.name != template.name }, Self.templateLimits)
+        let others = workspaceTemplates.filter { $0.name != template.name }
+        let limits = Self.templateLimits
         guard template.text.utf8.count <= limits.bytes else {
             throw Refusal(
                 .invalid,

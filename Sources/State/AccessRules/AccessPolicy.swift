@@ -33,7 +33,8 @@ package struct ScriptRules: Sendable, Codable, Equatable {
     package var restores: Bool?
 
     package init(image: String? = nil, runsOnNodes: Bool = false) {
-        (self.image, self.runsOnNodes) = (image, runsOnNodes)
+        self.image = image
+        self.runsOnNodes = runsOnNodes
     }
 }
 
@@ -104,8 +105,11 @@ package struct AccessPolicy: Sendable, Codable, Equatable {
     /// What an owned node needs of it to run the jobs of these users.
     package func restricted(to users: Set<UserID>) -> AccessPolicy {
         var policy = AccessPolicy()
-        (policy.closedGates, policy.isPrivate, policy.rate) = (closedGates, isPrivate, rate)
-        (policy.scripts, policy.images) = (scripts, images)
+        policy.closedGates = closedGates
+        policy.isPrivate = isPrivate
+        policy.rate = rate
+        policy.scripts = scripts
+        policy.images = images
         policy.paths = paths.filter { $0.user.map(users.contains) ?? true }
         policy.accounts = accounts.filter { users.contains(UserID(rawValue: $0.key)) }
         policy.owners = owners?.filter { $0.user.map(users.contains) ?? true }
@@ -179,7 +183,8 @@ package struct AccessPolicy: Sendable, Codable, Equatable {
 
     private mutating func set(_ claim: RouteClaim, isAllowed: Bool) throws(Refusal) -> String {
         try claim.check()
-        let (others, whom) = (routeClaims.filter { $0 != claim }, Self.name(claim.user))
+        let others = routeClaims.filter { $0 != claim }
+        let whom = Self.name(claim.user)
         guard isAllowed else {
             guard others.count < routeClaims.count else {
                 throw Refusal(.notFound, "The list has no \(claim) for \(whom); `godwit access show` has the list.")
@@ -198,7 +203,8 @@ package struct AccessPolicy: Sendable, Codable, Equatable {
     }
 
     private mutating func allow(_ wanted: AllowedPath) throws(Refusal) -> String {
-        let (path, bytes) = (NodePath(wanted.path), wanted.path.utf8)
+        let path = NodePath(wanted.path)
+        let bytes = wanted.path.utf8
         guard bytes.first == UInt8(ascii: "/"), path.isDirect, bytes.count <= Self.pathLimit,
             bytes.allSatisfy({ $0 >= 0x20 })
         else {

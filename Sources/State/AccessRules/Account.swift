@@ -15,7 +15,9 @@ package struct Account: Sendable, Codable, Hashable, CustomStringConvertible {
 
     /// Sorts the groups.
     package init(uid: UInt32, gid: UInt32, groups: [UInt32] = []) {
-        (self.uid, self.gid, self.groups) = (uid, gid, Set(groups).sorted())
+        self.uid = uid
+        self.gid = gid
+        self.groups = Set(groups).sorted()
     }
 
     /// Whether it is root, or in root's group.

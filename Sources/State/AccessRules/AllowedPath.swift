@@ -11,7 +11,9 @@ package struct AllowedPath: Sendable, Codable, Hashable {
 
     /// Takes the values as they are; the policy checks them.
     package init(_ path: String, isWritable: Bool = false, user: UserID? = nil) {
-        (self.path, self.isWritable, self.user) = (path, isWritable, user)
+        self.path = path
+        self.isWritable = isWritable
+        self.user = user
     }
 }
 

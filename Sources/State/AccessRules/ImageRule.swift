@@ -12,7 +12,9 @@ package struct ImageRule: Sendable, Codable, Hashable {
 
     /// Takes the values as they are; the policy checks them.
     package init(_ scope: String, key: String? = nil, signatures: String? = nil) {
-        (self.scope, self.key, self.signatures) = (scope, key, signatures)
+        self.scope = scope
+        self.key = key
+        self.signatures = signatures
     }
 
     /// Whether signatures are in sigstore's format, and stored in the registry beside the image.

@@ -11,7 +11,9 @@ package struct OpenAddress: Sendable, Codable, Hashable, CustomStringConvertible
 
     /// Takes any address of the network.
     package init(_ network: IPv4Prefix, port: UInt16, node: NodeID? = nil) {
-        (self.network, self.port, self.node) = (network.network, port, node)
+        self.network = network.network
+        self.port = port
+        self.node = node
     }
 
     /// Whether it lets a node connect there.

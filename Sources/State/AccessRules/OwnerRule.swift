@@ -14,7 +14,9 @@ package struct OwnerRule: Sendable, Codable, Equatable {
     package var nodeLimit: Int
 
     package init(user: UserID?, account: AccountID? = nil, nodeLimit: Int = 100) {
-        (self.user, self.account, self.nodeLimit) = (user, account, nodeLimit)
+        self.user = user
+        self.account = account
+        self.nodeLimit = nodeLimit
     }
 }
 
@@ -38,7 +40,8 @@ extension AccessPolicy {
         }
         let names = [rule.user?.rawValue, rule.account?.rawValue].compactMap(\.self)
         try require(names.allSatisfy(isLabel), "The name of a user or account has 1 to 63 of a-z, 0-9 and -.")
-        let (others, who) = (ownerRules.filter { $0.user != rule.user }, rule.user.map { "User \($0)" } ?? "Every user")
+        let others = ownerRules.filter { $0.user != rule.user }
+        let who = rule.user.map { "User \($0)" } ?? "Every user"
         guard isAllowed else {
             guard others.count < ownerRules.count else {
                 throw Refusal(.notFound, "There is no such rule; `godwit access show` has the list.")

@@ -15,7 +15,10 @@ package struct RouteClaim: Sendable, Codable, Equatable, CustomStringConvertible
     package var user: UserID?
 
     /// Takes the values as they are; the policy checks them.
-    package init(_ target: Target, user: UserID?) { (self.target, self.user) = (target, user) }
+    package init(_ target: Target, user: UserID?) {
+        self.target = target
+        self.user = user
+    }
 
     package var description: String {
         switch target {

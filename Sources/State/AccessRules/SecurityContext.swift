@@ -13,7 +13,9 @@ package struct SecurityContext: Sendable, Hashable {
 
     /// `paths` are those that are allowed to this user.
     package init(user: UserID, account: Account, paths: [AllowedPath]) {
-        (self.user, self.account, self.paths) = (user, account, paths)
+        self.user = user
+        self.account = account
+        self.paths = paths
     }
 
     /// Refuses a job that names a path which is not allowed, or wants to be another than the account.
@@ -102,7 +104,10 @@ package struct AccessDenial: Error, Equatable, CustomStringConvertible {
     /// Who can give it and how, as a sentence.
     package let remedy: String
 
-    init(_ reason: String, remedy: String) { (self.reason, self.remedy) = (reason, remedy) }
+    init(_ reason: String, remedy: String) {
+        self.reason = reason
+        self.remedy = remedy
+    }
 
     package var description: String { "\(reason) \(remedy)" }
 }

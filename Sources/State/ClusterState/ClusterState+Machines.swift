@@ -84,7 +84,8 @@ extension ClusterState {
         at time: Timestamp,
         into acceptance: inout Acceptance
     ) throws(Refusal) {
-        let (new, author) = (machines[name], UserID(rawValue: "leader"))
+        let new = machines[name]
+        let author = UserID(rawValue: "leader")
         guard old?.power != new?.power || old?.suspends != new?.suspends else { return }
         let isThere = node(name).map { $0.state != .left } ?? false
         if new?.power == .stopping, node(name)?.state == .active, !jobsLeft(on: name).isEmpty {

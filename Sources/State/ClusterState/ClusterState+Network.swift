@@ -8,7 +8,8 @@ extension ClusterState {
         let served = Set(nodes.filter { $0.role == .gateway && $0.state != .left }.map(\.site))
         var counts: [SiteID: Int] = [:]
         return network.attachments.compactMap { attachment in
-            let (report, record) = (attachment.report, node(attachment.report.node))
+            let report = attachment.report
+            let record = node(attachment.report.node)
             guard let address = network.site(report.site)?.address(ofNode: attachment.index) else { return nil }
             var member = NetworkMember(
                 node: report.node,
@@ -19,7 +20,8 @@ extension ClusterState {
             member.publicAddresses = report.publicAddresses ?? []
             counts[report.site, default: 0] += 1
             member.isGateway = served.contains(report.site) ? record?.role == .gateway : counts[report.site] ?? 0 <= 2
-            (member.isDraining, member.isLive) = (record?.isDraining ?? false, record?.state.isLive ?? true)
+            member.isDraining = record?.isDraining ?? false
+            member.isLive = record?.state.isLive ?? true
             return member
         }
     }
@@ -92,7 +94,9 @@ extension JobRecord {
         var placed = PlacedAddress(address: routedAddress, node: node, job: id, name: networkName)
         placed.isArriving = migration?.phase == .handedOver
         placed.refusesConnections = specification.isWorkspace
-        (placed.owner, placed.account, placed.isIsolated) = (submitter, shareAccount, specification.isIsolated)
+        placed.owner = submitter
+        placed.account = shareAccount
+        placed.isIsolated = specification.isIsolated
         return placed
     }
 

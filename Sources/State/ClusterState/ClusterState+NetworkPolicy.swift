@@ -14,7 +14,8 @@ extension ClusterState {
             let text = names.joined(separator: " ")
             return "\(address) \(text)\n" + (isRouted ? "\(plan.settings.ipv6(address)) \(text)\n" : "")
         }
-        var (nodes, shared) = ([NodeID?: IPv4Address](), "")
+        var nodes = [NodeID?: IPv4Address]()
+        var shared = ""
         for member in plan.members {
             nodes[member.node] = member.address
             guard isLabel(member.node.rawValue), isLabel(member.site.rawValue) else { continue }
@@ -25,7 +26,9 @@ extension ClusterState {
             guard isLabel(job.networkName), !job.specification.hasOnlyLoopback,
                 let address = job.address?.address ?? nodes[job.node]
             else { continue }
-            let (name, own, isRouted) = (job.networkName, try domain(job.submitter), job.address?.isRouted ?? true)
+            let name = job.networkName
+            let own = try domain(job.submitter)
+            let isRouted = job.address?.isRouted ?? true
             // Resolvers append their search domain to `NAME.godwit` too, when that is not found.
             var hidden = ["\(name).\(own)", "\(name).godwit.\(own)"]
             if !job.specification.isIsolated {

@@ -12,7 +12,9 @@ package struct Recovery: Sendable, Codable, Equatable {
 
     /// Takes the values as they are.
     package init(lineage: UInt64, node: NodeID, time: Timestamp) {
-        (self.lineage, self.node, self.time) = (lineage, node, time)
+        self.lineage = lineage
+        self.node = node
+        self.time = time
     }
 }
 

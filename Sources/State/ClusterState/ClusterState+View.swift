@@ -6,7 +6,9 @@ extension ClusterState {
     func view(for user: UserID) -> ClusterState {
         let owner = owner(user)
         var view = ClusterState()
-        (view.version, view.sites, view.recovery) = (version, sites, recovery)
+        view.version = version
+        view.sites = sites
+        view.recovery = recovery
         view.jobTable = JobTable(limits: limits)
         view.nodeTable = NodeTable(nodes.filter { $0.owner == nil || $0.owner?.user == user })
         view.trustRecords = trustRecords.restricted(to: user)
@@ -53,7 +55,9 @@ extension ClusterState {
     /// Without what most commands change, and of which a view has nothing.
     fileprivate var withoutWork: ClusterState {
         var state = self
-        (state.jobTable, state.auditLog, state.spentStamps) = (JobTable(limits: limits), AuditLog(), SpentStamps())
+        state.jobTable = JobTable(limits: limits)
+        state.auditLog = AuditLog()
+        state.spentStamps = SpentStamps()
         return state
     }
 }
@@ -80,7 +84,9 @@ package struct ViewFeed: Sendable {
 
     /// `known` are the jobs whose records the node says that it has.
     package init(for node: NodeID, of owner: UserID, known: [JobID]) {
-        (self.node, self.owner, self.known) = (node, owner, Set(known))
+        self.node = node
+        self.owner = owner
+        self.known = Set(known)
     }
 
     /// The whole view at the first call, and then what differs from the last.

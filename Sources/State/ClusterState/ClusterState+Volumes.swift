@@ -6,7 +6,8 @@ extension ClusterState {
     package func admitVolumes(of job: JobSpecification, for user: UserID) throws(Refusal) -> JobSpecification {
         guard !job.volumes.isEmpty else { return job }
         var bound = job
-        var (sites, names) = (Set<SiteID>(), Set<NodeID>())
+        var sites = Set<SiteID>()
+        var names = Set<NodeID>()
         for (index, mount) in job.volumes.enumerated() {
             let place = try volumes.existingStorage(volumes.mountable(mount, by: user).storage).nodes
             bound.volumes[index].nodes = place
@@ -119,7 +120,8 @@ extension ClusterState {
 
     /// Restricts the volumes that a job can write, then the jobs that mount those, and so on.
     private mutating func spreadRestriction(from first: JobID, at time: Timestamp) -> Acceptance {
-        var (acceptance, pending) = (Acceptance(), [first])
+        var acceptance = Acceptance()
+        var pending = [first]
         while let id = pending.popLast() {
             guard let job = job(id), let sites = sites(of: job.specification, withVolumesOf: job.submitter) else {
                 continue

@@ -56,7 +56,8 @@ package struct ClusterState: Sendable, Equatable {
 
     /// Changes the state, or refuses to.
     package mutating func apply(_ command: Command) -> Outcome {
-        let (before, required) = (version, command.requiredVersion)
+        let before = version
+        let required = command.requiredVersion
         // From here on no older agent can join.
         if setsOwnVersion, required >= 4 { version = max(version, required) }
         // Logs hold such commands from leaders that did not ask for an objection first.

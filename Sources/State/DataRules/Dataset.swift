@@ -36,7 +36,10 @@ package struct Dataset: Sendable, Codable, Equatable {
         sites: [SiteID]? = nil,
         replicas: Int = defaultReplicas
     ) {
-        (self.name, self.owner, self.created, self.replicas) = (name, owner, created, replicas)
+        self.name = name
+        self.owner = owner
+        self.created = created
+        self.replicas = replicas
         self.sites = sites.flatMap { $0.isEmpty ? nil : Set($0).sorted() }
     }
 
@@ -78,7 +81,9 @@ package struct DatasetGrant: Sendable, Codable, Equatable {
     package var until: Timestamp?
 
     package init(_ access: DatasetAccess, to grantee: Grantee, until: Timestamp? = nil) {
-        (self.grantee, self.access, self.until) = (grantee, access, until)
+        self.grantee = grantee
+        self.access = access
+        self.until = until
     }
 
     /// Whether its time is over.

@@ -63,7 +63,9 @@ package struct NewDatasetVersion: Sendable, Codable, Equatable {
     package var base: Int?
 
     package init(_ content: DatasetContent, holder: NodeID, base: Int? = nil) {
-        (self.content, self.holder, self.base) = (content, holder, base)
+        self.content = content
+        self.holder = holder
+        self.base = base
     }
 }
 

@@ -8,7 +8,8 @@ package struct DatasetEvent: Sendable {
     package let sentence: String
 
     package init(_ code: Reason.Code, _ dataset: DatasetID, _ sentence: String) {
-        (reason, self.sentence) = (Reason(code, names: ["dataset": dataset.rawValue]), sentence)
+        reason = Reason(code, names: ["dataset": dataset.rawValue])
+        self.sentence = sentence
     }
 }
 
@@ -105,7 +106,10 @@ extension DatasetTable {
             guard source == id ? !version.isWithdrawn : version.withdrawal == nil else { continue }
             update(id) {
                 $0.withdrawal = DatasetVersion.Withdrawal(source: source, by: user, time: time)
-                if source == id { ($0.holders, $0.wantedHolders) = ([], []) }
+                if source == id {
+                    $0.holders = []
+                    $0.wantedHolders = []
+                }
                 events.append(DatasetEvent(.datasetWithdrawn, id.name, $0.withdrawalSentence ?? ""))
             }
         }
@@ -125,7 +129,8 @@ extension DatasetTable {
             if number == nil, !keepsGrants { dataset.grants = [] }
             for (index, version) in dataset.versions.enumerated() where number == nil || number == version.id.number {
                 dataset.versions[index].removed = version.removed ?? time
-                (dataset.versions[index].holders, dataset.versions[index].wantedHolders) = ([], [])
+                dataset.versions[index].holders = []
+                dataset.versions[index].wantedHolders = []
             }
         }
         guard self[name] != before else { return [] }

@@ -17,7 +17,8 @@ extension DatasetTable {
         from roots: [DatasetVersionID],
         along edges: (DatasetVersion) -> [DatasetVersionID]
     ) -> [DatasetVersion] {
-        var (queue, seen) = (roots[...], Set<DatasetVersionID>())
+        var queue = roots[...]
+        var seen = Set<DatasetVersionID>()
         var found: [DatasetVersion] = []
         while let id = queue.popFirst() {
             guard seen.insert(id).inserted, let version = self[id] else { continue }

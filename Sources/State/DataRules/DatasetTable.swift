@@ -59,7 +59,8 @@ package struct DatasetTable: Sendable, Codable, Equatable {
                 throw Refusal(.conflict, "The data set name '\(new.name)' is taken. Choose another\(update).")
             }
             all[index] = new
-            (all[index].versions, all[index].lastNumber) = (old.versions, old.lastNumber)
+            all[index].versions = old.versions
+            all[index].lastNumber = old.lastNumber
             all[index].withdrawnFiles = old.withdrawnFiles
             return
         }
@@ -87,12 +88,14 @@ package struct DatasetTable: Sendable, Codable, Equatable {
         }
         let id = DatasetVersionID(dataset.name, dataset.lastNumber + 1)
         var version = DatasetVersion(id: id, content: new.content, creator: user, created: time)
-        (version.job, version.inputs) = (producer?.job, Set(producer?.inputs ?? []).sorted())
+        version.job = producer?.job
+        version.inputs = Set(producer?.inputs ?? []).sorted()
         var restrictions = dataset.sites.map { [SiteRestriction(source: id.name, sites: $0)] } ?? []
         restrictions += version.inputs.flatMap { self[$0]?.restrictions ?? [] }
         if let number = new.base {
             let base = try dataset.usableVersion(number)
-            (version.job, version.inputs) = (base.job, base.inputs)
+            version.job = base.job
+            version.inputs = base.inputs
             restrictions += base.restrictions
             // They link the files before they purge a withdrawn base. After a release they may be at any site.
             if SiteRestriction.intersection(of: restrictions.map(\.sites)) == base.sites {
@@ -118,7 +121,8 @@ package struct DatasetTable: Sendable, Codable, Equatable {
     /// At a limit, forgets the owner's removed versions from which no other is derived.
     mutating func makeRoomForVersion(of owner: UserID) throws(Refusal) {
         while !hasRoomForVersion(of: owner) {
-            let (needed, before) = (Set(all.flatMap(\.versions).flatMap(\.inputs)), all)
+            let needed = Set(all.flatMap(\.versions).flatMap(\.inputs))
+            let before = all
             for index in all.indices where all[index].owner == owner {
                 all[index].versions.removeAll { $0.removed != nil && !needed.contains($0.id) }
             }
@@ -132,7 +136,8 @@ package struct DatasetTable: Sendable, Codable, Equatable {
     }
 
     private func hasRoomForVersion(of owner: UserID) -> Bool {
-        var (own, total) = (0, 0)
+        var own = 0
+        var total = 0
         for dataset in all {
             total += dataset.versions.count
             if dataset.owner == owner { own += dataset.versions.count }

@@ -22,7 +22,10 @@ package struct DatasetContent: Sendable, Codable, Equatable {
     package var isConfined: Bool?
 
     package init(manifest: String, size: ByteCount, fileCount: Int, origin: Origin = .stored) {
-        (self.manifest, self.size, self.fileCount, self.origin) = (manifest, size, fileCount, origin)
+        self.manifest = manifest
+        self.size = size
+        self.fileCount = fileCount
+        self.origin = origin
     }
 }
 

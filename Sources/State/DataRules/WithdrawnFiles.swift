@@ -19,7 +19,8 @@ package struct WithdrawalSearch: Sendable, Codable, Equatable {
     let fingerprints: [UInt64]
 
     package init(lastNumber: Int, fingerprints: [UInt64]) {
-        (self.lastNumber, self.fingerprints) = (lastNumber, fingerprints)
+        self.lastNumber = lastNumber
+        self.fingerprints = fingerprints
     }
 }
 

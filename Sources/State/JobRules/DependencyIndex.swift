@@ -11,7 +11,8 @@ struct DependencyIndex: Sendable {
     subscript(name: String) -> SortedMap<JobMark, Int> { waiting[name] ?? SortedMap() }
 
     mutating func replace(_ old: JobRecord?, by new: JobRecord?) {
-        let (before, after) = (Self.dependencies(of: old), Self.dependencies(of: new))
+        let before = Self.dependencies(of: old)
+        let after = Self.dependencies(of: new)
         guard !before.isEmpty || !after.isEmpty else { return }
         if let mark = new?.mark, mark == old?.mark, before.count == after.count {
             for position in before.indices where before[position] != after[position] {

@@ -149,7 +149,9 @@ package struct MemoryShortage: Sendable, Equatable {
 
     /// Takes the values as they are.
     package init(killed: UInt64, node: NodeID?, memoryLimit: ByteCount?) {
-        (self.killed, self.node, self.memoryLimit) = (killed, node, memoryLimit)
+        self.killed = killed
+        self.node = node
+        self.memoryLimit = memoryLimit
     }
 
     /// What happened and what to do: plain sentences, ending with a full stop.

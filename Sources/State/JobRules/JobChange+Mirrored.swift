@@ -19,7 +19,10 @@ package struct MirrorStatus: Sendable, Codable, Equatable {
     /// Set while its node is lost, so that the node reports again when it is back.
     var isOutdated: Bool?
 
-    package init(id: String, state: String) { (self.id, self.state) = (id, state) }
+    package init(id: String, state: String) {
+        self.id = id
+        self.state = state
+    }
 
     var sentence: String {
         let start = estimatedStart.map { "; estimated start \($0)" } ?? ""
@@ -88,7 +91,8 @@ extension JobChange {
     /// Retries or ends a mirrored job that did not succeed.
     mutating func mirroredJobFailed(_ exit: ContainerExit, ran: Duration?, cause: String?) {
         let name = record.mirror.map { "Batch job \($0.id)" } ?? "Its batch job"
-        let (state, logs) = (record.mirror?.state ?? "", "See `godwit job logs \(record.specification.name)`.")
+        let state = record.mirror?.state ?? ""
+        let logs = "See `godwit job logs \(record.specification.name)`."
         let sentence: String
         switch exit {
         case _ where state == "timeout":

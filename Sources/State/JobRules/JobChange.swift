@@ -24,7 +24,8 @@ struct JobChange {
     init(_ record: JobRecord, at time: Timestamp, in cluster: JobContext) {
         self.record = record
         self.time = time
-        (nodes, machines) = (cluster.nodes, cluster.machines)
+        nodes = cluster.nodes
+        machines = cluster.machines
         countsUsage = cluster.countsUsage
         usesVersion10Rules = cluster.usesVersion10Rules
         usesVersion11Rules = cluster.usesVersion11Rules
@@ -54,7 +55,10 @@ struct JobChange {
 
     /// Enters a state, with the reason.
     mutating func enter(_ state: JobState, _ message: String) {
-        if record.state != state { (record.stateSince, record.barrier) = (time, nil) }
+        if record.state != state {
+            record.stateSince = time
+            record.barrier = nil
+        }
         record.state = state
         if state != .queued, !state.mayHaveContainer { record.assignment = nil }
         switch state {

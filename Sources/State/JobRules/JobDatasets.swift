@@ -69,7 +69,8 @@ extension JobTable {
         into acceptance: inout Acceptance
     ) {
         var change = JobChange(job, at: time, in: cluster)
-        (change.record.datasets, change.record.specification.allowedSites) = (JobDatasets(inputs: inputs), sites)
+        change.record.datasets = JobDatasets(inputs: inputs)
+        change.record.specification.allowedSites = sites
         if job.awaitsDatasets { change.enter(.queued, "Waits for its first start.") }
         if !inputs.isEmpty, !job.isTask { change.decide(.pinned(to: inputs)) }
         take(change, into: &acceptance)

@@ -34,9 +34,8 @@ extension JobTable {
         guard var record = records[id], record.mayLeaveState else { return }
         records[id] = nil
         // A change of keys does not reach the archives, so no secret goes there, not even a sealed one.
-        (record.specification, record.sealedEnvironment) = (
-            record.specification.withoutValues(JobRecord.lostValue, andParts: record.hasSealedParts), nil
-        )
+        record.specification = record.specification.withoutValues(JobRecord.lostValue, andParts: record.hasSealedParts)
+        record.sealedEnvironment = nil
         lastArchived += 1
         acceptance.archived.append(ArchivedRecord(number: lastArchived, record: record))
         if !acceptance.changed.contains(id) { acceptance.changed.append(id) }

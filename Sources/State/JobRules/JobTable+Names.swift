@@ -78,7 +78,10 @@ package struct QualifiedName: Sendable, CustomStringConvertible {
     /// The part after the owner.
     package let name: String
 
-    package init(_ name: String, of owner: UserID?) { (self.owner, self.name) = (owner, name) }
+    package init(_ name: String, of owner: UserID?) {
+        self.owner = owner
+        self.name = name
+    }
 
     /// Reads both forms.
     package init(_ text: String) {

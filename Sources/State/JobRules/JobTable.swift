@@ -28,7 +28,8 @@ package struct JobContext: Sendable {
     /// Of a cluster with these nodes, all of which know this version of the state.
     package init(nodes: NodeTable, machines: MachineTable, version: Int, isPrivate: Bool, recovered: Timestamp? = nil) {
         self.recovered = version >= 11 ? recovered : nil
-        (self.nodes, self.machines) = (nodes, machines)
+        self.nodes = nodes
+        self.machines = machines
         countsUsage = version >= 9
         keepsWaitingRestores = nodes.all.isEmpty || version >= 7
         archivesJobs = version >= 9
@@ -63,7 +64,9 @@ package struct JobTable: Sendable, Equatable {
         lastDecision: UInt64 = 0,
         lastArchived: UInt64 = 0
     ) {
-        (self.limits, self.lastDecision, self.lastArchived) = (limits, lastDecision, lastArchived)
+        self.limits = limits
+        self.lastDecision = lastDecision
+        self.lastArchived = lastArchived
         for record in jobs { records[record.id] = record }
     }
 }

@@ -11,8 +11,10 @@ struct RecordTable: Sendable, Equatable {
         let listByteCount: Int
 
         init(_ record: JobRecord) {
-            (self.record, places) = (record, record.places)
-            (textByteCount, listByteCount) = (record.textByteCount, record.listByteCount)
+            self.record = record
+            places = record.places
+            textByteCount = record.textByteCount
+            listByteCount = record.listByteCount
         }
     }
 
@@ -27,8 +29,11 @@ struct RecordTable: Sendable, Equatable {
         var isLive: Bool { rank == 0 }
 
         init(_ record: JobRecord) {
-            (name, rank, mark) = (record.specification.name, record.state.isFinal ? 1 : 0, record.mark)
-            (owner, account) = (record.submitter, record.specification.terms.account)
+            name = record.specification.name
+            rank = record.state.isFinal ? 1 : 0
+            mark = record.mark
+            owner = record.submitter
+            account = record.specification.terms.account
         }
 
         static func < (left: Self, right: Self) -> Bool {

@@ -14,7 +14,9 @@ package struct SealedEnvironment: Sendable, Codable, Equatable {
 
     /// Takes the values as they are.
     package init(key: UInt64, box: String, hasParts: Bool = false) {
-        (self.key, self.box, withParts) = (key, box, hasParts ? true : nil)
+        self.key = key
+        self.box = box
+        withParts = hasParts ? true : nil
     }
 
     /// Whether it also holds `JobSpecification.privateParts`.

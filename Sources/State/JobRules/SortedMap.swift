@@ -46,7 +46,8 @@ package struct SortedMap<Key: Comparable & Sendable, Value: Sendable>: Sendable 
     }
 
     private mutating func balance(_ chunk: Int) {
-        let (size, half) = (chunks[chunk].count, Self.chunkLimit / 2)
+        let size = chunks[chunk].count
+        let half = Self.chunkLimit / 2
         if size > Self.chunkLimit {
             chunks.replaceSubrange(chunk...chunk, with: [Array(chunks[chunk][..<half]), Array(chunks[chunk][half...])])
         } else if size == 0 {
@@ -77,7 +78,8 @@ package struct SortedMap<Key: Comparable & Sendable, Value: Sendable>: Sendable 
 
     /// The keys that only one of the maps has, or whose values are not the same; chunks that they share are not read.
     package func keys(differingFrom other: Self, isSame: (Value, Value) -> Bool) -> [Key] {
-        var (left, right) = (makeIterator(), other.makeIterator())
+        var left = makeIterator()
+        var right = other.makeIterator()
         var keys: [Key] = []
         while left.chunk < chunks.count, right.chunk < other.chunks.count {
             if left.index == 0, right.index == 0, Self.isShared(chunks[left.chunk], other.chunks[right.chunk]) {
@@ -85,7 +87,8 @@ package struct SortedMap<Key: Comparable & Sendable, Value: Sendable>: Sendable 
                 right.chunk += 1
                 continue
             }
-            let (own, others) = (chunks[left.chunk][left.index], other.chunks[right.chunk][right.index])
+            let own = chunks[left.chunk][left.index]
+            let others = other.chunks[right.chunk][right.index]
             if own.key == others.key {
                 if !isSame(own.value, others.value) { keys.append(own.key) }
                 left.advance()
@@ -119,7 +122,10 @@ extension SortedMap: Sequence {
 
         fileprivate mutating func advance() {
             index += 1
-            if index == chunks[chunk].count { (chunk, index) = (chunk + 1, 0) }
+            if index == chunks[chunk].count {
+                chunk += 1
+                index = 0
+            }
         }
     }
 

@@ -30,7 +30,8 @@ extension JobRecord {
         machines: MachineTable
     ) -> UsageRecord {
         var usage = UsageRecord(user: submitter, account: shareAccount.rawValue, start: meter.since, end: end.since)
-        let (hours, held) = ((usage.end - usage.start).inSeconds / 3600, demand)
+        let hours = (usage.end - usage.start).inSeconds / 3600
+        let held = demand
         usage.site = node.flatMap { nodes[$0] }?.site.rawValue ?? ""
         // A warm call has no container; its service's instances hold the resources.
         guard !specification.isWarm else { return usage }

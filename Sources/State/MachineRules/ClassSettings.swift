@@ -67,7 +67,10 @@ package struct ClassSettings: Sendable, Codable, Equatable {
     package internal(set) var isPaused = false
 
     /// Has no machine yet.
-    package init(name: String, site: SiteID) { (self.name, self.site) = (name, site) }
+    package init(name: String, site: SiteID) {
+        self.name = name
+        self.site = site
+    }
 
     /// How long a machine may take to join; a pilot that is given up loses its place in the queue.
     package var effectiveBootLimit: Duration {

@@ -68,5 +68,8 @@ package struct MachineDecision: Sendable, Codable, Equatable {
     package var time: Timestamp
 
     /// Changes nothing yet.
-    package init(revision: UInt64, time: Timestamp) { (self.revision, self.time) = (revision, time) }
+    package init(revision: UInt64, time: Timestamp) {
+        self.revision = revision
+        self.time = time
+    }
 }

@@ -43,7 +43,9 @@ package struct MachineRecord: Sendable, Codable, Equatable {
 
     /// Of a machine that is off.
     package init(_ name: NodeID, of className: String, at time: Timestamp) {
-        (self.name, self.className, since) = (name, className, time)
+        self.name = name
+        self.className = className
+        since = time
     }
 }
 
@@ -59,7 +61,9 @@ package struct ClassHistory: Sendable, Codable, Equatable {
         package var hasWarned: Bool
 
         package init(amount: Double, end: Double, hasWarned: Bool) {
-            (self.amount, self.end, self.hasWarned) = (amount, end, hasWarned)
+            self.amount = amount
+            self.end = end
+            self.hasWarned = hasWarned
         }
     }
 
@@ -100,6 +104,8 @@ package struct OutputKeeper: Sendable, Codable, Equatable {
     package var until: Timestamp
 
     package init(machine: NodeID, keeper: NodeID, until: Timestamp) {
-        (self.machine, self.keeper, self.until) = (machine, keeper, until)
+        self.machine = machine
+        self.keeper = keeper
+        self.until = until
     }
 }

@@ -39,7 +39,9 @@ package struct MachineTable: Sendable, Codable, Equatable {
     /// The classes and machines of one owner.
     package func restricted(to user: UserID) -> MachineTable {
         var table = MachineTable()
-        (table.owner, table.cluster, table.classes) = (owner, cluster, classes.filter { $0.owner == user })
+        table.owner = owner
+        table.cluster = cluster
+        table.classes = classes.filter { $0.owner == user }
         let names = Set(table.classes.map(\.name))
         table.histories = histories.filter { names.contains($0.key) }
         table.all = names.isEmpty ? [] : all.filter { names.contains($0.className) }
@@ -51,9 +53,12 @@ package struct MachineTable: Sendable, Codable, Equatable {
 
     /// The machines that have come, gone or changed, by name.
     package func changed(since before: MachineTable) -> [NodeID] {
-        var (old, new, names) = (0, 0, [NodeID]())
+        var old = 0
+        var new = 0
+        var names = [NodeID]()
         while old < before.all.count, new < all.count {
-            let (oldName, newName) = (before.all[old].name, all[new].name)
+            let oldName = before.all[old].name
+            let newName = all[new].name
             if before.all[old] != all[new] { names.append(min(oldName, newName)) }
             if oldName <= newName { old += 1 }
             if newName <= oldName { new += 1 }
@@ -96,7 +101,8 @@ package struct MachineTable: Sendable, Codable, Equatable {
         beside nodes: [NodeID]
     ) throws(Refusal) {
         try new.check()
-        let (old, others) = (settings(new.name), classes.filter { $0.name != new.name })
+        let old = settings(new.name)
+        let others = classes.filter { $0.name != new.name }
         let room = Self.placeLimit - others.reduce(0) { $0 + places(of: $1).count }
         guard others.count < Self.classLimit, max(new.maximum, new.nodes.count) <= room else {
             throw Refusal(
@@ -114,8 +120,13 @@ package struct MachineTable: Sendable, Codable, Equatable {
                 if new.number(of: all[place].name) ?? -1 >= new.maximum { all[place].hand = nil }
             }
             var history = histories[new.name] ?? ClassHistory()
-            if old.boot != new.boot { (history.boot, history.wake) = (nil, nil) }
-            (history.vcpus, history.memory, history.gpus) = (nil, nil, nil)
+            if old.boot != new.boot {
+                history.boot = nil
+                history.wake = nil
+            }
+            history.vcpus = nil
+            history.memory = nil
+            history.gpus = nil
             // What is set now may be the remedy.
             history.pausedUntil = 0
             if (old.dayBudget, old.monthBudget) != (new.dayBudget, new.monthBudget) {
@@ -126,7 +137,10 @@ package struct MachineTable: Sendable, Codable, Equatable {
         var new = new
         new.isPaused = old?.isPaused ?? false
         classes = (others + [new]).sorted { $0.name < $1.name }
-        if owner.isEmpty { (self.cluster, owner) = (cluster, "\(cluster.rawValue.prefix(30))-\(draw.prefix(16))") }
+        if owner.isEmpty {
+            self.cluster = cluster
+            owner = "\(cluster.rawValue.prefix(30))-\(draw.prefix(16))"
+        }
         revision += 1
     }
 
@@ -258,9 +272,8 @@ package struct MachineTable: Sendable, Codable, Equatable {
             )
         }
         // What is suspended is there sooner.
-        let (asleep, off) = (
-            free.filter { self[$0]?.power == .suspended }, free.filter { self[$0]?.power != .suspended }
-        )
+        let asleep = free.filter { self[$0]?.power == .suspended }
+        let off = free.filter { self[$0]?.power != .suspended }
         return Array((asleep + off).prefix(count))
     }
 
@@ -292,7 +305,10 @@ package struct MachineTable: Sendable, Codable, Equatable {
             if record.power == .off { record.token = "" }
             // One look may see a machine go and ask for the next of its name.
             if record.token != self[record.name]?.token { record.key = nil }
-            if record.power != .draining { (record.drained, record.reclaimed) = (nil, nil) }
+            if record.power != .draining {
+                record.drained = nil
+                record.reclaimed = nil
+            }
             put(record)
         }
         histories.merge(decision.histories) { $1 }

@@ -17,8 +17,10 @@ package struct Firewall: Sendable, Equatable {
         ///
         /// `unforwarded` has `ipv4` and `ipv6` if the machine was no router for them; it is one for the cluster only.
         package init(interfaces: [String], sitePort: Int, tunnelPort: Int, unforwarded: [String]) {
-            (self.interfaces, self.sitePort) = (interfaces, sitePort)
-            (self.tunnelPort, self.unforwarded) = (tunnelPort, unforwarded)
+            self.interfaces = interfaces
+            self.sitePort = sitePort
+            self.tunnelPort = tunnelPort
+            self.unforwarded = unforwarded
         }
     }
 
@@ -41,14 +43,18 @@ package struct Firewall: Sendable, Equatable {
 
     /// `expected` are containers that are about to move here.
     package init(_ plan: NetworkPlan, rules: [SiteRule], expected: [IPv4Address], on machine: Machine) {
-        (self.plan, self.rules, self.expected, self.machine) = (plan, rules, expected, machine)
+        self.plan = plan
+        self.rules = rules
+        self.expected = expected
+        self.machine = machine
     }
 
     /// The sets and chains of its table.
     package var text: String { (sets + hooks + judgement).joined() }
 
     private var sets: [String] {
-        let (settings, lans) = (plan.settings, plan.sites.flatMap(\.lans))
+        let settings = plan.settings
+        let lans = plan.sites.flatMap(\.lans)
         let here = Set(plan.containers.filter { $0.node == plan.own.node }.map(\.address) + expected).sorted()
         let nodes = plan.members.map { IPPrefix($0.underlay) }
         let senders = here.map { "\(Self.text($0.hardwareAddress)) . \(settings.ipv6($0))" }

@@ -20,7 +20,9 @@ package struct GatewayElection: Sendable {
 
         /// Takes the values as they are.
         package init(sender: IPv4Address, rank: UInt8, holds: Bool) {
-            (self.sender, self.rank, self.holds) = (sender, rank, holds)
+            self.sender = sender
+            self.rank = rank
+            self.holds = holds
         }
 
         /// Among equals the holder stays: a gateway that comes back moves nothing.
@@ -47,7 +49,8 @@ package struct GatewayElection: Sendable {
 
     /// `holds`: whether the machine still has the addresses from an earlier run.
     package init(_ address: IPv4Address, holds: Bool, now: ContinuousClock.Instant) {
-        (own, began) = (Heartbeat(sender: address, rank: 0, holds: holds), now)
+        own = Heartbeat(sender: address, rank: 0, holds: holds)
+        began = now
     }
 
     /// Whether another gateway is heard.
@@ -73,7 +76,10 @@ package struct GatewayElection: Sendable {
             own.holds = false
             return .release
         }
-        if !own.holds, better.isEmpty, now - began >= Self.silence { (own.holds, repeats) = (true, 3) }
+        if !own.holds, better.isEmpty, now - began >= Self.silence {
+            own.holds = true
+            repeats = 3
+        }
         guard own.holds, repeats > 0 || announced.map({ now - $0 >= .seconds(1) }) ?? true else { return nil }
         (announced, repeats) = (now, max(0, repeats - 1))
         return .hold

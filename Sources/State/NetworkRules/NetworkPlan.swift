@@ -24,7 +24,10 @@ package struct NetworkMember: Sendable, Hashable {
 
     /// A live worker.
     package init(node: NodeID, site: SiteID, address: IPv4Address, underlay: IPAddress) {
-        (self.node, self.site, self.address, self.underlay) = (node, site, address, underlay)
+        self.node = node
+        self.site = site
+        self.address = address
+        self.underlay = underlay
     }
 }
 
@@ -48,7 +51,10 @@ package struct PlacedAddress: Sendable, Hashable {
 
     /// Of a container that is there.
     package init(address: IPv4Address, node: NodeID, job: JobID, name: String) {
-        (self.address, self.node, self.job, self.name) = (address, node, job, name)
+        self.address = address
+        self.node = node
+        self.job = job
+        self.name = name
     }
 }
 
@@ -69,7 +75,10 @@ package struct NetworkPlan: Sendable, Equatable {
     /// Nil while the network is off, or the node has no address in it.
     package init?(of node: NodeID, _ table: NetworkTable, members: [NetworkMember], containers: [PlacedAddress]) {
         guard let settings = table.settings, let own = members.first(where: { $0.node == node }) else { return nil }
-        (self.settings, sites, self.members, self.own) = (settings, table.sites, members, own)
+        self.settings = settings
+        sites = table.sites
+        self.members = members
+        self.own = own
         self.containers = containers.sorted { $0.address < $1.address }
     }
 

@@ -42,7 +42,10 @@ package struct Entrance: Sendable, Codable, Equatable {
 
     /// Takes the values as they are.
     package init(node: NodeID, key: [UInt8], address: IPAddress, port: UInt16) {
-        (self.node, self.key, self.address, self.port) = (node, key, address, port)
+        self.node = node
+        self.key = key
+        self.address = address
+        self.port = port
     }
 
     /// Whether the address can be one of the internet.
@@ -176,7 +179,8 @@ package struct NetworkPolicy: Sendable, Codable, Equatable {
     }
 
     private func freePlace(in block: IPv4Prefix) throws(Refusal) -> (offset: UInt32, address: IPv4Address) {
-        let (size, used) = (block.last.rawValue - block.address.rawValue - 1, Set(guests.map(\.address)))
+        let size = block.last.rawValue - block.address.rawValue - 1
+        let used = Set(guests.map(\.address))
         for step in 0..<size where guests.count < Self.limits.guests {
             let offset = (lastGuest + step) % size + 1
             let address = IPv4Address(rawValue: block.address.rawValue + offset)

@@ -98,7 +98,9 @@ package struct NetworkReport: Sendable, Codable, Equatable {
 
     /// Of a node that has made nothing yet.
     package init(node: NodeID, site: SiteID, underlay: IPAddress) {
-        (self.node, self.site, self.underlay) = (node, site, underlay)
+        self.node = node
+        self.site = site
+        self.underlay = underlay
     }
 
     /// Takes the first public ones of the addresses of the node's interfaces.

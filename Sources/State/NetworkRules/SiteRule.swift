@@ -85,7 +85,10 @@ package struct SiteRule: Sendable, Codable, Equatable {
 
     /// Takes the values as they are; they are checked when the rule is added.
     package init(from: Party, to: Party, ports: [Port] = [], denies: Bool = false) {
-        (self.from, self.to, self.ports, self.denies) = (from, to, ports, denies)
+        self.from = from
+        self.to = to
+        self.ports = ports
+        self.denies = denies
     }
 
     var namesAccount: Bool { [from, to].contains { if case .account = $0 { true } else { false } } }

@@ -19,7 +19,9 @@ package struct FencingConfiguration: Sendable, Equatable {
         stopTime: Duration = .seconds(5),
         clockDriftPPM: Int64 = 1000
     ) {
-        (self.partitionTimeout, self.stopTime, self.clockDriftPPM) = (partitionTimeout, stopTime, clockDriftPPM)
+        self.partitionTimeout = partitionTimeout
+        self.stopTime = stopTime
+        self.clockDriftPPM = clockDriftPPM
     }
 
     /// How long a leader waits, on its own clock, before a node that does not answer may be declared lost.
@@ -108,7 +110,8 @@ package struct NodeAuthority: Sendable, Equatable {
 
     /// A node without authority.
     package init(configuration: FencingConfiguration) {
-        (partitionTimeout, siteTimeout) = (configuration.partitionTimeout, configuration.partitionTimeout)
+        partitionTimeout = configuration.partitionTimeout
+        siteTimeout = configuration.partitionTimeout
     }
 
     /// Keeps to the time of the node's site, read from a state no older than what ``applied(through:)`` is told next.

@@ -14,8 +14,10 @@ extension NodeRegistration {
     /// The same as an owned node may say it: without an address, and without the services that need trust.
     package func owned(by owner: NodeOwner, through uplink: NodeID) -> NodeRegistration {
         var owned = self
-        (owned.owner, owned.address) = (owner, NodeRecord.uplinkPrefix + uplink.rawValue)
-        (owned.role, owned.network) = (.worker, nil)
+        owned.owner = owner
+        owned.address = NodeRecord.uplinkPrefix + uplink.rawValue
+        owned.role = .worker
+        owned.network = nil
         let refused = [NodeRecord.issuerLabel.key, NodeRecord.ingressLabel.key, NodeFeature.labelKey]
         // Other checkpoints than portable ones are restored as root, so none may come from here.
         let missing = NodeFeature.labels(missing: Set(NodeFeature.missing(by: labels) + [.checkpoints]))

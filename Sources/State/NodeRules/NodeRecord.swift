@@ -91,11 +91,20 @@ package struct NodeRecord: Sendable, Codable, Equatable {
     mutating func update(_ registration: NodeRegistration) {
         var updated = NodeRecord(registration)
         if state == .active { updated.state = .active }
-        (updated.isCordoned, updated.isDraining) = (isCordoned, isDraining)
-        (updated.givenLabels, updated.queues, updated.machineRank) = (givenLabels, queues, machineRank)
+        updated.isCordoned = isCordoned
+        updated.isDraining = isDraining
+        updated.givenLabels = givenLabels
+        updated.queues = queues
+        updated.machineRank = machineRank
         if state != .left { updated.joined = joined }
-        if state == .left { (updated.isCordoned, updated.isDraining) = (false, false) }
-        if updated.state == state { (updated.since, updated.reason) = (since, reason) }
+        if state == .left {
+            updated.isCordoned = false
+            updated.isDraining = false
+        }
+        if updated.state == state {
+            updated.since = since
+            updated.reason = reason
+        }
         self = updated
     }
 

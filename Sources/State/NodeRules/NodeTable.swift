@@ -223,7 +223,8 @@ extension NodeTable {
     package mutating func bind(_ node: NodeID, labels: [Label], queues: [QueueID], rank: Int?) -> Bool {
         let isNews = try? change(node) {
             $0.machineRank = rank
-            ($0.givenLabels, $0.queues) = (labels.isEmpty ? nil : labels, queues.isEmpty ? nil : queues)
+            $0.givenLabels = labels.isEmpty ? nil : labels
+            $0.queues = queues.isEmpty ? nil : queues
         }
         return isNews ?? false
     }

@@ -15,7 +15,10 @@ package struct Amounts: Sendable, Codable, Hashable, AdditiveArithmetic {
     package static let zero = Amounts()
 
     package init(vcpus: Double = 0, memory: Double = 0, gpus: Double = 0, jobs: Double = 0) {
-        (self.vcpus, self.memory, self.gpus, self.jobs) = (vcpus, memory, gpus, jobs)
+        self.vcpus = vcpus
+        self.memory = memory
+        self.gpus = gpus
+        self.jobs = jobs
     }
 
     /// What one job asks for; a share of a GPU counts as the least fraction until its device is known.

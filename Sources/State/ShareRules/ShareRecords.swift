@@ -23,7 +23,10 @@ package struct ShareAccount: Sendable, Codable, Equatable {
     package var formerMembers: [UserID]?
 
     package init(name: AccountID, weight: Double = 1, quota: Quota = Quota(), members: [UserID] = []) {
-        (self.name, self.weight, self.quota, self.members) = (name, weight, quota, members)
+        self.name = name
+        self.weight = weight
+        self.quota = quota
+        self.members = members
     }
 
     /// Whether a user may use it.
@@ -55,7 +58,11 @@ package struct Quota: Sendable, Codable, Equatable {
         jobs: Int? = nil,
         longestRun: Duration? = nil
     ) {
-        (self.vcpus, self.memory, self.gpus, self.jobs, self.longestRun) = (vcpus, memory, gpus, jobs, longestRun)
+        self.vcpus = vcpus
+        self.memory = memory
+        self.gpus = gpus
+        self.jobs = jobs
+        self.longestRun = longestRun
     }
 
     /// The first limit that these amounts are over, such as `4.00 vCPUs`; nil when they fit.
@@ -86,7 +93,9 @@ package struct JobQueue: Sendable, Codable, Equatable {
     package var isStopped = false
 
     package init(name: QueueID, labels: [Label] = [], priority: Int = 0) {
-        (self.name, self.labels, self.priority) = (name, labels, priority)
+        self.name = name
+        self.labels = labels
+        self.priority = priority
     }
 
     /// Whether an account may use it.
@@ -116,7 +125,11 @@ package struct Reservation: Sendable, Codable, Equatable {
         each: Amounts? = nil,
         accounts: [AccountID] = []
     ) {
-        (self.name, self.start, self.end) = (name, start, end)
-        (self.nodes, self.each, self.accounts) = (nodes, each, accounts)
+        self.name = name
+        self.start = start
+        self.end = end
+        self.nodes = nodes
+        self.each = each
+        self.accounts = accounts
     }
 }

@@ -7,7 +7,10 @@ package struct Viewer: Sendable, Equatable {
     /// Whether privacy leaves everything visible, as for administrators, auditors and agents.
     package var seesAll: Bool
 
-    package init(user: UserID?, seesAll: Bool) { (self.user, self.seesAll) = (user, seesAll) }
+    package init(user: UserID?, seesAll: Bool) {
+        self.user = user
+        self.seesAll = seesAll
+    }
 
     /// An agent that acts for itself.
     package static let agent = Viewer(user: nil, seesAll: true)
@@ -29,7 +32,9 @@ package struct Visibility: Sendable, Equatable {
     /// What a viewer sees in a cluster with these accounts.
     package init(of viewer: Viewer, shares: ShareTable, isPrivate: Bool) {
         let isRestricted = isPrivate && !viewer.seesAll
-        (user, self.isPrivate, self.isRestricted) = (viewer.user, isPrivate, isRestricted)
+        user = viewer.user
+        self.isPrivate = isPrivate
+        self.isRestricted = isRestricted
         let sharing = isRestricted ? shares.accounts.filter { $0.sharesWork == true } : []
         sharedAccounts = Set(sharing.filter { viewer.user.map($0.hasMember) == true }.map(\.name))
     }

@@ -45,6 +45,10 @@ package struct SiteChange: Sendable, Codable, Equatable {
 
     /// Takes the values as they are; they are checked when they are applied.
     package init(site: SiteID, partitionTimeout: Duration? = nil, link: LinkLimit? = nil, by: UserID, time: Timestamp) {
-        (self.site, self.partitionTimeout, self.link, self.by, self.time) = (site, partitionTimeout, link, by, time)
+        self.site = site
+        self.partitionTimeout = partitionTimeout
+        self.link = link
+        self.by = by
+        self.time = time
     }
 }

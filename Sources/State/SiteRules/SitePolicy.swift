@@ -13,7 +13,9 @@ package struct SitePolicy: Sendable, Codable, Equatable {
     package var storageNetworks: [IPv4Prefix]?
 
     package init(preference: Int? = nil, price: Double? = nil, storageNetworks: [IPv4Prefix]? = nil) {
-        (self.preference, self.price, self.storageNetworks) = (preference, price, storageNetworks)
+        self.preference = preference
+        self.price = price
+        self.storageNetworks = storageNetworks
     }
 
     /// Whether it makes placement compare sites.

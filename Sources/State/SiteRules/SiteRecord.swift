@@ -48,6 +48,8 @@ package struct LinkLimit: Sendable, Codable, Equatable {
 
     /// Takes the sites in any order.
     package init(between one: SiteID, and other: SiteID, megabits: Int) {
-        (first, second, self.megabits) = (min(one, other), max(one, other), megabits)
+        first = min(one, other)
+        second = max(one, other)
+        self.megabits = megabits
     }
 }

@@ -10,7 +10,10 @@ package struct Act: Sendable, Codable, Equatable {
     package var stamp: ActStamp?
 
     package init(user: UserID, time: Timestamp, origin: ActOrigin, stamp: ActStamp? = nil) {
-        (self.user, self.time, self.origin, self.stamp) = (user, time, origin, stamp)
+        self.user = user
+        self.time = time
+        self.origin = origin
+        self.stamp = stamp
     }
 }
 
@@ -24,7 +27,9 @@ package struct ActOrigin: Sendable, Codable, Equatable {
     package var isProved: Bool
 
     package init(agent: NodeID, address: String, isProved: Bool) {
-        (self.agent, self.address, self.isProved) = (agent, address, isProved)
+        self.agent = agent
+        self.address = address
+        self.isProved = isProved
     }
 }
 
@@ -47,5 +52,8 @@ package struct ActStamp: Sendable, Codable, Equatable {
     /// Drawn at random.
     package var nonce: UInt64
 
-    package init(time: Timestamp, nonce: UInt64) { (self.time, self.nonce) = (time, nonce) }
+    package init(time: Timestamp, nonce: UInt64) {
+        self.time = time
+        self.nonce = nonce
+    }
 }

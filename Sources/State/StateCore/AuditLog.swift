@@ -114,7 +114,8 @@ package struct AuditLog: Sendable, Codable, Equatable {
 
     private mutating func keep(_ entry: AuditEntry, of act: Act, on subject: ActSubject?) {
         var entry = entry
-        (entry.origin, entry.subject) = (act.origin, subject)
+        entry.origin = act.origin
+        entry.subject = subject
         switch subject {
         // What the right submit can cause.
         case .job, .address: jobActs = (jobActs.take() ?? Pages()).adding(entry)

@@ -45,7 +45,10 @@ package struct ArchivedRecord: Sendable, Equatable {
     package var record: any Sendable
 
     /// Takes the values as they are.
-    package init(number: UInt64, record: any Sendable) { (self.number, self.record) = (number, record) }
+    package init(number: UInt64, record: any Sendable) {
+        self.number = number
+        self.record = record
+    }
 
     package static func == (left: Self, right: Self) -> Bool { left.number == right.number }
 }

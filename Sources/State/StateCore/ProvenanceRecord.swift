@@ -27,6 +27,10 @@ package struct ProvenanceRecord: Sendable, Codable, Equatable {
     package var ended: Timestamp?
 
     package init(job: JobID, name: String, user: UserID, account: AccountID, started: Timestamp) {
-        (self.job, self.name, self.user, self.account, self.started) = (job, name, user, account, started)
+        self.job = job
+        self.name = name
+        self.user = user
+        self.account = account
+        self.started = started
     }
 }

@@ -16,7 +16,10 @@ package struct UsageRecord: Sendable, Codable, Equatable {
 
     /// An interval in which nothing was used; the rest is filled in afterwards.
     package init(user: UserID, account: String, start: Timestamp, end: Timestamp) {
-        (self.user, self.account, self.start, self.end) = (user, account, start, max(start, end))
+        self.user = user
+        self.account = account
+        self.start = start
+        self.end = max(start, end)
     }
 
     /// The part inside a period: resources in proportion to time, and the job's end if it lies there.
@@ -55,8 +58,15 @@ package struct UsageAmounts: Sendable, Codable, Equatable {
 
     /// Takes each figure by its position in ``figures``.
     package init(figure: (Int32) -> Double) {
-        (cpuHours, cpuUsedHours, memoryHours, gpuHours, cost) = (figure(0), figure(1), figure(2), figure(3), figure(4))
-        (jobs, failedJobs, deadlinesMet, deadlinesMissed) = (figure(5), figure(6), figure(7), figure(8))
+        cpuHours = figure(0)
+        cpuUsedHours = figure(1)
+        memoryHours = figure(2)
+        gpuHours = figure(3)
+        cost = figure(4)
+        jobs = figure(5)
+        failedJobs = figure(6)
+        deadlinesMet = figure(7)
+        deadlinesMissed = figure(8)
     }
 
     /// Every figure, in the order of declaration.

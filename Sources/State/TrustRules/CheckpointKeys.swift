@@ -17,7 +17,10 @@ package struct CheckpointKey: Sendable, Codable, Equatable {
 
     /// Takes the values as they are; `apply(_:)` checks them.
     package init(number: UInt64, secret: SecretBytes, gossipKey: UInt16, time: Timestamp) {
-        (self.number, self.secret, self.gossipKey, self.time) = (number, secret, gossipKey, time)
+        self.number = number
+        self.secret = secret
+        self.gossipKey = gossipKey
+        self.time = time
     }
 }
 

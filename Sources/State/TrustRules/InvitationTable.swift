@@ -51,7 +51,10 @@ package struct Invitation: Sendable, Codable, Equatable {
 
         /// Takes the values as they are.
         package init(name: String, key: String, address: String, time: Timestamp) {
-            (self.name, self.key, self.address, self.time) = (name, key, address, time)
+            self.name = name
+            self.key = key
+            self.address = address
+            self.time = time
         }
     }
 
@@ -83,8 +86,14 @@ package struct Invitation: Sendable, Codable, Equatable {
         created: Timestamp,
         expires: Timestamp
     ) {
-        (self.keyHash, self.cluster, self.authority, self.grant) = (keyHash, cluster, authority, grant)
-        (self.useLimit, self.by, self.created, self.expires) = (useLimit, by, created, expires)
+        self.keyHash = keyHash
+        self.cluster = cluster
+        self.authority = authority
+        self.grant = grant
+        self.useLimit = useLimit
+        self.by = by
+        self.created = created
+        self.expires = expires
     }
 
     /// Its name in lists and in the audit log.
@@ -153,7 +162,8 @@ package struct InvitationTable: Sendable, Codable, Equatable {
         func require(_ holds: Bool, _ message: String) throws(Refusal) {
             guard holds else { throw Refusal(.invalid, message) }
         }
-        let (hash, lifetime) = (invitation.keyHash, invitation.expires - invitation.created)
+        let hash = invitation.keyHash
+        let lifetime = invitation.expires - invitation.created
         try require(
             hash.utf8.count == 64 && hash.allSatisfy("0123456789abcdef".contains),
             "The hash of an invitation's key has 64 hexadecimal digits."

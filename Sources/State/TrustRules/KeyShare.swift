@@ -9,7 +9,10 @@ package struct KeyShare: Sendable, Codable, Equatable {
     package var box: String
 
     /// Takes the values as they are.
-    package init(recipient: String, box: String) { (self.recipient, self.box) = (recipient, box) }
+    package init(recipient: String, box: String) {
+        self.recipient = recipient
+        self.box = box
+    }
 }
 
 extension CheckpointKey {
@@ -34,7 +37,8 @@ extension CheckpointKeys {
         }
         try Self.require(shares)
         var key = CheckpointKey(number: number, secret: SecretBytes([]), gossipKey: gossipKey, time: time)
-        (key.shares, key.isPerJob) = (shares, true)
+        key.shares = shares
+        key.isPerJob = true
         all.append(key)
         audit.add("New checkpoints are sealed under checkpoint key \(number).", by: "leader", at: time)
     }

@@ -14,7 +14,11 @@ package struct StoredSecret: Sendable, Codable, Equatable {
     package var time: Timestamp
 
     package init(owner: UserID, name: String, key: UInt64, box: String, time: Timestamp) {
-        (self.owner, self.name, self.key, self.box, self.time) = (owner, name, key, box, time)
+        self.owner = owner
+        self.name = name
+        self.key = key
+        self.box = box
+        self.time = time
     }
 }
 

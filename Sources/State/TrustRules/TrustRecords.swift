@@ -15,7 +15,8 @@ package struct TrustRecords: Sendable, Codable, Equatable {
     /// Without the keyring, the revocations of other users, and who revoked what for which reason.
     package func restricted(to user: UserID) -> TrustRecords {
         var records = TrustRecords()
-        (records.clusterID, records.authorities) = (clusterID, authorities)
+        records.clusterID = clusterID
+        records.authorities = authorities
         for revocation in revocations.all {
             if case .identity(let uri) = revocation.subject, uri.split(separator: "/").dropLast().last == "user",
                 !uri.hasSuffix("/\(user)")

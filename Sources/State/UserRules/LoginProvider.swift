@@ -15,7 +15,10 @@ package struct GroupMapping: Sendable, Codable, Equatable {
     package var unixGroup: UInt32?
 
     /// Grants only a role.
-    package init(group: String, role: UserRole) { (self.group, self.role) = (group, role) }
+    package init(group: String, role: UserRole) {
+        self.group = group
+        self.role = role
+    }
 }
 
 /// An OpenID Connect provider at which users log in.
@@ -28,7 +31,10 @@ package struct LoginProvider: Sendable, Codable, Equatable {
         package var owner: UserID
 
         /// Takes the values as they are.
-        package init(text: String, owner: UserID) { (self.text, self.owner) = (text, owner) }
+        package init(text: String, owner: UserID) {
+            self.text = text
+            self.owner = owner
+        }
     }
 
     /// The last part of its users' names.
@@ -64,7 +70,9 @@ package struct LoginProvider: Sendable, Codable, Equatable {
 
     /// Lets nobody in until it has a mapping.
     package init(name: String, issuer: String, clientID: String) {
-        (self.name, self.issuer, self.clientID) = (name, issuer, clientID)
+        self.name = name
+        self.issuer = issuer
+        self.clientID = clientID
     }
 
     /// The mappings that apply to a member of these groups.

@@ -114,8 +114,12 @@ package struct Login: Sendable, Codable, Equatable {
         keyHash: String,
         time: Timestamp
     ) {
-        (self.issuer, self.subject, self.keyHash, self.time) = (issuer, subject, keyHash, time)
-        (self.tokenHash, self.tokenExpires) = (tokenHash, tokenExpires)
+        self.issuer = issuer
+        self.subject = subject
+        self.keyHash = keyHash
+        self.time = time
+        self.tokenHash = tokenHash
+        self.tokenExpires = tokenExpires
     }
 }
 

@@ -82,8 +82,12 @@ package struct UserKey: Sendable, Codable, Equatable {
 
     /// Takes the values as they are; the table checks them.
     package init(hash: String, kind: Kind, user: UserID, role: UserRole, created: Timestamp, expires: Timestamp) {
-        (self.hash, self.kind, self.user, self.role) = (hash, kind, user, role)
-        (self.created, self.expires) = (created, expires)
+        self.hash = hash
+        self.kind = kind
+        self.user = user
+        self.role = role
+        self.created = created
+        self.expires = expires
     }
 
     /// Its name in lists and in the audit log; it is no secret.

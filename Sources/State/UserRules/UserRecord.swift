@@ -60,6 +60,9 @@ package struct LoginMembership: Sendable, Codable, Equatable {
 
     /// That of a first login.
     package init(issuer: String, subject: String, time: Timestamp) {
-        (self.issuer, self.subject, created, confirmed) = (issuer, subject, time, time)
+        self.issuer = issuer
+        self.subject = subject
+        created = time
+        confirmed = time
     }
 }

@@ -50,7 +50,8 @@ package struct UserTable: Sendable, Codable, Equatable {
     /// The keys of one user, by which that user's own agent knows them.
     package func restricted(to user: UserID) -> UserTable {
         var table = UserTable()
-        (table[user], table.keys) = (self[user], keys.filter { $0.value.user == user })
+        table[user] = self[user]
+        table.keys = keys.filter { $0.value.user == user }
         return table
     }
 
@@ -236,8 +237,11 @@ package struct UserTable: Sendable, Codable, Equatable {
         guard var session = key(hash: link, at: time), let expires = session.sessionExpires, time < expires else {
             throw Refusal(.conflict, "This link has been used or has expired. Ask for a new one.")
         }
-        (session.hash, session.kind, session.sessionExpires) = (keyHash, .session, nil)
-        (session.created, session.expires) = (time, expires)
+        session.hash = keyHash
+        session.kind = .session
+        session.sessionExpires = nil
+        session.created = time
+        session.expires = expires
         guard try add(session) else { throw Refusal(.invalid, "A session needs a new key.") }
         keys[UserKey.id(of: link)] = nil
         return session

@@ -16,7 +16,8 @@ extension AgentProgram {
         var test = GPUSelfTest(configuration, criu: criu?.works == true ? criu?.tool.path : nil)
         await test.run()
         let reports = test.reports
-        let (passed, failed) = (reports.count { $0.isPresent }, reports.count { $0.isRequired && !$0.isPresent })
+        let passed = reports.count { $0.isPresent }
+        let failed = reports.count { $0.isRequired && !$0.isPresent }
         let summary = "\n\(passed) passed, \(failed) failed, \(reports.count - passed - failed) skipped.\n"
         let rows = DoctorReport.rows(reports, required: "FAILED ", optional: "skipped")
         write(asJSON ? DoctorReport.json(reports) : rows + summary + GPUSelfTest.caveat + "\n")

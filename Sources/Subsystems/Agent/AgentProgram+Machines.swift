@@ -10,7 +10,8 @@ import YAML
 extension AgentProgram {
     /// The batch system of `batch.*` and its shared folder; touches neither.
     static func batchSystem(_ configuration: AgentConfiguration) throws -> (queue: BatchQueue, folder: String) {
-        let (batch, file) = (configuration.batch, BatchQueue.siteIntervalFile)
+        let batch = configuration.batch
+        let file = BatchQueue.siteIntervalFile
         guard !batch.mirror || !Privileges.current.isRoot else {
             throw Failure("batch.mirror: scripts would run as root; start this agent as an ordinary user", exitCode: 78)
         }
@@ -35,7 +36,8 @@ extension AgentProgram {
         guard FileSystem.exists(folder) else { return [:] }
         var providers: [String: any Provider] = [:]
         for file in try FileSystem.list(folder).sorted() where file.hasSuffix(".yaml") || file.hasSuffix(".yml") {
-            let (name, path) = (String(file[..<(file.lastIndex(of: ".") ?? file.endIndex)]), "\(folder)/\(file)")
+            let name = String(file[..<(file.lastIndex(of: ".") ?? file.endIndex)])
+            let path = "\(folder)/\(file)"
             guard isLabel(name), name.count <= 40, providers[name] == nil, providers.count < 16 else {
                 throw Failure(
                     "\(path): an agent has up to 16 providers, each with a name of its own of up to 40 of a-z, 0-9 and -; "

@@ -48,7 +48,8 @@ extension AgentProgram {
         _ configuration: AgentConfiguration,
         approve: (ClusterRecovery, [(node: NodeID, address: String)]) async throws -> Void
     ) async throws {
-        let (content, folder) = (backup.content, configuration.folders.state)
+        let content = backup.content
+        let folder = configuration.folders.state
         guard let node = identity.node, identity.cluster.rawValue == content.cluster else {
             throw Failure(
                 "the backup is of cluster \(content.cluster), but identity.bundle is the certificate of \(identity); "

@@ -8,7 +8,8 @@ import LinuxSystem
 extension AgentProgram {
     /// The configuration file of commands that name none.
     package static var defaultConfigurationPath: String {
-        let (system, own) = ("/etc/godwit/agent.yaml", UserFolders.configuration + "/agent.yaml")
+        let system = "/etc/godwit/agent.yaml"
+        let own = UserFolders.configuration + "/agent.yaml"
         return Privileges.current.isRoot || !FileSystem.exists(own) && FileSystem.exists(system) ? system : own
     }
 
@@ -63,7 +64,8 @@ extension AgentProgram {
     }
 
     private static func rootlessFeatures(_ configuration: AgentConfiguration, hasRunc: Bool) async -> Features {
-        let (privileges, programs) = (Privileges.current, configuration.programs)
+        let privileges = Privileges.current
+        let programs = configuration.programs
         var features = Features()
         var problem: String?
         if privileges.namespace == nil {

@@ -45,7 +45,8 @@ extension AgentProgram {
         settings.copies = copySettings(configuration)
         settings.rates = (configuration.checkpoints.copyRate, configuration.checkpoints.migrationRate)
         settings.gossip = configuration.gossip.profile
-        (settings.notify, settings.sendmail) = (configuration.notify, configuration.programs.sendmail)
+        settings.notify = configuration.notify
+        settings.sendmail = configuration.programs.sendmail
         settings.platform = platform
         settings.resourceRules = ResourceRules(
             defaultMemory: configuration.limits.defaultMemory,

@@ -21,7 +21,8 @@ extension AgentProgram {
         let setup = try NodeSetup(options, cluster: cluster, role: role) {
             ["identity.issuer=\($0)/ca", "cluster.join="]
         }
-        let (listen, issuer) = (setup.configuration.listen, setup.configuration.identity.issuer)
+        let listen = setup.configuration.listen
+        let issuer = setup.configuration.identity.issuer
         guard listen.port != 0, !issuer.isEmpty else {
             throw Failure("the first node needs a fixed listen.port and an identity.issuer", exitCode: 64)
         }
@@ -36,7 +37,8 @@ extension AgentProgram {
                     + "remove \(name)` if that cluster is gone"
             )
         }
-        let (hasAuthority, now) = (FileSystem.exists(issuer), WallClock.now())
+        let hasAuthority = FileSystem.exists(issuer)
+        let now = WallClock.now()
         let authority =
             hasAuthority
             ? try CertificateAuthority.load(from: issuer) : try CertificateAuthority.create(cluster: cluster, now: now)
@@ -135,7 +137,8 @@ extension AgentProgram {
         _ configuration: AgentConfiguration,
         store: (IdentityBundle) throws -> Void
     ) async throws -> IdentityBundle {
-        let (relay, group) = (try relaySettings(configuration), MultiThreadedEventLoopGroup(numberOfThreads: 1))
+        let relay = try relaySettings(configuration)
+        let group = MultiThreadedEventLoopGroup(numberOfThreads: 1)
         defer { group.shutdownGracefully { _ in } }
         return try await enrolment.run(
             at: configuration.cluster.join.map { $0.text() },

@@ -20,7 +20,8 @@ package enum AgentProgram {
 
         /// A failure with its sentence; 78 (EX_CONFIG) for what the configuration must change.
         package init(_ description: String, exitCode: Int32 = 1) {
-            (self.description, self.exitCode) = (description, exitCode)
+            self.description = description
+            self.exitCode = exitCode
         }
     }
 

@@ -28,7 +28,8 @@ struct GPUSelfTest {
     private var timeout: Duration { configuration.gpus.checkpointTimeout }
 
     init(_ configuration: AgentConfiguration, criu: String?) {
-        (self.configuration, self.criu) = (configuration, criu)
+        self.configuration = configuration
+        self.criu = criu
         cgroups = Privileges.current.isRoot ? (try? CgroupHierarchy.detect())?.unifiedMountPoint : nil
         inventory = GPUInventory(limitsCgroup: cgroups)
     }
@@ -179,7 +180,8 @@ struct GPUSelfTest {
         // The driver wants every GPU that the process can see.
         var mapping: [String: String] = [:]
         for card in all where card.slice == nil { mapping[card.uuid] = card.uuid }
-        (mapping[device.uuid], mapping[other.uuid]) = (other.uuid, device.uuid)
+        mapping[device.uuid] = other.uuid
+        mapping[other.uuid] = device.uuid
         let (worker, driver) = try await suspendedWorker(on: device)
         defer { worker.close() }
         try await take(worker.process.pid, to: .running(devices: mapping), with: driver)
@@ -224,7 +226,8 @@ struct GPUSelfTest {
         guard device.slice == nil, GPUInventory.supportsCheckpoints(driver: inventory.driverVersion) else {
             throw Skipped("needs driver 580 and a whole card")
         }
-        let (worker, driver) = (try await worker(on: device), try CUDAHelper())
+        let worker = try await worker(on: device)
+        let driver = try CUDAHelper()
         try await take(worker.process.pid, to: .suspended, with: driver)
         return (worker, driver)
     }

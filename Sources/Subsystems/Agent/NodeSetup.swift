@@ -16,7 +16,10 @@ package struct SetupOptions: Sendable {
     package var startsService: Bool
 
     package init(name: String?, folder: String?, settings: [String], startsService: Bool) {
-        (self.name, self.folder, self.settings, self.startsService) = (name, folder, settings, startsService)
+        self.name = name
+        self.folder = folder
+        self.settings = settings
+        self.startsService = startsService
     }
 }
 
@@ -46,7 +49,8 @@ struct NodeSetup {
                 exitCode: 64
             )
         }
-        (node, self.role) = (NodeID(rawValue: name), role)
+        node = NodeID(rawValue: name)
+        self.role = role
         folder = options.folder.map { absolute($0, from: FileManager().currentDirectoryPath) } ?? Self.standardFolder
         startsService = options.startsService && options.folder == nil
         let file = folder + "/agent.yaml"
@@ -79,7 +83,8 @@ struct NodeSetup {
     }
 
     private func requireNewMachine() throws {
-        let (identity, state) = (configuration.identity.bundle, configuration.folders.state)
+        let identity = configuration.identity.bundle
+        let state = configuration.folders.state
         guard !FileSystem.exists(identity) else {
             throw Failure(
                 "this machine is set up already: \(identity) exists. To set it up again, stop its agent and move that "

@@ -11,7 +11,8 @@ enum PrivateFolder {
         // With a slash at its end, a link would be followed.
         var path = path[...]
         while path.count > 1, path.hasSuffix("/") { path.removeLast() }
-        let (status, user) = (FileSystem.status(String(path)), geteuid())
+        let status = FileSystem.status(String(path))
+        let user = geteuid()
         let complaint: String? =
             switch status {
             case .none: "is not there"

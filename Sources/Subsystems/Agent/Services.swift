@@ -94,7 +94,8 @@ struct MaintenanceService: Service {
 
     /// Lets the image cache remove the images of ended jobs.
     private func releaseImages() async throws {
-        let (holders, state) = (host.jobsWithImages(), await replica.state)
+        let holders = host.jobsWithImages()
+        let state = await replica.state
         let absent = holders.filter { state.job($0) == nil }
         // A job that neither state nor archive has may be one that this replica has yet to hear of.
         let archived = absent.isEmpty ? [] : Set(absent).subtracting(try await replica.forgotten(among: absent))
@@ -167,7 +168,10 @@ struct NotifierService: Service {
         period: Duration = .seconds(5),
         status: @escaping @Sendable () async -> String
     ) {
-        (self.send, self.watchdogInterval, self.status, self.period) = (send, watchdogInterval, status, period)
+        self.send = send
+        self.watchdogInterval = watchdogInterval
+        self.status = status
+        self.period = period
     }
 
     func run() async throws {

@@ -49,7 +49,9 @@ struct SystemAgent: Sendable {
         monitor: ResourceMonitor,
         group: any EventLoopGroup
     ) async throws {
-        (self.configuration, self.base, self.group) = (configuration, base, group)
+        self.configuration = configuration
+        self.base = base
+        self.group = group
         let tls = try ReloadableTLSContext(path: configuration.identity.bundle)
         https =
             configuration.https.port == 0
@@ -174,7 +176,8 @@ struct SystemAgent: Sendable {
         defer { intake.cancel() }
         let following = Task(name: "cluster.address") { await followAddress(from: reachable) }
         defer { following.cancel() }
-        let (node, cluster) = (base.node, base.settings.facts.cluster)
+        let node = base.node
+        let cluster = base.settings.facts.cluster
         let notifier = NotifierService(ServiceNotifier(), logger: base.logger) {
             let place =
                 "node \(node) of cluster \(cluster) answers on \((assembly.cluster.advertised ?? reachable).text())"
@@ -297,12 +300,14 @@ struct SystemAgent: Sendable {
             let endpoint = LocalEndpoint(registry: base.registry, state: { [base] in await base.replica.state }) {
                 await assembly.problems.all()
             }
-            let (address, port) = (configuration.metrics.address, configuration.metrics.port)
+            let address = configuration.metrics.address
+            let port = configuration.metrics.port
             let listener = HTTPListener(host: address, port: port, group: group, respond: endpoint.respond)
             services.append(MetricsListener(listener: listener, logger: base.logger))
         }
         if let https {
-            let (address, port) = (configuration.https.address, configuration.https.port)
+            let address = configuration.https.address
+            let port = configuration.https.port
             services.append(
                 HTTPListener(
                     host: address,

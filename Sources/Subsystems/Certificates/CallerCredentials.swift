@@ -25,7 +25,9 @@ package struct CallerCredentials: Sendable {
     let tls: ReloadableTLSContext?
 
     package init(replica: Replica, signer: any Signer, tls: ReloadableTLSContext?) {
-        (self.replica, self.signer, self.tls) = (replica, signer, tls)
+        self.replica = replica
+        self.signer = signer
+        self.tls = tls
     }
 
     /// The root CAs that this agent trusts.
@@ -78,7 +80,8 @@ package struct CallerCredentials: Sendable {
         guard hash.utf8.count == 64, hash.allSatisfy("0123456789abcdef".contains) else {
             throw RPCFailure(.invalid, "the hash of a key has 64 hexadecimal digits")
         }
-        let (grant, user) = (try await grant(of: call, at: time), UserID(rawValue: call.peer.commonName))
+        let grant = try await grant(of: call, at: time)
+        let user = UserID(rawValue: call.peer.commonName)
         let expires = grant.limit ?? time + UserKey.lifetimeLimit
         var key = UserKey(hash: hash, kind: .token, user: user, role: .submit, created: time, expires: expires)
         key.origins = grant.origins
@@ -90,7 +93,8 @@ package struct CallerCredentials: Sendable {
 extension JobSpecification {
     /// Puts a new key for the job's token where `sbatch` puts the first one, and returns its hash.
     package mutating func replaceJobKey(for owner: PeerIdentity, trusting authorities: [Certificate]) throws -> String {
-        let (name, key) = ("GODWIT_JOB_KEY", try TokenKey.random())
+        let name = "GODWIT_JOB_KEY"
+        let key = try TokenKey.random()
         let text = try key.bundle(as: owner, trusting: authorities).pem
         environment = environment.filter { $0.name != name } + [EnvironmentVariable(name: name, value: text)]
         return key.hash

@@ -120,9 +120,8 @@ package struct CertificateIssuer: Sendable {
         }
         guard let record else { return isSelf ? nil : "node \(node) is not of this cluster yet" }
         guard record.state.isLive else { return "node \(node) is \(record.state.rawValue)" }
-        let (known, role) = (
-            record.owner == nil ? record.role.rawValue : PeerIdentity.ownedUnit, identity.organizationalUnit
-        )
+        let known = record.owner == nil ? record.role.rawValue : PeerIdentity.ownedUnit
+        let role = identity.organizationalUnit
         guard record.site == site, known == role else {
             return
                 "node \(node) is known as \(known) of site \(record.site), and its certificate says \(role) of site \(site)"

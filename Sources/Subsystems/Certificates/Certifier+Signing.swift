@@ -103,7 +103,8 @@ extension Certifier {
     }
 
     private func grant(ofInvitee order: WireCertifyRequest, key: String) async throws -> Grant {
-        let (id, name) = (InvitationID(rawValue: order.invitation), order.machine)
+        let id = InvitationID(rawValue: order.invitation)
+        let name = order.machine
         let state = try await replica.state(on: facts.node) { $0.invitations[id]?.use(by: name, key: key) != nil }
         guard let invitation = state.invitations[id], let use = invitation.use(by: name, key: key) else {
             throw RPCFailure(.conflict, "invitation \(id) has not been redeemed")

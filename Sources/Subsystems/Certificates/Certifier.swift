@@ -36,8 +36,12 @@ package struct Certifier: Sendable {
         logger: Logger,
         now: @escaping @Sendable () -> Timestamp
     ) {
-        (self.facts, self.replica, self.link, self.signer) = (facts, replica, link, signer)
-        (self.logger, self.now) = (logger, now)
+        self.facts = facts
+        self.replica = replica
+        self.link = link
+        self.signer = signer
+        self.logger = logger
+        self.now = now
     }
 
     /// The identity file for a machine that is to be started, with its private key.
@@ -45,8 +49,10 @@ package struct Certifier: Sendable {
         guard let tls else { return "" }
         let pending = try PendingCertificate(of: tls.bundle, for: identity(record, settings, isNewcomer: true))
         let order = WireCertifyRequest.with {
-            ($0.request, $0.isNewcomer) = (Data(pending.request), true)
-            ($0.machine, $0.token) = (record.name.rawValue, record.token)
+            $0.request = Data(pending.request)
+            $0.isNewcomer = true
+            $0.machine = record.name.rawValue
+            $0.token = record.token
         }
         return try await pending.completed(
             with: [UInt8](ask(order, near: settings.site).certificates),
@@ -69,7 +75,8 @@ package struct Certifier: Sendable {
             try await commitIfNew(.machine(.enrol(name, token: token, key: key, time: now()))) {
                 $0.machines[name]?.key == key
             }
-            (order.machine, order.token) = (name.rawValue, token)
+            order.machine = name.rawValue
+            order.token = token
             return try await ask(order, near: site)
         case .invitee(_, let id):
             // The ID is no secret, so the word of the agent that passed this on is not enough.
@@ -90,7 +97,8 @@ package struct Certifier: Sendable {
             try await commitIfNew(.invitation(.redeemInvitation(id: id, use: use))) {
                 $0.invitations[id]?.use(by: use.name, key: use.key) != nil
             }
-            (order.invitation, order.machine) = (id.rawValue, use.name)
+            order.invitation = id.rawValue
+            order.machine = use.name
             return try await ask(order, near: invitation.grant.site)
         case .node, .owned, .user: throw RPCFailure(.forbidden, "\(call.peer) has a certificate already")
         }

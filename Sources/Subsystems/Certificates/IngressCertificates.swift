@@ -23,13 +23,15 @@ package struct IngressCertificates: Sendable {
     private let secret: SecretSource
 
     package init(certifier: Certifier, secret: @escaping SecretSource) {
-        (self.certifier, self.secret) = (certifier, secret)
+        self.certifier = certifier
+        self.secret = secret
     }
 
     /// The chain and then the key for a host name of a service; the text holds nothing but those PEM blocks.
     package func fetch(service: JobID, host: String) async throws -> (pem: String, notAfter: Timestamp) {
         let request = WireRouteCertificateRequest.with { ($0.service, $0.host) = (service.rawValue, host) }
-        let (replica, own) = (certifier.replica, certifier.facts.node)
+        let replica = certifier.replica
+        let own = certifier.facts.node
         let reply: WireRouteCertificateReply
         if await replica.isUpToDate() {
             reply = try await answer(request, of: own)

@@ -37,7 +37,8 @@ struct InvitationHandler: Sendable {
         }
         return .with { reply in
             reply.invitation = wire(invitation, state)
-            (reply.cluster, reply.caFingerprint) = (invitation.cluster.rawValue, invitation.authority)
+            reply.cluster = invitation.cluster.rawValue
+            reply.caFingerprint = invitation.authority
             reply.addresses = state.addresses(for: invitation.grant, home: certifier.facts.site)
             reply.isNewSite = invitation.grant.site.map { site in !state.nodes.contains { $0.site == site } } ?? false
             if case .user(let name, _) = invitation.grant, !request.isExistingUser {
@@ -87,7 +88,8 @@ struct InvitationHandler: Sendable {
     }
 
     private func checked(_ request: WireInviteRequest, by user: UserID) async throws -> Invitation {
-        let (grant, now) = (try grant(of: request), certifier.now())
+        let grant = try grant(of: request)
+        let now = certifier.now()
         let lifetime = request.lifetimeSeconds.isFinite ? min(max(request.lifetimeSeconds, 0), 1e9) : 0
         var invitation = Invitation(
             keyHash: request.keyHash,
@@ -126,7 +128,8 @@ struct InvitationHandler: Sendable {
         let isOwned = if case .ownedNodes = invitation.grant { true } else { false }
         let identity = try invitation.grant.identity(named: isOwned ? "owner--\(name)" : name, in: invitation.cluster)
         let probe = WireCertifyRequest.with {
-            ($0.probeIdentity, $0.probeUnit) = (identity.uri, identity.organizationalUnit)
+            $0.probeIdentity = identity.uri
+            $0.probeUnit = identity.organizationalUnit
         }
         do {
             let root = try await certifier.ask(probe, near: invitation.grant.site).certificates
@@ -150,7 +153,8 @@ struct InvitationHandler: Sendable {
     }
 
     func revoke(_ request: WireInvitationRevokeRequest, _ call: RPCCall) async throws -> WireInvitationListReply {
-        let (id, user) = (InvitationID(rawValue: request.id), UserID(rawValue: call.peer.commonName))
+        let id = InvitationID(rawValue: request.id)
+        let user = UserID(rawValue: call.peer.commonName)
         if await replica.state.invitations[id]?.isShown(to: call.peer) == false {
             throw RPCFailure(.notFound, "you have no invitation with this ID; `godwit invite list` shows yours")
         }
@@ -164,16 +168,23 @@ struct InvitationHandler: Sendable {
     private func wire(_ invitation: Invitation, _ state: ClusterState) -> WireInvitation {
         .with { wire in
             switch invitation.grant {
-            case .nodes(let site, let role): (wire.site, wire.role) = (site.rawValue, role.rawValue)
-            case .ownedNodes(let site): (wire.site, wire.role) = (site.rawValue, PeerIdentity.ownedUnit)
-            case .user(let name, let role): (wire.user, wire.role) = (name.rawValue, role)
+            case .nodes(let site, let role):
+                wire.site = site.rawValue
+                wire.role = role.rawValue
+            case .ownedNodes(let site):
+                wire.site = site.rawValue
+                wire.role = PeerIdentity.ownedUnit
+            case .user(let name, let role):
+                wire.user = name.rawValue
+                wire.role = role
             }
-            (wire.id, wire.createdBy) = (invitation.id.rawValue, invitation.by.rawValue)
-            (wire.useLimit, wire.usedBy) = (UInt32(invitation.useLimit), invitation.uses.map(\.name))
+            wire.id = invitation.id.rawValue
+            wire.createdBy = invitation.by.rawValue
+            wire.useLimit = UInt32(invitation.useLimit)
+            wire.usedBy = invitation.uses.map(\.name)
             wire.state = state.condition(of: invitation, at: certifier.now()).rawValue
-            (wire.createdUnixSeconds, wire.expiresUnixSeconds) = (
-                invitation.created.seconds, invitation.expires.seconds
-            )
+            wire.createdUnixSeconds = invitation.created.seconds
+            wire.expiresUnixSeconds = invitation.expires.seconds
         }
     }
 }

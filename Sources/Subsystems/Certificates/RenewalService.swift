@@ -45,8 +45,15 @@ package final class RenewalService: Service {
         now: @escaping @Sendable () -> Timestamp,
         chance: @escaping @Sendable () -> Double = { .random(in: 0..<1) }
     ) {
-        (self.node, self.replica, self.tls, self.peers, self.issuer) = (node, replica, tls, peers, issuer)
-        (self.metrics, self.logger, self.now, self.chance) = (metrics, logger, now, chance)
+        self.node = node
+        self.replica = replica
+        self.tls = tls
+        self.peers = peers
+        self.issuer = issuer
+        self.metrics = metrics
+        self.logger = logger
+        self.now = now
+        self.chance = chance
         state = Mutex(State(plan: RenewalPlan(share: chance())))
     }
 

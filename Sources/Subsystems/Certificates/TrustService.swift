@@ -115,7 +115,8 @@ package actor TrustService: Service {
     private func bind(_ users: UserTable) -> Bool {
         guard users != bound.users || hasKeyExpired || jobTokens.hasChanged else { return false }
         jobTokens.hasChanged = false
-        let (moment, cluster) = (now(), tls.identity.cluster)
+        let moment = now()
+        let cluster = tls.identity.cluster
         // Of two keys with one hash the last in this list counts, so a job cannot displace a key that was there.
         let keys = users.credentials(at: moment, jobTokens: jobTokens.all.values.sorted { $0.created > $1.created })
         var registered = RegisteredUsers()

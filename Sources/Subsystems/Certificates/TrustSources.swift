@@ -22,7 +22,9 @@ package struct TrustSources: Sendable {
     private static let timeout = Duration.seconds(2)
 
     package init(seeds: [PeerAddress], directory: PeerDirectory, link: any PeerLink) {
-        (self.seeds, self.directory, self.link) = (seeds, directory, link)
+        self.seeds = seeds
+        self.directory = directory
+        self.link = link
     }
 
     /// Asks the one whose turn it is for what came after an index; nil when it knows no more, or does not answer.
@@ -51,7 +53,8 @@ package struct TrustSources: Sendable {
             let (state, applied) = await replica.stateForTrust(settled: .max)
             guard applied > request.index else { return WireTrustFetchReply() }
             var reply = Trust(state).wire
-            (reply.index, reply.lineage) = (applied, state.lineage)
+            reply.index = applied
+            reply.lineage = state.lineage
             return reply
         }
     }

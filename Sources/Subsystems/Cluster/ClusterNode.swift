@@ -304,7 +304,8 @@ package final class ClusterNode: CallRouting, Service {
 
     /// By how much the next look may come later than usual.
     private func pause(under leader: NodeID?) async -> Duration {
-        let (idleBackoff, state) = (replica.idleBackoff, await replica.state)
+        let idleBackoff = replica.idleBackoff
+        let state = await replica.state
         guard let leader, idleBackoff.isIdle(minding: .jobs), state.mayPause(facts.node, under: leader) else {
             return .zero
         }
@@ -454,7 +455,8 @@ package final class ClusterNode: CallRouting, Service {
         let leader = await replica.leader
         if leader == replica.member { return .here }
         if let node = leader.flatMap(directory.node(of:)) { return .at(node) }
-        let (voters, heard) = (await replica.status.membership.voters, await gossip.heard())
+        let voters = await replica.status.membership.voters
+        let heard = await gossip.heard()
         let state = await replica.state
         let silent = voters.count { voter in
             let node = state.node(withMember: voter.rawValue)?.node

@@ -57,7 +57,11 @@ package final class DepartureService: Service {
         logger: Logger,
         now: @escaping @Sendable () -> Timestamp
     ) {
-        (self.node, self.replica, self.directory, self.peers, self.forget) = (node, replica, directory, peers, forget)
+        self.node = node
+        self.replica = replica
+        self.directory = directory
+        self.peers = peers
+        self.forget = forget
         (self.keys, self.patience, self.logger, self.now) = (keys, patience, logger, now)
     }
 

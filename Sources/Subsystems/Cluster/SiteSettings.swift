@@ -34,9 +34,8 @@ extension ClusterNode {
         let site = SiteID(rawValue: request.site)
         var change = SiteChange(site: site, by: UserID(rawValue: call.peer.commonName), time: now())
         if request.hasPartitionTimeoutSeconds {
-            let (timeout, least) = (
-                Duration.seconds(request.partitionTimeoutSeconds), fence.configuration.partitionTimeout
-            )
+            let timeout = Duration.seconds(request.partitionTimeoutSeconds)
+            let least = fence.configuration.partitionTimeout
             guard timeout == .zero || timeout >= least else {
                 throw RPCFailure(
                     .invalid,

@@ -30,7 +30,9 @@ package final class ViewFollower: ViewSource {
     private let state = Mutex(State())
 
     package init(link: any PeerLink, uplink: @escaping @Sendable () -> NodeID?, logger: Logger) {
-        (self.link, self.uplink, self.logger) = (link, uplink, logger)
+        self.link = link
+        self.uplink = uplink
+        self.logger = logger
     }
 
     /// Why no view comes; nil when one does.

@@ -33,7 +33,9 @@ package final class ViewServer: Sendable {
     private let feeds = Mutex<[NodeID: Feed]>([:])
 
     package init(replica: Replica, hub: ChangeHub, now: @escaping @Sendable () -> Timestamp) {
-        (self.replica, self.hub, self.now) = (replica, hub, now)
+        self.replica = replica
+        self.hub = hub
+        self.now = now
     }
 
     /// The methods that it answers.
@@ -56,7 +58,8 @@ package final class ViewServer: Sendable {
 
     private func follow(_ request: WireViewFollowRequest, _ replies: Replies<WireViewFollowReply>) async throws {
         let (node, _, owner) = try await caller(of: replies.call)
-        let (term, subscription) = (await replica.leadingTerm, try await subscribe(node))
+        let term = await replica.leadingTerm
+        let subscription = try await subscribe(node)
         let ticker = Task(name: "view.heartbeat") {
             repeat { subscription.wake() } while (try? await Task.sleep(for: Self.heartbeat)) != nil
         }
@@ -77,7 +80,8 @@ package final class ViewServer: Sendable {
             guard state.version <= request.stateVersion else {
                 throw RPCFailure(.conflict, "the cluster is newer than node \(node): install a newer godwitd there")
             }
-            let (changes, isAwaited) = (feed.changes(in: state), feeds.withLock { $0[node]?.awaited ?? 0 } > sent.index)
+            let changes = feed.changes(in: state)
+            let isAwaited = feeds.withLock { $0[node]?.awaited ?? 0 } > sent.index
             var work = began.duration(to: .now)
             if !changes.isEmpty || isAwaited || sent.at.duration(to: began) > Self.heartbeat / 2 {
                 let bytes = try StateCoding.encode(ViewUpdate(changes, at: index, of: await replica.status))
@@ -132,7 +136,8 @@ package final class ViewServer: Sendable {
 
     private func propose(_ request: WireViewProposeRequest, _ call: RPCCall) async throws -> WireViewProposeReply {
         let (node, site, _) = try await caller(of: call)
-        var (admitted, refusals) = ([Command](), [Refusal?]())
+        var admitted = [Command]()
+        var refusals = [Refusal?]()
         for bytes in request.commands {
             do throws(Refusal) {
                 admitted.append(try await command(bytes, of: node, at: site))

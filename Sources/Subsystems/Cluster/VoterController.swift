@@ -26,11 +26,15 @@ struct VoterController: LeaderController {
 
     init(cluster: ClusterID, plan: VoterPlan, keys: OwnKeys, raft: RaftConfiguration = RaftConfiguration()) {
         timing = TimingPlan(builtIn: raft.electionTimeout)
-        (self.cluster, self.plan, self.keys) = (cluster, plan, keys)
+        self.cluster = cluster
+        self.plan = plan
+        self.keys = keys
     }
 
     mutating func steps(_ view: LeaderView) throws -> [LeaderStep] {
-        let (status, state, moment) = (view.group, view.state, view.steady)
+        let status = view.group
+        let state = view.state
+        let moment = view.steady
         guard !status.membership.isJoint, status.applied >= status.committed else { return [] }
         let gone = Set(state.members.filter { $0.state == .left }.map(\.member))
         let records = Dictionary(state.members.filter { $0.state != .left }.map { ($0.member, $0) }) { first, _ in first
@@ -38,7 +42,8 @@ struct VoterController: LeaderController {
         let peers = Dictionary(uniqueKeysWithValues: status.peers.map { ($0.id, $0) })
         var members: [VoterMember] = []
         for member in status.membership.members {
-            let (record, peer) = (records[member.rawValue], peers[member])
+            let record = records[member.rawValue]
+            let peer = peers[member]
             members.append(
                 VoterMember(
                     node: record?.node ?? NodeID(rawValue: "member-\(member)"),

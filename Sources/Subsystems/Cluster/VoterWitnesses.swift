@@ -29,7 +29,10 @@ final class VoterWitnesses: Sendable {
     private let state = Mutex(State())
 
     init(replica: Replica, directory: PeerDirectory, peers: any PeerLink, logger: Logger) {
-        (self.replica, self.directory, self.peers, self.logger) = (replica, directory, peers, logger)
+        self.replica = replica
+        self.directory = directory
+        self.peers = peers
+        self.logger = logger
     }
 
     /// Believes those who voted when this agent joined.

@@ -28,7 +28,8 @@ extension Subsystem {
         metrics: AgentMetrics,
         now: @escaping @Sendable () -> Timestamp
     ) -> Subsystem {
-        let (replica, secrets) = (lookup.replica, checks.secrets)
+        let replica = lookup.replica
+        let secrets = checks.secrets
         let submitter = FlowSubmitter(
             replica: replica,
             controller: controller,
@@ -103,7 +104,9 @@ extension Subsystem {
         output: any LogSource,
         now: @escaping @Sendable () -> Timestamp
     ) -> Subsystem {
-        let (replica, controller, others) = (lookup.replica, summaries.controller, summaries.others)
+        let replica = lookup.replica
+        let controller = summaries.controller
+        let others = summaries.others
         let routes = [
             JobListHandler(node: node, replica: replica, controller: controller, summaries: summaries, now: now).routes,
             JobSearchHandler(node: node, replica: replica, summaries: summaries, now: now).routes,

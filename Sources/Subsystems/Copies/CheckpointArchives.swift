@@ -98,7 +98,8 @@ package actor ArchiveUploads {
 
     /// One of which nothing comes for so long as `timeout` is given up, with what came of it.
     package init(timeout: Duration = .seconds(120), begin: @escaping @Sendable () async throws -> any IncomingArchive) {
-        (self.timeout, self.begin) = (timeout, begin)
+        self.timeout = timeout
+        self.begin = begin
     }
 
     /// Gives up what nobody goes on with, as long as there is anything.

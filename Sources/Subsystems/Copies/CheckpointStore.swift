@@ -98,7 +98,10 @@ package struct ExtractedImages: Sendable {
     /// The memory that was left out; nil when all of it is there.
     package var pages: (any PageSource)?
 
-    package init(hasLayer: Bool, pages: (any PageSource)? = nil) { (self.hasLayer, self.pages) = (hasLayer, pages) }
+    package init(hasLayer: Bool, pages: (any PageSource)? = nil) {
+        self.hasLayer = hasLayer
+        self.pages = pages
+    }
 }
 
 /// When and in what state a checkpoint found the job.
@@ -111,7 +114,10 @@ package struct CheckpointMoment: Sendable, Equatable {
     var elapsed: Duration
 
     package init(taken: Timestamp, ledger: Duration, frozen: Duration, elapsed: Duration) {
-        (self.taken, self.ledger, self.frozen, self.elapsed) = (taken, ledger, frozen, elapsed)
+        self.taken = taken
+        self.ledger = ledger
+        self.frozen = frozen
+        self.elapsed = elapsed
     }
 }
 

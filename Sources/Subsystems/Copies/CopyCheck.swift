@@ -18,7 +18,9 @@ package struct CopyCheck: Sendable, Equatable {
         result: ImageExamination? = nil,
         isReplaced: Bool = false
     ) {
-        (self.progress, self.result, self.isReplaced) = (progress, result, isReplaced)
+        self.progress = progress
+        self.result = result
+        self.isReplaced = isReplaced
     }
 }
 
@@ -115,8 +117,10 @@ extension CopyCheck {
             reply.isReplaced = isReplaced
             reply.damaged = result.damaged.map { region in
                 .with {
-                    ($0.file, $0.region) = (region.file, UInt64(region.region))
-                    ($0.offset, $0.length) = (region.offset, region.length)
+                    $0.file = region.file
+                    $0.region = UInt64(region.region)
+                    $0.offset = region.offset
+                    $0.length = region.length
                 }
             }
         }

@@ -54,9 +54,17 @@ actor CopyFetch {
         // Its file may have the outline too.
         indexLimit = 2 * ImageIndex.encodedByteLimit(raw: raw)
         core = CopyTransfer(sources: sources, limits: limits, now: .now)
-        (self.sources, self.limits, self.arrival) = (sources, limits, arrival)
-        (self.job, self.generation, self.seal, self.isUrgent) = (job, generation, seal, isUrgent)
-        (self.images, self.link, self.metrics, self.onBlame) = (images, link, metrics, onBlame)
+        self.sources = sources
+        self.limits = limits
+        self.arrival = arrival
+        self.job = job
+        self.generation = generation
+        self.seal = seal
+        self.isUrgent = isUrgent
+        self.images = images
+        self.link = link
+        self.metrics = metrics
+        self.onBlame = onBlame
     }
 
     /// Gives it up, unless it is over.
@@ -81,7 +89,8 @@ actor CopyFetch {
         self.arrival = nil
         arrival.cancel()
         guard let copy = await arrival.value, !core.isFinished else { return }
-        (incoming, early) = (copy.incoming, copy.byteCount)
+        incoming = copy.incoming
+        early = copy.byteCount
         core = CopyTransfer(sources: sources, early: (copy.source, copy.byteCount), limits: limits, now: .now)
     }
 
@@ -109,7 +118,8 @@ actor CopyFetch {
             step = nil
         case .discard:
             incoming = nil
-            (offset, early) = (0, 0)
+            offset = 0
+            early = 0
         case .store: store()
         case .blame(let node, let reason): await onBlame(node, reason)
         case .finished(let end): outcome = end
@@ -117,7 +127,9 @@ actor CopyFetch {
     }
 
     private func ask(_ node: NodeID, from offset: UInt64, _ number: Int) {
-        (index, indexLength, self.offset) = ([], 0, offset)
+        index = []
+        indexLength = 0
+        self.offset = offset
         var request = CopyRequest(
             job: job,
             generation: generation,

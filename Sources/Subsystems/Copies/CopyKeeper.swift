@@ -98,8 +98,15 @@ package actor CopyKeeper: CopySource, Service {
         logger: Logger,
         now: @escaping @Sendable () -> Timestamp
     ) {
-        (self.node, self.replica, self.images, self.link, self.hub) = (node, replica, images, link, hub)
-        (self.settings, self.metrics, self.logger, self.now) = (settings, metrics, logger, now)
+        self.node = node
+        self.replica = replica
+        self.images = images
+        self.link = link
+        self.hub = hub
+        self.settings = settings
+        self.metrics = metrics
+        self.logger = logger
+        self.now = now
         unknownJobs = UnknownJobs(
             node: node,
             replica: replica,

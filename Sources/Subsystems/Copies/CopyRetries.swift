@@ -6,7 +6,10 @@ struct CopyRetries {
     let timeout: Duration
     private var failures: [JobGeneration: (first: ContinuousClock.Instant?, next: ContinuousClock.Instant)] = [:]
 
-    init(pause: Duration, timeout: Duration) { (self.pause, self.timeout) = (pause, timeout) }
+    init(pause: Duration, timeout: Duration) {
+        self.pause = pause
+        self.timeout = timeout
+    }
 
     func mayTry(_ key: JobGeneration, now: ContinuousClock.Instant) -> Bool {
         failures[key].map { $0.next <= now } ?? true

@@ -123,7 +123,10 @@ package final class CopySender: Sendable {
         let size = Self.pieceByteCount
         for start in stride(from: 0, to: copy.index.count, by: size) {
             var piece = CopyPiece()
-            if start == 0 { (piece.indexLength, piece.dataLength) = (UInt64(copy.index.count), copy.dataLength) }
+            if start == 0 {
+                piece.indexLength = UInt64(copy.index.count)
+                piece.dataLength = copy.dataLength
+            }
             piece.index = Array(copy.index[start..<min(start + size, copy.index.count)])
             try await send(piece, request, sink)
         }

@@ -45,9 +45,14 @@ final class EarlyCopies: Sendable {
         metrics: CopyMetrics?,
         logger: Logger
     ) {
-        (self.images, self.link, self.limit) = (images, link, limit)
-        (self.longest, self.timeout, self.clock) = (longest, timeout, clock)
-        (self.metrics, self.logger) = (metrics, logger)
+        self.images = images
+        self.link = link
+        self.limit = limit
+        self.longest = longest
+        self.timeout = timeout
+        self.clock = clock
+        self.metrics = metrics
+        self.logger = logger
     }
 
     /// Begins to take in what there is of a checkpoint; nothing comes of one that comes already, or is one too many.

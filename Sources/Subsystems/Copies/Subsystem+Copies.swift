@@ -13,7 +13,8 @@ extension Subsystem {
             "copies",
             routes: [
                 Route(streaming: .copyFetch) { request, replies in
-                    let (caller, isOwned) = (try replies.call.request.callingNode(), replies.call.peer.owner != nil)
+                    let caller = try replies.call.request.callingNode()
+                    let isOwned = replies.call.peer.owner != nil
                     try await keeper.requireNeed(of: caller, isOwned: isOwned, for: CopyRequest(request))
                     try await keeper.requireResidency(of: CopyRequest(request).job, for: replies.call)
                     try await sender.send(CopyRequest(request)) { try await replies.send($0.wire) }

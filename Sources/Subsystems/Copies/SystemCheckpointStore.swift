@@ -27,7 +27,8 @@ package struct SystemCheckpointStore: CheckpointStore {
     ) {
         self.sharesData = sharesData
         disk = CheckpointDisk(folder: store.folder)
-        (self.store, self.spaceLimit) = (store, spaceLimit)
+        self.store = store
+        self.spaceLimit = spaceLimit
         self.keys = KeyLender(keychain: store.keychain, known: keys, open: openKey)
     }
 

@@ -10,7 +10,8 @@ package struct BucketListing: Sendable {
 
     /// `secret` is the value of the user's secret with this `name`.
     package init(of place: StoragePlace, secret: [UInt8], named name: String) throws {
-        (storage, self.place) = (try ObjectStorage(secret: secret, named: name), place)
+        storage = try ObjectStorage(secret: secret, named: name)
+        self.place = place
     }
 
     private var query: String {
@@ -25,7 +26,8 @@ package struct BucketListing: Sendable {
         guard continuation != nil else { return nil }
         var bucket = place
         bucket.key = ""
-        let (storage, query) = (storage, query)
+        let storage = storage
+        let query = query
         let answer = try await storage.send(through: http, Persistence(pauses: [.milliseconds(500)])) {
             storage.request("GET", bucket, query: query)
         }
@@ -47,7 +49,8 @@ package struct BucketListing: Sendable {
         guard let key = isEncoded ? percentDecoded(element["Key"].text, isQuery: true) : element["Key"].text,
             key.utf8.starts(with: prefix.utf8), let arrived = Timestamp(text: element["LastModified"].text)
         else { return nil }
-        let (size, tag) = (max(0, Int64(element["Size"].text) ?? 0), element["ETag"].text.filter { $0 != "\"" })
+        let size = max(0, Int64(element["Size"].text) ?? 0)
+        let tag = element["ETag"].text.filter { $0 != "\"" }
         // Some servers change the time when a tag is set, so it counts only where there is no ETag.
         return SourceObject(
             name: String(decoding: key.utf8.dropFirst(prefix.utf8.count), as: UTF8.self),

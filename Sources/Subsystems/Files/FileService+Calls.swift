@@ -59,7 +59,8 @@ extension FileService {
 
     /// Fetches a call's inputs into its folder; `specification` has their names.
     private func inputs(of job: JobRecord, _ specification: JobSpecification) async throws -> [LocalInput] {
-        let (host, trigger) = (try containerHost, specification.files.trigger)
+        let host = try containerHost
+        let trigger = specification.files.trigger
         let folder = "\(host.callsFolder)/\(job.id)"
         await host.discardInputs(of: job.id)
         try FileSystem.createFolder(folder, mode: 0o700)
@@ -76,7 +77,8 @@ extension FileService {
                 guard let source = trigger.folder else {
                     return try await download(input.name, from: trigger, into: folder, for: job, progress)
                 }
-                let (path, context) = ("\(folder)/\(number)", await replica.state.securityContext(of: job))
+                let path = "\(folder)/\(number)"
+                let context = await replica.state.securityContext(of: job)
                 try store.requireRoom(for: input.size.rawValue, of: job.submitter)
                 try await host.copyInput(input.name, from: source, to: path, under: context)
                 return LocalInput(name: input.name, path: path)
@@ -95,9 +97,8 @@ extension FileService {
         _ progress: Progress
     ) async throws -> LocalInput {
         let login = if let name = trigger.login { try await secret(name, of: job) } else { [UInt8]?.none }
-        var (request, fileName) = (
-            HTTPRequest("GET", "\(trigger.source)/studies/\(percentEncoded(name))/archive"), name
-        )
+        var request = HTTPRequest("GET", "\(trigger.source)/studies/\(percentEncoded(name))/archive")
+        var fileName = name
         if case .storage(let place) = trigger.source {
             request = try ObjectStorage(secret: login ?? [], named: trigger.login ?? "").request(
                 "GET",
@@ -131,7 +132,8 @@ extension FileService {
         of job: JobRecord,
         _ specification: JobSpecification
     ) async throws -> [String] {
-        let (storing, stored) = (try path(of: .storing, for: job.id), try path(of: .stored, for: job.id))
+        let storing = try path(of: .storing, for: job.id)
+        let stored = try path(of: .stored, for: job.id)
         guard !FileSystem.exists(stored) else { return [] }
         // On a full disk the result matters more than the markers.
         try? FileSystem.createFolder(FileSystem.parent(of: storing), mode: 0o700)
@@ -215,13 +217,15 @@ extension FileService {
             var request = HTTPRequest("POST", "http://\(endpoint)\(path)", body: input == nil ? "" : nil)
             // Without `Expect`, for which a simple server would let libcurl wait a second.
             request.headers = ["Content-Type": "application/octet-stream", "Expect": "", "Godwit-Call": "\(job.id)"]
-            (request.isDirect, request.silenceLimit) = (true, .seconds(86400))
+            request.isDirect = true
+            request.silenceLimit = .seconds(86400)
             if let input {
                 request.headers["Godwit-File-Name"] = percentEncoded(input.name)
                 let size = FileSystem.status(input.path)?.size.rawValue ?? 0
                 request.source = try ObjectStorage.source(input.path, 0..<size)
             }
-            let (writer, failure) = (try store.writer(toFile: part, of: job.submitter), Shared<(any Error)?>(nil))
+            let writer = try store.writer(toFile: part, of: job.submitter)
+            let failure = Shared<(any Error)?>(nil)
             request.sink = { _, bytes in
                 do { try writer.append(bytes) } catch { failure.value.withLock { $0 = error } }
                 return failure.value.withLock { $0 == nil }

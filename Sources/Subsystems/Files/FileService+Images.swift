@@ -22,7 +22,8 @@ extension FileService {
     private static let limits = (asked: 1024, atOnce: 64, tries: 4)
 
     func findImage(_ request: WireImageFindRequest, _ call: RPCCall) async throws -> WireImageFindReply {
-        let (user, access) = (UserID(rawValue: call.peer.commonName), await replica.state.access)
+        let user = UserID(rawValue: call.peer.commonName)
+        let access = await replica.state.access
         let job = JobSpecification(name: "", kind: .batch, image: .rootArchive(path: request.path))
         var securityContext: SecurityContext?
         if call.peer.right != .admin {
@@ -69,9 +70,8 @@ extension FileService {
             guard let image = try await host.lendImage(of: job, under: securityContext, mayFetch: true) else {
                 throw lack
             }
-            let (description, digest) = (
-                try JSONEncoder().encode(image), request.step == .pack ? try await pack(image, for: job) : ""
-            )
+            let description = try JSONEncoder().encode(image)
+            let digest = request.step == .pack ? try await pack(image, for: job) : ""
             return .with { ($0.description_p, $0.sha256) = (description, digest) }
         }
     }
@@ -111,7 +111,8 @@ extension FileService {
         @Sendable func ask(_ step: WireImageOfferRequest.Step, of other: NodeID) async throws -> WireImageOfferReply {
             try await link.call(.imageOffer, .with { ($0.job, $0.step) = (job.id.rawValue, step) }, on: other)
         }
-        var (givers, rest) = ([NodeID](), trusted.prefix(Self.limits.asked).map(\.name)[...])
+        var givers = [NodeID]()
+        var rest = trusted.prefix(Self.limits.asked).map(\.name)[...]
         while givers.isEmpty, !rest.isEmpty {
             givers = await holders(among: Array(rest.prefix(Self.limits.atOnce))) { _ = try await ask(.look, of: $0) }
             rest = rest.dropFirst(Self.limits.atOnce)

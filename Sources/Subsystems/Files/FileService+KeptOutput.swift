@@ -25,9 +25,11 @@ extension FileService {
         let numbered = JobNumber(request.job) == nil ? nil : try? await replica.resolve(request.job).id.rawValue
         let order = WireKeptOutputOrder.with {
             let isOwnOnly = call.peer.right != .admin && viewer.sharedAccounts.isEmpty
-            ($0.id, $0.user) = (numbered ?? request.job, isOwnOnly ? call.peer.commonName : "")
+            $0.id = numbered ?? request.job
+            $0.user = isOwnOnly ? call.peer.commonName : ""
         }
-        let (state, user) = (await replica.state, UserID(rawValue: call.peer.commonName))
+        let state = await replica.state
+        let user = UserID(rawValue: call.peer.commonName)
         let others = state.nodes.filter { other in
             guard other.node != node else { return false }
             // An owned node learns nothing of what other users ask, and cannot make up output for them.
@@ -108,11 +110,16 @@ extension FileService {
         let output = job.specification.files.output
         guard let destination = StoragePlace(text: request.to).map(JobOutput.Destination.storage) ?? output?.destination
         else { throw RPCFailure(.invalid, "`stageOut` is not repeated; give --to, or use `godwit output fetch`") }
-        let (holder, id) = (NodeID(rawValue: kept.node), kept.id)
+        let holder = NodeID(rawValue: kept.node)
+        let id = kept.id
         switch destination {
         case .folder(let path):
             let order = try WireKeptOutputOrder.with {
-                ($0.step, $0.id, $0.user, $0.folder, $0.subfolders) = (.deliver, id, kept.user, path, names)
+                $0.step = .deliver
+                $0.id = id
+                $0.user = kept.user
+                $0.folder = path
+                $0.subfolders = names
                 $0.account = try job.account.map(JSONEncoder().encode) ?? Data()
             }
             _ = try await carryOut(order, on: holder)
@@ -185,7 +192,8 @@ extension FileService {
                 "several jobs called '\(name)' have kept output; name one by its ID, which `godwit output list` shows"
             )
         }
-        let (ids, user) = (Set(reply.outputs.map(\.id)), call.peer.commonName)
+        let ids = Set(reply.outputs.map(\.id))
+        let user = call.peer.commonName
         try busyOutputs.withLock { busy in
             guard busy.isDisjoint(with: ids) else {
                 throw RPCFailure(.conflict, "another command is storing or discarding this output; wait for its end")
@@ -223,7 +231,8 @@ extension FileService {
     }
 
     private static func bounded(_ reply: WireKeptOutputReply) -> WireKeptOutputReply {
-        var (result, room) = (reply, listLimit.bytes)
+        var result = reply
+        var room = listLimit.bytes
         result.outputs = reply.outputs.sorted { ($0.keptUnixSeconds, $0.id) < ($1.keptUnixSeconds, $1.id) }
             .prefix(listLimit.count).prefix {
                 room -= ((try? $0.serializedBytes()) ?? [UInt8]()).count
@@ -266,7 +275,8 @@ extension FileService {
     private func description(ofKept id: String) async throws -> WireKeptOutput {
         var kept = try containerHost.keptOutputs.description(of: id)
         if kept.user.isEmpty, let job = try await replica.job(JobID(rawValue: kept.job)) {
-            (kept.name, kept.user) = (job.specification.name, job.submitter.rawValue)
+            kept.name = job.specification.name
+            kept.user = job.submitter.rawValue
             kept.sites = job.specification.allowedSites?.map(\.rawValue) ?? []
         }
         if !kept.sites.isEmpty { kept.reason = withoutPaths(kept.reason) }

@@ -19,7 +19,8 @@ extension FileService {
 
     func requireResidency(of kept: WireKeptOutput, for call: RPCCall) async throws {
         guard !kept.sites.isEmpty else { return }
-        let (sites, name) = (kept.sites.map(SiteID.init(rawValue:)), kept.name.isEmpty ? kept.job : kept.name)
+        let sites = kept.sites.map(SiteID.init(rawValue:))
+        let name = kept.name.isEmpty ? kept.job : kept.name
         try await replica.requireResidency(
             in: sites,
             of: name,

@@ -87,7 +87,8 @@ extension FileService {
     ) async throws {
         var order = selection
         order.id = KeptOutputs.id(ofResultOf: job.id)
-        let (others, hasBegun) = (await neighbours(for: job), Shared(false))
+        let others = await neighbours(for: job)
+        let hasBegun = Shared(false)
         let holders =
             others.filter { $0.name == job.node }
             + others.filter { $0.votes && $0.name != job.node && $0.record.admits(job) }

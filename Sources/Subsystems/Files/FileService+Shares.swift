@@ -11,7 +11,8 @@ extension FileService {
     /// Throws when the job is isolated and its owner has used up their share of this node's disk.
     package func requireRoom(for id: JobID, keeping folder: String?) async throws {
         guard let job = await replica.state.job(id), job.specification.isIsolated else { return }
-        let (user, added) = (job.submitter, await DiskUse.of(folder.map { [$0] } ?? []))
+        let user = job.submitter
+        let added = await DiskUse.of(folder.map { [$0] } ?? [])
         try require(await share(of: user, including: folder, ofSize: added), of: user)
     }
 

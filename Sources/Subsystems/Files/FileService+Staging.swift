@@ -25,7 +25,8 @@ extension FileService {
         let copy = "\(host.callsFolder)/\(job.id)/input-\(stableHash(target))"
         try await tryOnThread { try FileSystem.removeAll(copy) }
         try FileSystem.createFolder(FileSystem.parent(of: copy), mode: 0o700)
-        let (state, owner) = (Shared((byteCount: Int64(0), isCancelled: false)), job.submitter)
+        let state = Shared((byteCount: Int64(0), isCancelled: false))
+        let owner = job.submitter
         try await withTaskCancellationHandler {
             try await host.stageIn(path, to: copy, under: replica.state.securityContext(of: job)) { [store] size in
                 try store.requireRoom(for: size, of: owner)
@@ -126,15 +127,18 @@ extension FileService {
         guard let names = output.names(for: match.path) else {
             throw FileProblem("no name is left without the prefix; shorten that")
         }
-        let (source, root) = (folder + match.source, output.destination.appending(names.joined(separator: "/")))
-        let (entries, http) = (try await tryOnThread { try FileSystem.tree(at: source) }, await http(storingFor: job))
+        let source = folder + match.source
+        let root = output.destination.appending(names.joined(separator: "/"))
+        let entries = try await tryOnThread { try FileSystem.tree(at: source) }
+        let http = await http(storingFor: job)
         if case .node(let path) = root {
             try await containerHost.stageOut(source, to: path, under: replica.state.securityContext(of: job))
         } else {
             report.skippedLinks += entries.filter { $0.status.kind == .symbolicLink }.map { match.path + $0.path }
         }
         for entry in entries where entry.status.kind == .file {
-            let (file, destination) = (source + entry.path, root.appending(entry.path))
+            let file = source + entry.path
+            let destination = root.appending(entry.path)
             switch destination {
             case .node: break
             case .storage(let place):

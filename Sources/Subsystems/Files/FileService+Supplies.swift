@@ -18,7 +18,8 @@ extension FileService: JobSupplier {
         }
         do { access.rule = try policy.imageRule(for: job.specification) } catch { access.denial = error }
         let files = job.specification.files
-        (access.user, access.pull) = (job.submitter, files.pull ?? .newer)
+        access.user = job.submitter
+        access.pull = files.pull ?? .newer
         if job.specification.isPortable, await !replica.isView {
             access.doubtsPin = await replica.state.nodes.contains { $0.owner != nil } || !policy.ownerRules.isEmpty
         }
@@ -43,7 +44,8 @@ extension FileService: JobSupplier {
         environment: [JobSpecification.EnvironmentVariable]
     ) async throws -> (files: [ContainerFile], environment: [JobSpecification.EnvironmentVariable]) {
         let job = try await record(id)
-        var (environment, hidden) = (environment, [ContainerFile]())
+        var environment = environment
+        var hidden = [ContainerFile]()
         let names =
             (job.specification.files.secrets ?? []).map(\.name)
             + [job.specification.files.output?.login].compactMap(\.self)
@@ -64,7 +66,8 @@ extension FileService: JobSupplier {
         // Before hours of work, whose result it could not store. A call is too short for two more requests.
         if job.call == nil, let output = job.specification.files.output, case .storage(let bucket) = output.destination
         {
-            let (name, place) = (output.login ?? "", bucket.appending(job.outputSubfolders.joined(separator: "/")))
+            let name = output.login ?? ""
+            let place = bucket.appending(job.outputSubfolders.joined(separator: "/"))
             try await probe(place, for: job, secret: values[name] ?? [], named: name)
         }
         try await probeStageOut(of: job)
@@ -122,7 +125,8 @@ extension FileService: JobSupplier {
         in storage: ObjectStorage,
         for job: JobRecord
     ) async throws -> [String] {
-        let (id, http) = (job.id, await http(storingFor: job))
+        let id = job.id
+        let http = await http(storingFor: job)
         let all = try await tryOnThread { try FileSystem.tree(at: folder) }
         let files = all.filter { $0.status.kind == .file }
         let total = files.reduce(0) { min($0 + min($1.status.size.rawValue, 1 << 60), 1 << 60) }

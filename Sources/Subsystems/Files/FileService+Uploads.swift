@@ -169,7 +169,8 @@ extension FileService {
         try await store.holding(entry) {
             guard !entry.hasContent else { return }
             try await tries.run(reached: { entry.partSize }) {
-                let (holder, writer) = (try await holder(), try store.writer(to: entry))
+                let holder = try await holder()
+                let writer = try store.writer(to: entry)
                 var request = file
                 request.offsetBytes = UInt64(writer.size)
                 do {

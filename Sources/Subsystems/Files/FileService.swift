@@ -53,16 +53,25 @@ package final class FileService: Service {
         logger: Logger,
         now: @escaping @Sendable () -> Timestamp
     ) {
-        (self.node, self.replica, self.link, self.secrets, self.store) = (node, replica, link, secrets, store)
-        (self.host, self.caller, self.logger, self.now) = (host, caller, logger, now)
+        self.node = node
+        self.replica = replica
+        self.link = link
+        self.secrets = secrets
+        self.store = store
+        self.host = host
+        self.caller = caller
+        self.logger = logger
+        self.now = now
     }
 
     /// Has a voter keep all uploads that live jobs need, and every node its store within bounds.
     package func run() async throws {
         await cancelWhenGracefulShutdown { [self] in
-            var (nextCollection, watch) = (ContinuousClock.now + .seconds(60), UploadWatch())
+            var nextCollection = ContinuousClock.now + .seconds(60)
+            var watch = UploadWatch()
             while (try? await replica.idleBackoff.wait(.seconds(2), minding: .jobs)) != nil {
-                let (state, isDue) = (await replica.state, nextCollection <= .now)
+                let state = await replica.state
+                let isDue = nextCollection <= .now
                 let votes = await replica.votes(node) || state.isSingleNode
                 // Starting over also finds a file that was deleted from the store.
                 if isDue || !votes { watch = UploadWatch() }
@@ -88,7 +97,8 @@ package final class FileService: Service {
 
     /// Fetches the uploads of these jobs that this node lacks; returns the jobs for which that failed.
     private func copyUploads(of jobs: [JobRecord]) async -> [JobID] {
-        var (isHere, failed) = ([FileStore.Entry: Bool](), [JobID]())
+        var isHere = [FileStore.Entry: Bool]()
+        var failed = [JobID]()
         for job in jobs where !Task.isCancelled {
             for digest in job.specification.files.uploads {
                 let entry = store.entry(digest, of: job.submitter)

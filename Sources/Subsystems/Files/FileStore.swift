@@ -13,7 +13,8 @@ package struct FileProblem: Error, CustomStringConvertible {
     var mayPass = false
 
     package init(_ description: String, mayPass: Bool = false) {
-        (self.description, self.mayPass) = (description, mayPass)
+        self.description = description
+        self.mayPass = mayPass
     }
 }
 
@@ -55,7 +56,9 @@ package final class FileStore: Sendable {
 
     /// Keeps `limit` of what no job needs, and leaves `reserve` of the disk free.
     package init(folder: String, limit: ByteCount, reserve: ByteCount = .mebibytes(512)) {
-        (self.folder, self.limit, self.reserve) = (folder, limit, reserve)
+        self.folder = folder
+        self.limit = limit
+        self.reserve = reserve
     }
 
     /// `name` is a digest, or a word and a digest.
@@ -149,7 +152,8 @@ package final class FileStore: Sendable {
 
     /// Links a user's content into another user's entry, and returns its size; nil if the first user has none.
     func share(_ digest: String, of user: UserID, with other: UserID) async throws -> ByteCount? {
-        let (source, target) = (entry(digest, of: user), entry(digest, of: other))
+        let source = entry(digest, of: user)
+        let target = entry(digest, of: other)
         guard let size = FileSystem.status(source.content)?.size else { return nil }
         try await holding(target) {
             guard !target.hasContent, unsafe link(source.content, target.content) != 0 else { return }
@@ -190,7 +194,8 @@ package final class FileStore: Sendable {
 
     private func form(_ name: String, of entry: Entry, make: (String) async throws -> Void) async throws -> String {
         try await holding(entry) {
-            let (path, draft) = ("\(entry.path)/\(name)", "\(entry.path)/draft")
+            let path = "\(entry.path)/\(name)"
+            let draft = "\(entry.path)/draft"
             if FileSystem.exists(path) { return path }
             try FileSystem.removeAll(draft)
             defer { try? FileSystem.removeAll(draft) }
@@ -245,7 +250,8 @@ final class PartWriter: Sendable {
 
     fileprivate init(_ file: consuming OwnedDescriptor, size: Int64, of owner: UserID, in store: FileStore) {
         self.file = file
-        (self.owner, self.store) = (owner, store)
+        self.owner = owner
+        self.store = store
         written = Atomic(size)
     }
 

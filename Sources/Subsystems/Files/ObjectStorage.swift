@@ -43,7 +43,8 @@ struct ObjectStorage: Sendable {
                     + "AWS_REGION=... and AWS_ENDPOINT_URL=https://...; store it again with `godwit secret set \(name)`"
             )
         }
-        (self.key, self.endpoint) = (key, endpoint)
+        self.key = key
+        self.endpoint = endpoint
     }
 
     /// `query` is sorted and escaped: libcurl before 8.3 signs it as it stands.
@@ -129,7 +130,8 @@ struct ObjectStorage: Sendable {
 
     private func post(_ place: StoragePlace, _ query: String, _ body: String) -> HTTPRequest {
         var request = request("POST", place, query: query)
-        (request.body, request.headers["Content-Type"]) = (body, "application/octet-stream")
+        request.body = body
+        request.headers["Content-Type"] = "application/octet-stream"
         return request
     }
 
@@ -157,7 +159,8 @@ struct ObjectStorage: Sendable {
             let checksum = try await tryOnThread { try Self.checksum(path, part) }
             let answer = try await send(through: http, persistence) {
                 var request = request("PUT", place, query: query)
-                (request.source, request.headers["Content-MD5"]) = (try Self.source(path, part), checksum)
+                request.source = try Self.source(path, part)
+                request.headers["Content-MD5"] = checksum
                 return request
             }
             sent(part.upperBound - part.lowerBound)
@@ -191,7 +194,8 @@ struct ObjectStorage: Sendable {
 
     /// `Content-MD5` is the one checksum that all S3-compatible servers know, and it satisfies Object Lock.
     private static func checksum(_ path: String, _ part: Range<Int64>) throws -> String {
-        let (reader, digest) = (try PartReader(path, part), try RunningDigest(.md5))
+        let reader = try PartReader(path, part)
+        let digest = try RunningDigest(.md5)
         while case let bytes = try reader.read(upTo: 1 << 20), !bytes.isEmpty { digest.update(bytes) }
         return Data(digest.bytes()).base64EncodedString()
     }

@@ -49,10 +49,14 @@ package struct Persistence: Sendable {
 
     /// `reached` says how far it has come.
     package func run<Value>(reached: () -> Int64 = { 0 }, _ body: () async throws -> Value) async throws -> Value {
-        var (left, furthest) = (pauses[...], reached())
+        var left = pauses[...]
+        var furthest = reached()
         for _ in 0..<1000 {
             do { return try await body() } catch let problem as FileProblem where problem.mayPass {
-                if reached() > furthest { (left, furthest) = (pauses[...], reached()) }
+                if reached() > furthest {
+                    left = pauses[...]
+                    furthest = reached()
+                }
                 guard let pause = left.popFirst() else { throw FileProblem("\(problem) (\(pauses.count + 1) tries)") }
                 try await Task.sleep(for: pause)
             }

@@ -31,7 +31,8 @@ struct RegistryProbe: Sendable {
         if answer.status == 401, let challenge = answer.headers["www-authenticate"] {
             let login = logins.flatMap { Self.login(in: $0, for: name.domain) }.map { "Basic \($0)" }
             if var asking = Self.tokenRequest(for: challenge, repository: name.repository) {
-                (asking.headers["Authorization"], asking.caFile) = (login, request.caFile)
+                asking.headers["Authorization"] = login
+                asking.caFile = request.caFile
                 guard let grant = try? await http.send(asking) else { return .unknown }
                 guard let token = Self.token(in: grant) else { return Self.verdict(on: grant) }
                 request.headers["Authorization"] = "Bearer \(token)"

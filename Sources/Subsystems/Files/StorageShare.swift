@@ -17,7 +17,8 @@ struct StorageShare: Sendable {
 
     init(stored: DiskUse, free: DiskUse, reserve: DiskUse, at time: ContinuousClock.Instant) {
         floor = reserve + (stored + free - reserve) / 4
-        (room, measured) = (free - floor, time)
+        room = free - floor
+        measured = time
     }
 
     /// Whether it can be used without measuring again: it is recent, and at most half of its room is gone.

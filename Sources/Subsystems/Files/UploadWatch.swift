@@ -14,7 +14,11 @@ struct UploadWatch {
         defer { seen = state }
         guard let seen else { return Array(state.jobs(in: .needingFiles)) }
         var due: Set<JobID> = []
-        if let nextRetry, nextRetry <= now { (due, failed, self.nextRetry) = (failed, [], nil) }
+        if let nextRetry, nextRetry <= now {
+            due = failed
+            failed = []
+            self.nextRetry = nil
+        }
         guard state.count(of: .needingFiles) > 0 else { return [] }
         due.formUnion(state.changedJobs(since: seen).filter { seen.job($0)?.needsFiles != true })
         return due.sorted().compactMap { state.job($0) }.filter(\.needsFiles)

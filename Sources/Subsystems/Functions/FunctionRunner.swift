@@ -41,7 +41,9 @@ actor FunctionRunner {
     private var wasPaused = false
 
     init(of function: JobID, in term: Term, _ dependencies: FunctionDependencies) {
-        (id, self.term, self.dependencies) = (function, term, dependencies)
+        id = function
+        self.term = term
+        self.dependencies = dependencies
     }
 
     /// Returns when the task is cancelled.
@@ -69,8 +71,10 @@ actor FunctionRunner {
     // MARK: Listing
 
     private func list(_ function: JobRecord, _ trigger: FunctionTrigger) async -> Duration {
-        (hasEvent, isListing) = (false, true)
-        let (began, before) = (ContinuousClock.now, report.listingError)
+        hasEvent = false
+        isListing = true
+        let began = ContinuousClock.now
+        let before = report.listingError
         do {
             let (listing, summary) = try await dependencies.listing(of: function, trigger)
             planner.receive(listing)
@@ -85,7 +89,8 @@ actor FunctionRunner {
             planner = CallPlanner()
             report.listingError = String("\(error)".prefix(500))
         }
-        let (duration, hasFailed) = (began.duration(to: .now), report.listingError != nil)
+        let duration = began.duration(to: .now)
+        let hasFailed = report.listingError != nil
         if hasFailed != (before != nil) { await note(report.listingError, of: trigger) }
         // However many events arrive, listing takes at most half of the time; without events it pauses for longer.
         try? await Task.sleep(for: hasFailed ? min(trigger.interval, Self.failurePause) : min(duration, .seconds(10)))
@@ -109,13 +114,17 @@ actor FunctionRunner {
     // MARK: Calling
 
     private func makeCalls(of listed: JobRecord) async -> Duration? {
-        let (state, now) = (await dependencies.replica.state, dependencies.now())
+        let state = await dependencies.replica.state
+        let now = dependencies.now()
         // The backlog is of this version's source, and a newer version gets a runner of its own.
         guard let function = state.job(id), function.function?.version == listed.function?.version,
             let settings = function.specification.function
         else { return nil }
         // Users pause a function to take files out of its source, so the old backlog must not make calls.
-        if wasPaused, !function.isOnHold { (planner, hasEvent) = (CallPlanner(), true) }
+        if wasPaused, !function.isOnHold {
+            planner = CallPlanner()
+            hasEvent = true
+        }
         wasPaused = function.isOnHold
         let steps = planner.steps(for: function, in: state, now: now)
         report.backlog = planner.pending
@@ -133,7 +142,8 @@ actor FunctionRunner {
     private func propose(_ steps: [CallPlanner.Step], of function: JobRecord, now: Timestamp) async throws {
         let secrets = dependencies.secrets
         let template = try await secrets.specification(of: function)
-        var (commands, generator) = ([Command](), SystemRandomNumberGenerator())
+        var commands = [Command]()
+        var generator = SystemRandomNumberGenerator()
         for step in steps {
             var submission = Submission(
                 id: .random(using: &generator),
@@ -144,11 +154,13 @@ actor FunctionRunner {
             switch step {
             case .call(let items, let arrived, _):
                 let inputs = items.map { FunctionCall.Input(name: $0.object.name, size: $0.object.size) }
-                (submission.specification, submission.time) = (template.call(FunctionCall(inputs: inputs)), arrived)
+                submission.specification = template.call(FunctionCall(inputs: inputs))
+                submission.time = arrived
             case .retry(let failed):
                 submission.specification = template.call(repeating: try await secrets.specification(of: failed))
             }
-            let (call, version) = (try await secrets.sealed(submission), function.function?.version ?? 0)
+            let call = try await secrets.sealed(submission)
+            let version = function.function?.version ?? 0
             commands.append(
                 .function(.addCall(function: id, version: version, call: call, origin: step.origin, time: now))
             )

@@ -19,7 +19,10 @@ package struct FunctionDependencies: Sendable {
         source: any TriggerSource,
         now: @escaping @Sendable () -> Timestamp
     ) {
-        (self.replica, self.secrets, self.source, self.now) = (replica, secrets, source, now)
+        self.replica = replica
+        self.secrets = secrets
+        self.source = source
+        self.now = now
     }
 }
 
@@ -41,7 +44,8 @@ package actor FunctionService: Service {
     private var term: Term?
 
     package init(_ dependencies: FunctionDependencies, hub: ChangeHub) {
-        (self.dependencies, self.hub) = (dependencies, hub)
+        self.dependencies = dependencies
+        self.hub = hub
     }
 
     package nonisolated func run() async throws {
@@ -68,7 +72,9 @@ package actor FunctionService: Service {
     /// Lists the source of a function that is being applied: how many objects its suffixes select, and all as handled.
     @concurrent
     package nonisolated func survey(_ function: JobRecord) async throws -> (count: Int, objects: HandledObjects) {
-        var (count, objects, trigger) = (0, HandledObjects(), function.specification.files.trigger)
+        var count = 0
+        var objects = HandledObjects()
+        var trigger = function.specification.files.trigger
         _ = try await dependencies.source.list(function) { page in
             count += page.count { trigger?.selects($0.name) == true }
             for object in page { objects.insert(HandledObjects.Key(object), limit: Self.skippedLimit) }
@@ -99,7 +105,8 @@ package actor FunctionService: Service {
     }
 
     private func reconcile() async {
-        let (leading, state) = (await dependencies.replica.leadingTerm, await dependencies.replica.state)
+        let leading = await dependencies.replica.leadingTerm
+        let state = await dependencies.replica.state
         for (id, slot) in slots where leading != term || state.job(id).flatMap(Self.version) != slot.version {
             slot.task.cancel()
             slots[id] = nil

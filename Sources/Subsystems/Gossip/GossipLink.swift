@@ -50,7 +50,10 @@ final class GossipPort: GossipLink {
         private let port: GossipPort
         private let tag: UInt32
 
-        init(_ port: GossipPort, tag: UInt32) { (self.port, self.tag) = (port, tag) }
+        init(_ port: GossipPort, tag: UInt32) {
+            self.port = port
+            self.tag = tag
+        }
 
         func start(_ receive: @escaping @Sendable ([UInt8], MemberEndpoint) -> Void) {
             port.receiver.receive.withLock { $0[tag] = receive }
@@ -62,7 +65,8 @@ final class GossipPort: GossipLink {
     }
 
     private init(socket: GossipSocket, receiver: Receiver) {
-        (self.socket, self.receiver) = (socket, receiver)
+        self.socket = socket
+        self.receiver = receiver
         endpoint = MemberEndpoint(socket.address)
     }
 

@@ -79,8 +79,12 @@ actor GossipPools {
     ) {
         self.eventLoop = eventLoop
         executor = eventLoop.executor
-        (self.base, self.keyring, self.port, self.streams) = (base, keyring, port, streams)
-        (self.registry, self.logger) = (registry, logger)
+        self.base = base
+        self.keyring = keyring
+        self.port = port
+        self.streams = streams
+        self.registry = registry
+        self.logger = logger
     }
 
     // MARK: The plan
@@ -155,7 +159,8 @@ actor GossipPools {
         _ plan: PoolPlan
     ) async throws {
         let (incarnation, life) = try base.begin()
-        let (relayed, lane) = (name == .common ? base.relayed : nil, port.lane(for: name))
+        let relayed = name == .common ? base.relayed : nil
+        let lane = port.lane(for: name)
         var settings = MembershipSettings(
             cluster: base.cluster,
             node: base.own.node,
@@ -165,7 +170,8 @@ actor GossipPools {
             life: life,
             seed: .random(in: .min ... .max)
         )
-        (settings.pool, settings.configuration) = (name, configuration)
+        settings.pool = name
+        settings.configuration = configuration
         let shell = try MembershipShell(
             settings,
             link: relayed?.link(beside: lane, eventLoop: eventLoop) ?? lane,

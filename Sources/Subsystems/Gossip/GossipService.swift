@@ -60,10 +60,16 @@ package final class GossipService: Service, GossipStreams {
         now: @escaping @Sendable () -> Timestamp,
         summary: @escaping @Sendable () async -> NodeFactsSummary
     ) {
-        (self.facts, self.replica, self.peers, self.summary) = (facts, replica, peers, summary)
+        self.facts = facts
+        self.replica = replica
+        self.peers = peers
+        self.summary = summary
         self.profile = profile
         relayed = ways.map { RelayedGossip(own: facts.node, site: facts.site, ways: $0) }
-        (self.group, self.registry, self.logger, self.now) = (group, registry, logger, now)
+        self.group = group
+        self.registry = registry
+        self.logger = logger
+        self.now = now
     }
 
     /// Takes note of the address under which others reach this agent; datagrams use the same port.

@@ -10,7 +10,10 @@ struct MembershipLog {
     private var refusalLine = SparseLine(period: .seconds(10))
     private var standstillLine = SparseLine(period: .seconds(10))
 
-    init(_ logger: Logger, pool: PoolName) { (self.logger, self.pool) = (logger, pool) }
+    init(_ logger: Logger, pool: PoolName) {
+        self.logger = logger
+        self.pool = pool
+    }
 
     /// Says that a datagram was dropped.
     mutating func refused(

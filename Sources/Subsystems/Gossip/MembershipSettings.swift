@@ -28,7 +28,12 @@ struct MembershipSettings: Sendable {
         life: GossipSeal.Life,
         seed: UInt64
     ) {
-        (self.cluster, self.node, self.endpoint, self.incarnation) = (cluster, node, endpoint, incarnation)
-        (self.keyring, self.life, self.seed) = (keyring, life, seed)
+        self.cluster = cluster
+        self.node = node
+        self.endpoint = endpoint
+        self.incarnation = incarnation
+        self.keyring = keyring
+        self.life = life
+        self.seed = seed
     }
 }

@@ -76,7 +76,9 @@ actor MembershipShell {
     ) throws {
         self.eventLoop = eventLoop
         executor = eventLoop.executor
-        (self.link, self.streams, self.logger) = (link, streams, logger)
+        self.link = link
+        self.streams = streams
+        self.logger = logger
         streamLimit = settings.streamLimit
         metrics = MembershipMetrics(registry: registry, pool: settings.pool)
         pool = settings.pool

@@ -38,7 +38,9 @@ struct NodeFactsPace: Sendable {
     }
 
     private mutating func tell(_ facts: NodeFactsSummary, _ now: ContinuousClock.Instant) -> Bool {
-        (told, toldAt, movedAt) = (facts, now, nil)
+        told = facts
+        toldAt = now
+        movedAt = nil
         return true
     }
 }

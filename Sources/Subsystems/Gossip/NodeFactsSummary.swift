@@ -148,9 +148,11 @@ package struct NodeFactsSummary: Sendable, Equatable {
     var short: NodeFactsSummary {
         var facts = self
         facts.load = Load()
-        (facts.load.capacity, facts.load.memoryTotal) = (load.capacity, load.memoryTotal)
+        facts.load.capacity = load.capacity
+        facts.load.memoryTotal = load.memoryTotal
         for index in facts.devices.indices {
-            (facts.devices[index].utilization, facts.devices[index].memoryUsed) = (nil, .zero)
+            facts.devices[index].utilization = nil
+            facts.devices[index].memoryUsed = .zero
         }
         return facts
     }

@@ -25,7 +25,11 @@ final class RelayedGossip: Sendable {
     private let ways: any PeerWays
     private let table = Mutex(Table())
 
-    init(own: NodeID, site: SiteID, ways: any PeerWays) { (self.own, self.site, self.ways) = (own, site, ways) }
+    init(own: NodeID, site: SiteID, ways: any PeerWays) {
+        self.own = own
+        self.site = site
+        self.ways = ways
+    }
 
     /// What stands for a node whose address an older one at another site has too; in 100::/64, which leads nowhere.
     private static func alias(_ node: NodeID) -> MemberEndpoint {

@@ -44,11 +44,15 @@ package actor IngressService: Service, ProxyTrafficSource {
         now: @escaping @Sendable () -> Timestamp,
         fetch: @escaping @Sendable (JobID, String) async throws -> (pem: String, notAfter: Timestamp)
     ) {
-        (self.node, self.replica, self.hub, self.logger) = (node, replica, hub, logger)
+        self.node = node
+        self.replica = replica
+        self.hub = hub
+        self.logger = logger
         isEnabled = settings.isEnabled
         certificates = RouteCertificates(isEnabled: settings.httpsPort != 0, now: now, fetch: fetch)
         let signals = Signals()
-        (self.signals, news) = (signals, signals.news.stream)
+        self.signals = signals
+        news = signals.news.stream
         proxy = ProxyProcess(settings) { event in
             if event == .ended {
                 signals.ends.continuation.yield()
@@ -141,7 +145,8 @@ package actor IngressService: Service, ProxyTrafficSource {
             let wanted = ProxyConfiguration(services, certificates: await certificates.want(services, state.secrets))
             guard wanted != configuration || isRetryDue else { continue }
             timer?.cancel()
-            (configuration, isRetryDue) = (wanted, false)
+            configuration = wanted
+            isRetryDue = false
             let result = await proxy.apply(wanted)
             for problem in result.problems where !problemLines.contains(problem) {
                 logger.error("ingress.problem", metadata: ["reason": "\(problem)"])

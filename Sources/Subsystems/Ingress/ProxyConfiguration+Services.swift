@@ -61,7 +61,8 @@ extension ProxyTraffic {
                     pool.owner == service.record.id.rawValue
                         && pool.servers.contains { $0.isEnabled && $0.name == instance.id.rawValue }
                 }
-            (server.requests, server.errors) = (seen.requests, seen.errors)
+            server.requests = seen.requests
+            server.errors = seen.errors
             servers[instance.id] = server
         }
         if self == ProxyTraffic() { return nil }

@@ -30,7 +30,9 @@ actor RouteCertificates {
         now: @escaping @Sendable () -> Timestamp,
         fetch: @escaping @Sendable (JobID, String) async throws -> (pem: String, notAfter: Timestamp)
     ) {
-        (self.isEnabled, self.now, self.fetch) = (isEnabled, now, fetch)
+        self.isEnabled = isEnabled
+        self.now = now
+        self.fetch = fetch
     }
 
     /// The certificates that could not be fetched several times, or have expired.

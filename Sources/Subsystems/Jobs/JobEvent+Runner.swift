@@ -21,7 +21,8 @@ extension JobEvent {
 
     /// The reason has the path and the size of the first files, each under its destination.
     static func outputStaged(_ report: StagingReport) -> Self {
-        var (reason, room) = (Reason(Reason.Code(rawValue: "outputStaged")), 32 << 10)
+        var reason = Reason(Reason.Code(rawValue: "outputStaged"))
+        var room = 32 << 10
         for file in report.files where !file.path.isEmpty {
             room -= file.path.utf8.count + 2 * file.destination.utf8.count + 20
             guard room >= 0 else { break }

@@ -31,7 +31,8 @@ package struct JobRuntimeStatus: Sendable, Equatable {
     package init(_ summary: WireJobSummary) {
         // Another machine's numbers: they may be anything.
         func bounded(_ number: Double) -> Double { number.isFinite ? min(max(number, 0), 9e9) : 0 }
-        let (desired, end) = (bounded(summary.desiredCpuSeconds), bounded(summary.predictedEndUnixSeconds))
+        let desired = bounded(summary.desiredCpuSeconds)
+        let end = bounded(summary.predictedEndUnixSeconds)
         condition = summary.condition
         allocation = VCPUCount(bounded(summary.allocationVcpus))
         self.desired = desired > 0 ? .seconds(desired) : nil

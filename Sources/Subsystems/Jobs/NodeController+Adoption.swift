@@ -50,7 +50,8 @@ extension NodeController {
         var (own, strays): ([(container: FoundContainer, record: JobRecord)], [FoundContainer]) = ([], [])
         var seen: Set<JobID> = []
         for container in found {
-            let (key, record) = (container.key, state.job(container.key.job))
+            let key = container.key
+            let record = state.job(container.key.job)
             if let number = container.heldMove, container.state == .running {
                 // Whose it is, only the log can tell: what is known here may be older than what the agent before has
                 // done.

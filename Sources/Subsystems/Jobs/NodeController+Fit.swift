@@ -19,12 +19,14 @@ extension NodeController {
     /// Says so when every node that may run a job, and every machine class, has fewer vCPUs than it asks for.
     private nonisolated func cpuWarning(_ job: JobSpecification, _ state: ClusterState) -> String? {
         var anySize = job
-        (anySize.container.requiresCPUs, anySize.gang) = (nil, nil)
+        anySize.container.requiresCPUs = nil
+        anySize.gang = nil
         let usable = state.nodes.filter {
             $0.state.isLive && UnschedulableReason.constraint(of: anySize, on: $0) == nil
                 && !UnschedulableReason.isRefused(job, by: $0)
         }
-        let (wanted, isRequired) = (job.resources.cpus, job.requiredCPUs != nil)
+        let wanted = job.resources.cpus
+        let isRequired = job.requiredCPUs != nil
         // A job that names no number has 1, which says nothing about its needs.
         guard isRequired || wanted > 1, !state.machines.classes.contains(where: { $0.vcpus >= wanted }),
             let largest = usable.map(\.vcpus).max(), wanted > largest

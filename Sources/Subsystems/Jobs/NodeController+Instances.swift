@@ -59,7 +59,8 @@ extension NodeController {
                     mark.threads = (host as? any InstanceHost)?.threadTimes(of: status.key) ?? [:]
                 }
                 var usage = last.usage(until: mark)
-                (usage.allocation, usage.isBusy) = (status.allocation, status.isBusy)
+                usage.allocation = status.allocation
+                usage.isBusy = status.isBusy
                 found?[job] = usage
             }
             runner.container?.usageMark = mark

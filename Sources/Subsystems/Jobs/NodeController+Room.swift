@@ -13,7 +13,9 @@ extension NodeController {
     package func proposeAndBegin(_ commands: [Command], in term: Term? = nil) async throws -> [Outcome] {
         let state = await newestState
         var submitted: [JobID: JobSpecification] = [:]
-        var (batch, positions, begun) = ([Command](), [Int](), [JobID]())
+        var batch = [Command]()
+        var positions = [Int]()
+        var begun = [JobID]()
         // Last in the write, or they would take tasks that it assigns.
         var leases: [Command] = []
         for command in commands {
@@ -198,7 +200,8 @@ extension NodeController {
                 )
             }
         }
-        let (gpus, free) = (specification.resources.gpus, freeDevices(for: specification).count)
+        let gpus = specification.resources.gpus
+        let free = freeDevices(for: specification).count
         guard allocation != nil || gpus <= free else {
             return (
                 Reason(.insufficientGPUs, node: node, numbers: ["neededGPUs": Double(gpus)]),

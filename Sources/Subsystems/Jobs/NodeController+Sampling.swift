@@ -71,7 +71,8 @@ extension NodeController {
     /// After the clock was set back, it runs at half speed until the clock has caught up: what the policy does from
     /// time to time goes on, and deadlines are met rather too early than too late.
     private func policyMoment() -> Timestamp {
-        let (moment, instant) = (now(), steady())
+        let moment = now()
+        let instant = steady()
         let told =
             if let last = policyTime, moment <= last.moment {
                 max(moment, last.moment + last.at.duration(to: instant) / 2)
@@ -99,7 +100,10 @@ extension NodeController {
         view.pinnedAllocation = record.heldAllocation
         let isFixed = record.isMember || record.specification.resources.gpuOptions.runTime != nil
         // CPU time does not show the progress of these jobs.
-        if isFixed { (view.isMember, view.objective) = (record.pinnedAllocation == nil, nil) }
+        if isFixed {
+            view.isMember = record.pinnedAllocation == nil
+            view.objective = nil
+        }
         if record.heldAllocation != record.pinnedAllocation, !isFixed { view.isHeldForArray = true }
         view.guarantee = state.guarantee(of: record)
         view.isStarting = record.instance.map { $0.readySince == nil && $0.retirement == nil }
@@ -252,7 +256,8 @@ extension NodeController {
     /// Writes what is in memory: at the end of the agent.
     func writeHistory(at moment: Timestamp) async {
         let state = await newestState
-        (lastHistoryWrite, policyKept) = (nil, nil)
+        lastHistoryWrite = nil
+        policyKept = nil
         write([], for: jobsOfConcern(state), at: moment)
         await writer.drain()
     }

@@ -29,7 +29,9 @@ package actor StartEstimator: Service {
     private var spentUntil = ContinuousClock.now
 
     init(replica: Replica, hub: ChangeHub, now: @escaping @Sendable () -> Timestamp) {
-        (self.replica, self.hub, self.now) = (replica, hub, now)
+        self.replica = replica
+        self.hub = hub
+        self.now = now
     }
 
     /// Keeps a forecast ready while this member leads and jobs wait.
@@ -49,7 +51,9 @@ package actor StartEstimator: Service {
 
     private func keepUp() async -> Bool {
         guard !Task.isCancelled, await replica.leadingTerm != nil, await replica.state.jobCount(in: .queued) > 0 else {
-            (forecast, forecastTime, told) = (Forecast(), nil, [:])
+            forecast = Forecast()
+            forecastTime = nil
+            told = [:]
             return false
         }
         await look()
@@ -83,7 +87,9 @@ package actor StartEstimator: Service {
     /// What the machines that would be started for an array do for its deadline; see `Placement.admission(ofArray:)`.
     package func admission(ofArray submission: Submission, mayPromise: Bool) async -> AdmissionSummary? {
         guard submission.specification.array != nil, submission.specification.objective != nil else { return nil }
-        let (state, suspects, now) = (await replica.state, suspects, now())
+        let state = await replica.state
+        let suspects = suspects
+        let now = now()
         return await Self.aside {
             Placement.admission(ofArray: submission, mayPromise: mayPromise, in: state, suspects: suspects, now: now)
         }
@@ -95,7 +101,9 @@ package actor StartEstimator: Service {
         for job: JobSpecification,
         by user: UserID
     ) async -> SubmissionForecast {
-        let (state, suspects, now) = (await replica.state, suspects, now())
+        let state = await replica.state
+        let suspects = suspects
+        let now = now()
         @Sendable func complete() -> SubmissionForecast {
             var forecast = forecast
             forecast.complete(for: job, by: user, in: state, suspects: suspects, now: now)
@@ -117,7 +125,8 @@ package actor StartEstimator: Service {
                     + "\(remedy), or try again later."
             )
         }
-        let (promise, cause) = (broken.promise.specification.name, broken.cause.specification.name)
+        let promise = broken.promise.specification.name
+        let cause = broken.cause.specification.name
         let way =
             broken.promise.state == .queued
             ? "first run `godwit job hold \(promise)`" : "wait for the end of '\(promise)'"
@@ -157,14 +166,17 @@ package actor StartEstimator: Service {
                 suspects = []
                 let starts = told.mapValues { $0.start ?? .infinity }
                 await look()
-                let (began, rehearsal, earlier) = (ContinuousClock.now, scheduler.rehearsal(), forecast)
+                let began = ContinuousClock.now
+                let rehearsal = scheduler.rehearsal()
+                let earlier = forecast
                 forecast = await Self.aside {
                     var forecast = Forecast(rehearsal)
                     forecast.findOvertakers(since: earlier, told: starts)
                     return forecast
                 }
                 for job in starts.keys { told[job] = nil }
-                (forecastTime, forecasting) = (began, nil)
+                forecastTime = began
+                forecasting = nil
             }
         await forecasting?.value
     }

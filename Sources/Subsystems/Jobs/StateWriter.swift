@@ -87,7 +87,8 @@ import Replication
     func flush() {
         isFlushWanted = write != nil
         guard write == nil, !backlog.isEmpty || !samples.isEmpty else { return }
-        let (entries, points) = (Array(backlog.prefix(Self.batchLimit)), exchange(&samples, with: []))
+        let entries = Array(backlog.prefix(Self.batchLimit))
+        let points = exchange(&samples, with: [])
         backlog.removeFirst(entries.count)
         isFlushWanted = !backlog.isEmpty
         // Detached, so that the write is not attributed to a user whose request happened to start it.
@@ -128,11 +129,13 @@ import Replication
 
     /// Two commands at most for the entries of each pass.
     private static func commands(_ entries: [Entry]) -> [Command] {
-        var (commands, rest) = ([Command](), entries[...])
+        var commands = [Command]()
+        var rest = entries[...]
         while let time = rest.first?.time {
             let pass = rest.prefix { $0.time == time }
             rest = rest.dropFirst(pass.count)
-            let (changes, readings) = (pass.compactMap(\.change), pass.compactMap(\.reading))
+            let changes = pass.compactMap(\.change)
+            let readings = pass.compactMap(\.reading)
             if !changes.isEmpty { commands.append(.job(.allocate(changes: changes, time: time))) }
             if !readings.isEmpty { commands.append(.job(.ledger(readings: readings, time: time))) }
         }

@@ -25,7 +25,11 @@ package struct ClusterEndpoint: Sendable {
     private let link: any PeerLink
 
     package init(on own: OwnNode, replica: Replica, registry: MetricsRegistry, routes: RouteTable, link: any PeerLink) {
-        (self.own, self.replica, self.registry, self.routes, self.link) = (own, replica, registry, routes, link)
+        self.own = own
+        self.replica = replica
+        self.registry = registry
+        self.routes = routes
+        self.link = link
     }
 
     /// Answers one request.
@@ -99,7 +103,8 @@ package struct ClusterEndpoint: Sendable {
         guard let host, (1...300).contains(host.utf8.count) else {
             return .init(.badRequest, "The request needs a Host header with this agent's address.\n")
         }
-        let (state, cluster) = (await replica.state, own.cluster.rawValue)
+        let state = await replica.state
+        let cluster = own.cluster.rawValue
         var groups = [TargetGroup(targets: [host], labels: ["cluster": cluster, "instance": cluster])]
         for record in state.members where record.state != .left && !state.isMeantToBeAway(record.node) {
             let name = record.node.rawValue

@@ -55,8 +55,12 @@ package struct NetworkContext: Sendable {
         logger: Logger,
         now: @escaping @Sendable () -> Timestamp
     ) {
-        (self.own, self.replica, self.kernel, self.folder) = (own, replica, kernel, folder)
-        (self.logger, self.now) = (logger, now)
+        self.own = own
+        self.replica = replica
+        self.kernel = kernel
+        self.folder = folder
+        self.logger = logger
+        self.now = now
     }
 }
 

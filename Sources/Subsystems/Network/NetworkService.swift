@@ -39,7 +39,11 @@ package actor NetworkService: Service {
         parts: [any NetworkPart],
         underlay: @escaping @Sendable () throws -> IPAddress?
     ) {
-        (self.context, self.hub, self.guards, self.parts, self.underlay) = (context, hub, guards, parts, underlay)
+        self.context = context
+        self.hub = hub
+        self.guards = guards
+        self.parts = parts
+        self.underlay = underlay
         site = SiteInterfaces(context.kernel)
         hasLeftovers = context.forwarding.isNoted
     }
@@ -86,7 +90,8 @@ package actor NetworkService: Service {
         }
         replan(state, changed: changed)
         plan?.guests = state.perimeter.guests
-        var (isReady, problems) = (false, [String]())
+        var isReady = false
+        var problems = [String]()
         if let plan {
             problems = await make(plan, state)
             if watch != nil {
@@ -184,7 +189,10 @@ package actor NetworkService: Service {
 
     /// Removes all that this agent, or one before it, has made.
     package func remove() async {
-        (sources, plan, made, unreported) = (nil, nil, nil, nil)
+        sources = nil
+        plan = nil
+        made = nil
+        unreported = nil
         guard hasLeftovers else { return }
         watch?.end()
         watch = nil

@@ -90,20 +90,25 @@ extension WireNetworkReply {
     fileprivate init(_ state: ClusterState) {
         self.init()
         guard let settings = state.network.settings else { return }
-        (enabled, range, range6) = (true, "\(settings.range)", "\(settings.range6)")
+        enabled = true
+        range = "\(settings.range)"
+        range6 = "\(settings.range6)"
         (gateway, mtu, problems) = ("\(settings.gateway)", UInt32(settings.mtu), state.networkProblems)
         sites = state.network.sites.map { site in
             .with {
-                ($0.site, $0.subnet) = (site.site.rawValue, "\(site.subnet)")
-                ($0.lans, $0.gatewayAddresses) = (
-                    site.lans.map(\.description), site.gatewayAddresses.map(\.description)
-                )
+                $0.site = site.site.rawValue
+                $0.subnet = "\(site.subnet)"
+                $0.lans = site.lans.map(\.description)
+                $0.gatewayAddresses = site.gatewayAddresses.map(\.description)
             }
         }
         nodes = state.networkMembers.map { member in
             .with {
-                ($0.node, $0.site, $0.gateway) = (member.node.rawValue, member.site.rawValue, member.isGateway)
-                ($0.address, $0.address6) = ("\(member.address)", "\(settings.ipv6(member.address))")
+                $0.node = member.node.rawValue
+                $0.site = member.site.rawValue
+                $0.gateway = member.isGateway
+                $0.address = "\(member.address)"
+                $0.address6 = "\(settings.ipv6(member.address))"
                 $0.ready = member.isLive && state.network.offer(of: member.node) != nil
             }
         }

@@ -79,7 +79,8 @@ package actor NotificationService: Service {
                 guard case .resting(let tries, let until) = stages[notification] ?? .resting(tries: 0, until: .now),
                     until <= .now, senders.values.count(where: { $0 == job.submitter }) < Self.limits.ofUser
                 else { continue }
-                (stages[notification], senders[notification]) = (.sending, job.submitter)
+                stages[notification] = .sending
+                senders[notification] = job.submitter
                 due.append((job, notification, tries))
             }
         }

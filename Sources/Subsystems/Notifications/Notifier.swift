@@ -31,7 +31,8 @@ package struct Notifier: Sendable {
 
     /// `sendmail` is a program that takes a mail as the one of that name does; without `http` calls go through libcurl.
     package init(_ rules: NotifyRules, sendmail: String, http: (any HTTPClient)? = nil) {
-        (self.rules, self.sendmail) = (rules, sendmail)
+        self.rules = rules
+        self.sendmail = sendmail
         self.http = http ?? CurlClient(timeLimit: Self.timeLimit, answerLimitBytes: 1 << 20)
     }
 

@@ -35,8 +35,12 @@ package struct ContainerListeners: Service {
         group: any EventLoopGroup,
         serve: @escaping @Sendable (any Channel) -> EventLoopFuture<Void>
     ) {
-        (self.node, self.replica, self.hub, self.containers) = (node, replica, hub, containers)
-        (self.logger, self.group) = (logger, group)
+        self.node = node
+        self.replica = replica
+        self.hub = hub
+        self.containers = containers
+        self.logger = logger
+        self.group = group
         self.serve = serve
     }
 

@@ -69,7 +69,8 @@ enum JobPort {
         let number = socket(address.protocol.rawValue, Int32(SOCK_STREAM.rawValue | SOCK_CLOEXEC.rawValue), 0)
         guard number >= 0 else { throw .last("connect to", "the job") }
         let socket = OwnedDescriptor(owning: number)
-        var (source, limit) = (address, timeval(tv_sec: 5, tv_usec: 0))
+        var source = address
+        var limit = timeval(tv_sec: 5, tv_usec: 0)
         source.port = 0
         // With IP_FREEBIND a job can listen on the address of another machine; binding to that one fails here.
         guard unsafe setsockopt(number, SOL_SOCKET, SO_SNDTIMEO, &limit, socklen_t(MemoryLayout<timeval>.size)) == 0,

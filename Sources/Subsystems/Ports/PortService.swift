@@ -29,16 +29,23 @@ final class PortService: Sendable {
         group: any EventLoopGroup,
         containers: JobContainers
     ) {
-        (self.node, self.replica, self.link, self.group, self.containers) = (node, replica, link, group, containers)
+        self.node = node
+        self.replica = replica
+        self.link = link
+        self.group = group
+        self.containers = containers
     }
 
     // MARK: On the leader
 
     func open(_ request: WirePortOpenRequest, _ call: RPCCall) async throws -> WirePortOpenReply {
-        let (act, state) = (try presentAct(), await replica.state)
+        let act = try presentAct()
+        let state = await replica.state
         let job = request.job.isEmpty ? nil : state.container(of: try await replica.resolve(request.job))
         var wanted = WirePortPassRequest()
-        (wanted.jobID, wanted.address, wanted.port) = (job?.id.rawValue ?? "", request.address, request.port)
+        wanted.jobID = job?.id.rawValue ?? ""
+        wanted.address = request.address
+        wanted.port = request.port
         _ = try PortTarget(wanted)
         if let job {
             let what = "Asked to forward to port \(request.port) of job '\(job.specification.name)'."
@@ -62,7 +69,9 @@ final class PortService: Sendable {
         // Its arguments may be secret.
         let what = "Asked to run \(program.prefix(100)) in job '\(job.specification.name)'."
         let wanted = WirePortPassRequest.with {
-            ($0.jobID, $0.command, $0.isOwn) = (job.id.rawValue, request.isOwn ? [] : request.command, request.isOwn)
+            $0.jobID = job.id.rawValue
+            $0.command = request.isOwn ? [] : request.command
+            $0.isOwn = request.isOwn
         }
         return try await allow(wanted, on: holder, ActSubject(job), what, call)
     }
@@ -109,7 +118,8 @@ final class PortService: Sendable {
         _ call: RPCCall
     ) async throws -> WirePortOpenReply {
         var wanted = request
-        (wanted.user, wanted.isAdmin) = (call.peer.commonName, call.peer.right == .admin)
+        wanted.user = call.peer.commonName
+        wanted.isAdmin = call.peer.right == .admin
         let state = await replica.state
         if let objection = try PortTarget(wanted).objection(from: from, isForAdmin: wanted.isAdmin, in: state) {
             throw objection

@@ -20,7 +20,9 @@ enum PortTarget: Sendable, Equatable {
 
     /// Reads the fields of a request; throws `RPCFailure`.
     init(_ request: WirePortPassRequest) throws {
-        let (job, address, port) = (request.jobID, request.address, request.port)
+        let job = request.jobID
+        let address = request.address
+        let port = request.port
         guard request.command.isEmpty, !request.isOwn else {
             guard request.command.reduce(0, { $0 + $1.utf8.count + 1 }) <= 128 << 10 else {
                 throw RPCFailure(.invalid, "a command has at most 128 KiB; pass more as its input")

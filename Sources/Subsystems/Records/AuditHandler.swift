@@ -52,7 +52,9 @@ struct AuditHandler: Sendable {
     private static func query(_ request: WireAuditSearchRequest) throws -> AuditQuery {
         var query = AuditQuery()
         query.by = request.user.isEmpty ? nil : request.user
-        (query.object, query.kinds, query.isOldestFirst) = (request.object, request.kinds, request.oldestFirst)
+        query.object = request.object
+        query.kinds = request.kinds
+        query.isOldestFirst = request.oldestFirst
         guard request.object.utf8.count <= 1024, request.object.isEmpty || query.hasWords else {
             throw RPCFailure(.invalid, "the object is a name or a few words, of at most 1024 bytes")
         }

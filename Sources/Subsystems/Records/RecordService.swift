@@ -33,7 +33,10 @@ actor RecordService: Service {
     private static let sufficientVoters = 3
 
     init(replica: Replica, link: any PeerLink, logger: Logger, now: @escaping @Sendable () -> Timestamp) {
-        (self.replica, self.link, self.logger, self.now) = (replica, link, logger, now)
+        self.replica = replica
+        self.link = link
+        self.logger = logger
+        self.now = now
     }
 
     func run() async throws {
@@ -70,7 +73,8 @@ actor RecordService: Service {
     private func fillGaps() async throws {
         let skipped = await replica.recordsSkippedThrough
         guard skipped != complete else { return }
-        let (state, group) = (await replica.state, await replica.status)
+        let state = await replica.state
+        let group = await replica.status
         let voters = group.membership.voters
         guard voters.contains(group.member) || voters.count < Self.sufficientVoters else { return }
         let others = voters.filter { $0 != group.member }.compactMap { state.node(withMember: $0.rawValue)?.node }
@@ -93,7 +97,9 @@ actor RecordService: Service {
             logger.notice("records.unavailable", metadata: ["reason": "no voter has some older records"])
             try await replica.recordStore().write(lacking)
         }
-        (complete, vainPasses, expiredDay) = (skipped, 0, nil)
+        complete = skipped
+        vainPasses = 0
+        expiredDay = nil
     }
 
     /// Returns the numbers that no voter has; throws if one that might have them did not answer.
@@ -115,7 +121,8 @@ actor RecordService: Service {
                         guard let beyond = numbers.ranges.last?.upperBound, beyond > next else { break }
                         try await replica.recordStore().write(page)
                         rest.subtract(numbers)
-                        (next, vainPasses) = (beyond, 0)
+                        next = beyond
+                        vainPasses = 0
                     }
                 }
             } catch { failure = error }
@@ -128,7 +135,9 @@ actor RecordService: Service {
     {
         try Task.checkCancellation()
         var request = WireRecordFetchRequest()
-        (request.series, request.first, request.beyond) = (series.rawValue, range.lowerBound, range.upperBound)
+        request.series = series.rawValue
+        request.first = range.lowerBound
+        request.beyond = range.upperBound
         do {
             let reply = try await link.call(.recordFetch, request, on: voter)
             return reply.page.isEmpty ? nil : try RecordPage(packed: Array(reply.page))

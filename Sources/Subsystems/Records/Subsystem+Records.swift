@@ -16,7 +16,8 @@ extension Subsystem {
         now: @escaping @Sendable () -> Timestamp
     ) -> Subsystem {
         let service = RecordService(replica: replica, link: link, logger: logger, now: now)
-        let (audit, usage) = (AuditHandler(replica: replica, now: now), UsageHandler(replica: replica, now: now))
+        let audit = AuditHandler(replica: replica, now: now)
+        let usage = UsageHandler(replica: replica, now: now)
         return Subsystem(
             "records",
             routes: [

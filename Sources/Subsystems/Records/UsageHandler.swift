@@ -34,7 +34,8 @@ struct UsageHandler: Sendable {
         for record in state.openUsage(at: time) { report.add(record) }
 
         var reply = WireUsageReply()
-        (reply.sinceUnixSeconds, reply.untilUnixSeconds) = (period.lowerBound.seconds, period.upperBound.seconds)
+        reply.sinceUnixSeconds = period.lowerBound.seconds
+        reply.untilUnixSeconds = period.upperBound.seconds
         reply.by = request.by
         reply.rows = Self.rows(of: report, by: dimensions)
         guard reply.rows.count <= Self.rowLimit else {
@@ -72,7 +73,10 @@ struct UsageHandler: Sendable {
         }
         return rows.sorted { $0.key.lexicographicallyPrecedes($1.key) }.map { names, sums in
             var row = sums
-            (row.period, row.user, row.account, row.site) = (names[0], names[1], names[2], names[3])
+            row.period = names[0]
+            row.user = names[1]
+            row.account = names[2]
+            row.site = names[3]
             return row
         }
     }

@@ -10,10 +10,15 @@ extension WireClusterEvent {
         (timeUnixSeconds, source, index) = (entry.time.seconds, "audit", entry.sequence)
         (by, sentence) = (entry.by, entry.what)
         if let origin = entry.origin {
-            (agent, address, onWordOfAgent) = (origin.agent.rawValue, origin.address, !origin.isProved)
+            agent = origin.agent.rawValue
+            address = origin.address
+            onWordOfAgent = !origin.isProved
         }
         switch entry.subject {
-        case .job(let id, let name, let holder): (jobID, job, node) = (id.rawValue, name, holder?.rawValue ?? "")
+        case .job(let id, let name, let holder):
+            jobID = id.rawValue
+            job = name
+            node = holder?.rawValue ?? ""
         case .node(let name), .address(let name): node = name.rawValue
         case nil: break
         }

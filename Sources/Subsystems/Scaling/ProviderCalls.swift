@@ -29,7 +29,9 @@ struct ProviderCalls: Sendable {
         _ fill: (inout WireProviderRequest) -> Void = { _ in }
     ) async throws(ProviderError) -> WireProviderReply {
         var request = WireProviderRequest()
-        (request.provider, request.action, request.className) = (settings.provider, action.rawValue, settings.name)
+        request.provider = settings.provider
+        request.action = action.rawValue
+        request.className = settings.name
         fill(&request)
         let all = await means.replica.state.agents(for: settings)
         let agents = all.filter { $0 == means.facts.node } + all.filter { $0 != means.facts.node }
@@ -83,7 +85,8 @@ struct ProviderCalls: Sendable {
             switch action {
             case .start, .wake:
                 var launch = Launch(settings, seeds: request.seeds)
-                (launch.identity, launch.isWaking) = (request.identity, action == .wake)
+                launch.identity = request.identity
+                launch.isWaking = action == .wake
                 // An owner's machines reach the cluster through this agent.
                 if launch.isOwned, settings.join.isEmpty { launch.seeds = means.addresses() }
                 try await provider.start(mark, launch)
@@ -136,7 +139,9 @@ extension FoundMachine {
         case .reclaimed: found.condition = "reclaimed"
         case .stopping: found.condition = "stopping"
         case .suspended: found.condition = "suspended"
-        case .failed(let why): (found.condition, found.why) = ("failed", why)
+        case .failed(let why):
+            found.condition = "failed"
+            found.why = why
         }
         return found
     }

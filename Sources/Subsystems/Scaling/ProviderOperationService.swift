@@ -23,7 +23,10 @@ actor ProviderOperationService: Service {
         var provider: String
         var via: [NodeID]
 
-        init(_ settings: ClassSettings) { (provider, via) = (settings.provider, settings.via) }
+        init(_ settings: ClassSettings) {
+            provider = settings.provider
+            via = settings.via
+        }
     }
 
     private struct Listing {
@@ -49,7 +52,9 @@ actor ProviderOperationService: Service {
     private var lastChange = ContinuousClock.now
 
     init(_ means: ScalingMeans, endpoint: ScalingEndpoint) {
-        (self.means, self.endpoint, calls) = (means, endpoint, ProviderCalls(means))
+        self.means = means
+        self.endpoint = endpoint
+        calls = ProviderCalls(means)
     }
 
     func run() async throws {
@@ -74,7 +79,11 @@ actor ProviderOperationService: Service {
         if present != term {
             guard await means.replica.isUpToDate() else { return true }
             inherited = Set(await means.replica.state.machines.all.map(MachineStep.init))
-            (term, operations, ordered, listings, lastChange) = (present, [:], [], [:], .now)
+            term = present
+            operations = [:]
+            ordered = []
+            listings = [:]
+            lastChange = .now
         }
         let state = await means.replica.state
         let steps = Set(state.machines.all.map(MachineStep.init))
@@ -109,13 +118,15 @@ actor ProviderOperationService: Service {
     // MARK: Orders
 
     private func begin(_ record: MachineRecord, _ settings: ClassSettings, in term: Term) {
-        let (step, earlier) = (MachineStep(record), operations[record.name])
+        let step = MachineStep(record)
+        let earlier = operations[record.name]
         guard earlier?.step != step else { return }
         // A start that is still busy may be setting the machine up; only its end is a reason to break that off.
         if record.power == .stopping || earlier?.isFetch == true { earlier?.task.cancel() }
         let task = Task(name: "scale.errand") {
             if record.power == .stopping { await earlier?.task.value }
-            var (attempt, identity) = (0, String?.none)
+            var attempt = 0
+            var identity = String?.none
             let shutdownDeadline = ContinuousClock.now + settings.shutdownLimit
             while !Task.isCancelled, await isCurrent(step, in: term) {
                 do {
@@ -162,7 +173,8 @@ actor ProviderOperationService: Service {
         identity: inout String?,
         in term: Term
     ) async throws -> MachineReport? {
-        let (state, step) = (await means.replica.state, MachineStep(record))
+        let state = await means.replica.state
+        let step = MachineStep(record)
         let settings = state.machines.settings(old.name) ?? old
         if record.power == .draining {
             return .emptied(keeper: try await OutputFetch(means).empty(record))
@@ -174,8 +186,10 @@ actor ProviderOperationService: Service {
         }
         do {
             let reply = try await calls.call(action, for: settings, attempt: attempt) { [identity] in
-                ($0.machine, $0.token) = (record.name.rawValue, record.token)
-                ($0.seeds, $0.identity) = (state.seeds(for: settings), identity ?? "")
+                $0.machine = record.name.rawValue
+                $0.token = record.token
+                $0.seeds = state.seeds(for: settings)
+                $0.identity = identity ?? ""
             }
             if self.term == term { ordered.insert(step) }
             if reply.canList { listings[Source(settings)]?.canList = true }
@@ -238,15 +252,15 @@ actor ProviderOperationService: Service {
 
     /// Compares a provider's list with the records and removes orphans; gives what only people can settle.
     private func takeStock(for settings: ClassSettings, attempt: Int, in term: Term) async throws -> String? {
-        let (before, taken) = (await means.replica.state.machines, ordered)
+        let before = await means.replica.state.machines
+        let taken = ordered
         let reply = try await calls.call(.list, for: settings, attempt: attempt)
         listings[Source(settings)]?.canList = reply.canList
         guard reply.canList, await means.replica.isUpToDate(), await means.replica.leadingTerm == term else {
             return nil
         }
-        let (inventory, now) = (
-            Inventory(found: reply.machines.map { FoundMachine($0, of: before.owner) }), means.now()
-        )
+        let inventory = Inventory(found: reply.machines.map { FoundMachine($0, of: before.owner) })
+        let now = means.now()
         let own = before.all.filter { before.settings($0.className).map(Source.init) == Source(settings) }
         for record in own {
             let step = MachineStep(record)
@@ -282,7 +296,8 @@ actor ProviderOperationService: Service {
         in term: Term
     ) async throws {
         _ = try await calls.call(.destroy, for: settings, attempt: attempt) {
-            ($0.machine, $0.token) = (orphan.name, orphan.token)
+            $0.machine = orphan.name
+            $0.token = orphan.token
         }
         let sentence =
             "Destroy an orphan \(name.prefix(70)) of provider \(settings.provider): it has this cluster's tag, but "

@@ -27,7 +27,8 @@ extension ScaleService {
 
     /// The classes whose problems a caller sees: those of another user's nodes only if that user's jobs are visible.
     func classFilter(for call: RPCCall, in state: ClusterState) -> (ClassSettings) -> Bool {
-        let (isRestricted, user) = (state.visibility(for: .present).isRestricted, call.peer.commonName)
+        let isRestricted = state.visibility(for: .present).isRestricted
+        let user = call.peer.commonName
         return { !isRestricted || $0.owner == nil || $0.owner?.rawValue == user }
     }
 

@@ -19,7 +19,8 @@ struct ScaleService: Sendable {
         var reply = await status(for: call)
         if request.plan { reply.plan = try await plan(state) }
         // The reasons for scaling name the jobs that caused it.
-        let (shows, isRestricted) = (classFilter(for: call, in: state), state.visibility(for: .present).isRestricted)
+        let shows = classFilter(for: call, in: state)
+        let isRestricted = state.visibility(for: .present).isRestricted
         let shown = isRestricted ? Set(state.machines.classes.filter { $0.owner != nil && shows($0) }.map(\.name)) : nil
         if request.eventLimit > 0 {
             reply.events = try events(about: request.about, of: shown, state, limit: request.eventLimit)
@@ -38,7 +39,8 @@ struct ScaleService: Sendable {
     }
 
     func set(_ request: WireScaleSetRequest, _ call: RPCCall) async throws -> WireScaleReply {
-        let (name, user) = (request.settings.name, UserID(rawValue: call.peer.commonName))
+        let name = request.settings.name
+        let user = UserID(rawValue: call.peer.commonName)
         let state = await means.replica.state
         try authorize(call, for: name, in: state)
         if request.remove { return try await change(.removeClass(name, by: user, time: means.now()), call) }
@@ -104,7 +106,8 @@ struct ScaleService: Sendable {
             throw RPCFailure(.invalid, "say start, stop, pause or resume")
         }
         try authorize(call, for: request.name, in: await means.replica.state)
-        let (user, count) = (UserID(rawValue: call.peer.commonName), max(1, Int(request.count)))
+        let user = UserID(rawValue: call.peer.commonName)
+        let count = max(1, Int(request.count))
         return try await change(
             .scale(verb, name: String(request.name.prefix(70)), count: count, by: user, time: means.now()),
             call
@@ -135,11 +138,13 @@ struct ScaleService: Sendable {
     func problems(of isShown: (ClassSettings) -> Bool) async -> [String] {
         let state = await means.replica.state
         guard !state.machines.classes.isEmpty else { return [] }
-        let (spent, now) = (state.spendings(at: means.now()), means.now())
+        let spent = state.spendings(at: means.now())
+        let now = means.now()
         let shortfalls = state.budgetShortfalls(at: now)
         var lines: [String] = []
         for settings in state.machines.classes where isShown(settings) {
-            let (name, history) = (settings.name, state.machines.histories[settings.name])
+            let name = settings.name
+            let history = state.machines.histories[settings.name]
             if settings.maximum > 0, let obstacle = state.obstacle(to: settings) { lines.append(obstacle) }
             // Once nobody has wanted a machine for a while, the last failure is only history.
             if let history, let complaint = history.complaint, now.seconds < history.pausedUntil + 900 {

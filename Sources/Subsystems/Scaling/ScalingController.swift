@@ -42,7 +42,8 @@ struct ScalingController: LeaderController {
     init(endpoint: ScalingEndpoint) { self.endpoint = endpoint }
 
     mutating func steps(_ view: LeaderView) throws -> [LeaderStep] {
-        let (state, began) = (view.state, ContinuousClock.now)
+        let state = view.state
+        let began = ContinuousClock.now
         guard !state.machines.owner.isEmpty, !state.isSettling, nextLook ?? began <= began else { return [] }
         defer { nextLook = began + began.duration(to: .now) * 10 }
         var observation = MachineObservation()

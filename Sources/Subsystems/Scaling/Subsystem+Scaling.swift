@@ -38,7 +38,11 @@ package struct ScalingMeans: Sendable {
         logger: Logger,
         now: @escaping @Sendable () -> Timestamp
     ) {
-        (self.facts, self.replica, self.link, self.logger, self.now) = (facts, replica, link, logger, now)
+        self.facts = facts
+        self.replica = replica
+        self.link = link
+        self.logger = logger
+        self.now = now
         self.certifier = certifier
     }
 }
@@ -48,7 +52,8 @@ extension Subsystem {
     ///
     /// `notice` says whether this agent's own machine is taken back.
     package static func scaling(_ means: ScalingMeans, notice: (@Sendable () async throws -> Bool)?) -> Subsystem {
-        let (endpoint, calls) = (ScalingEndpoint(), ProviderCalls(means))
+        let endpoint = ScalingEndpoint()
+        let calls = ProviderCalls(means)
         let control = ScaleService(means: means, endpoint: endpoint)
         let operations = ProviderOperationService(means, endpoint: endpoint)
         return Subsystem(

@@ -51,7 +51,8 @@ extension ClassSettings {
             new.drainTime = wire.drainTimeSeconds < 0 ? nil : time(wire.drainTimeSeconds)
         }
         if new.timeLimit != nil, !wire.hasPrice, currency == Self.coreHours || timeLimit == nil && price == 0 {
-            (new.price, new.currency) = (new.vcpus.rawValue.rounded(.up), Self.coreHours)
+            new.price = new.vcpus.rawValue.rounded(.up)
+            new.currency = Self.coreHours
         }
         if wire.hasPrice { (new.price, new.currency) = (wire.price, currency == Self.coreHours ? "" : currency) }
         if wire.hasCurrency { new.currency = wire.currency }
@@ -72,7 +73,8 @@ extension ClassSettings {
 extension WireScaleReply {
     init(_ state: ClusterState, showsOptions: (ClassSettings) -> Bool, at time: Timestamp) {
         self.init()
-        let (table, spent) = (state.machines, state.spendings(at: time))
+        let table = state.machines
+        let spent = state.spendings(at: time)
         for settings in table.classes {
             var wire = settings.wire
             if showsOptions(settings) { wire.options = settings.options.byKey }
@@ -84,11 +86,13 @@ extension WireScaleReply {
                 let record = table.record(name, of: settings, at: .epoch)
                 guard record.power != .off || record.hand != nil || !settings.nodes.isEmpty else { continue }
                 var machine = WireMachine()
-                (machine.name, machine.className, machine.power) = (name.rawValue, settings.name, record.power.rawValue)
-                (machine.sinceUnixSeconds, machine.reason) = ((record.drained ?? record.since).seconds, record.reason)
-                (machine.jobCount, machine.byHand) = (
-                    UInt32(state.jobsLeft(on: name).count), record.hand?.rawValue ?? ""
-                )
+                machine.name = name.rawValue
+                machine.className = settings.name
+                machine.power = record.power.rawValue
+                machine.sinceUnixSeconds = (record.drained ?? record.since).seconds
+                machine.reason = record.reason
+                machine.jobCount = UInt32(state.jobsLeft(on: name).count)
+                machine.byHand = record.hand?.rawValue ?? ""
                 if record.power == .on || record.power == .draining, let end = state.node(name)?.allocationEnd {
                     machine.allocationEndUnixSeconds = end.seconds
                 }
@@ -101,14 +105,29 @@ extension WireScaleReply {
 extension ClassSettings {
     fileprivate var wire: WireMachineClass {
         var wire = WireMachineClass()
-        (wire.name, wire.provider, wire.via, wire.site) = (name, provider, via.map(\.rawValue), site.rawValue)
-        (wire.labels, wire.nodes, wire.join) = (labels.byKey, nodes.map(\.rawValue), join)
-        (wire.vcpus, wire.memoryBytes, wire.gpus) = (vcpus.rawValue, Double(memory.rawValue), UInt32(gpus))
-        (wire.minimum, wire.maximum, wire.spare) = (UInt32(minimum), UInt32(maximum), UInt32(spare))
-        (wire.spareVcpus, wire.suspends, wire.isPaused) = (spareVCPUs.rawValue, suspends, isPaused)
-        (wire.bootSeconds, wire.bootLimitSeconds) = (boot.inSeconds, effectiveBootLimit.inSeconds)
-        (wire.shutdownLimitSeconds, wire.pauseSeconds) = (shutdownLimit.inSeconds, pause.inSeconds)
-        (wire.price, wire.currency, wire.certificateLifeSeconds) = (price, currency, certificateLife.inSeconds)
+        wire.name = name
+        wire.provider = provider
+        wire.via = via.map(\.rawValue)
+        wire.site = site.rawValue
+        wire.labels = labels.byKey
+        wire.nodes = nodes.map(\.rawValue)
+        wire.join = join
+        wire.vcpus = vcpus.rawValue
+        wire.memoryBytes = Double(memory.rawValue)
+        wire.gpus = UInt32(gpus)
+        wire.minimum = UInt32(minimum)
+        wire.maximum = UInt32(maximum)
+        wire.spare = UInt32(spare)
+        wire.spareVcpus = spareVCPUs.rawValue
+        wire.suspends = suspends
+        wire.isPaused = isPaused
+        wire.bootSeconds = boot.inSeconds
+        wire.bootLimitSeconds = effectiveBootLimit.inSeconds
+        wire.shutdownLimitSeconds = shutdownLimit.inSeconds
+        wire.pauseSeconds = pause.inSeconds
+        wire.price = price
+        wire.currency = currency
+        wire.certificateLifeSeconds = certificateLife.inSeconds
         if let model = gpuKind.model { wire.gpuModel = model }
         if let bytes = gpuKind.memory { wire.gpuMemoryBytes = Double(bytes.rawValue) }
         if let idle { wire.idleSeconds = idle.inSeconds }

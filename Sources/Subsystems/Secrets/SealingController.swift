@@ -20,7 +20,8 @@ struct SealingController: LeaderController {
     init(keys: OwnKeys) { plan = SealingPlan(keys: keys) }
 
     mutating func steps(_ view: LeaderView) throws -> [LeaderStep] {
-        let (state, group) = (view.state, view.group.membership)
+        let state = view.state
+        let group = view.group.membership
         let voters = (group.voters + group.outgoingVoters).map { state.sealingKey(of: $0.rawValue) }
         let recipients = Set(voters.compactMap(\.self))
         // A voter without a share would lose what it can read today.
@@ -130,7 +131,8 @@ extension OwnKeys {
 
     /// Has an agent that is the whole cluster seal from its first job on.
     package func begin(alone replica: Replica, as node: NodeID, at time: Timestamp) async throws {
-        let (state, member) = (await replica.state, replica.member.rawValue)
+        let state = await replica.state
+        let member = replica.member.rawValue
         var commands: [SealingCommand?] = []
         if state.sealingKey(of: member) != publicKey {
             commands.append(.publishSealingKey(node: node, member: member, publicKey: publicKey))

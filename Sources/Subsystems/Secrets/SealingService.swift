@@ -22,7 +22,9 @@ actor SealingService: Service {
     private static let pause = Duration.seconds(30)
 
     init(keeper: SecretKeeper, store: any StateStoring, logger: Logger) {
-        (self.keeper, self.store, self.logger) = (keeper, store, logger)
+        self.keeper = keeper
+        self.store = store
+        self.logger = logger
     }
 
     nonisolated func run() async throws {
@@ -51,7 +53,8 @@ actor SealingService: Service {
                 try await keeper.replica.eraseLog(noting: wanted)
                 logger.notice("secrets.erased")
             }
-            (erasure.done, failure) = (wanted, nil)
+            erasure.done = wanted
+            failure = nil
         } catch {
             failure = (
                 "The log of node \(keeper.node) still holds secrets that it should delete. \(error)", .now + Self.pause

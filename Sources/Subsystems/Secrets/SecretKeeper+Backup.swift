@@ -40,9 +40,13 @@ extension SecretKeeper {
         }
         let bytes = try await state.snapshot()
         var first = WireClusterBackupReply()
-        (first.cluster, first.leader) = (replies.call.peer.cluster.rawValue, node.rawValue)
-        (first.version, first.timeUnixSeconds) = (productVersion, time.seconds)
-        (first.index, first.term, first.stateBytes) = (index, status.term.rawValue, UInt64(bytes.count))
+        first.cluster = replies.call.peer.cluster.rawValue
+        first.leader = node.rawValue
+        first.version = productVersion
+        first.timeUnixSeconds = time.seconds
+        first.index = index
+        first.term = status.term.rawValue
+        first.stateBytes = UInt64(bytes.count)
         first.warning = keys.lack(in: state) ?? ""
         try await replies.send(first)
         for start in stride(from: 0, to: bytes.count, by: Self.backupPieceBytes) {

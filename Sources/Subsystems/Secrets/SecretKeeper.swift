@@ -34,12 +34,17 @@ package struct SecretKeeper: Sendable {
     package static let defaultTimeout = Duration.seconds(15)
 
     package init(node: NodeID, keys: OwnKeys, replica: Replica, link: any PeerLink, directory: PeerDirectory) {
-        (self.node, self.keys, self.replica, self.link, self.directory) = (node, keys, replica, link, directory)
+        self.node = node
+        self.keys = keys
+        self.replica = replica
+        self.link = link
+        self.directory = directory
     }
 
     /// The submission as it may enter the log.
     package func sealed(_ submission: Submission) async throws -> Submission {
-        var (values, parts) = (submission.specification.environment.map(\.value), submission.specification.privateParts)
+        var values = submission.specification.environment.map(\.value)
+        var parts = submission.specification.privateParts
         let gangSeed = submission.specification.gang == nil ? [] : [try SecureRandom.bytes(32).base64]
         guard !values.isEmpty || !parts.isEmpty || !gangSeed.isEmpty else { return submission }
         let state = await replica.state
@@ -127,7 +132,8 @@ package struct SecretKeeper: Sendable {
 
     /// Tells the leader this node's public key, unless the state has it.
     func publish() async throws {
-        let (state, member) = (await replica.state, replica.member.rawValue)
+        let state = await replica.state
+        let member = replica.member.rawValue
         guard state.version >= SealingCommand.version, state.sealingKey(of: member) != keys.publicKey else { return }
         let request = WireSealingKeyRequest.with { ($0.member, $0.publicKey) = (member, keys.publicKey) }
         if await replica.leadingTerm != nil { return try await take(request, from: node) }

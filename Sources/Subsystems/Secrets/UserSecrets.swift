@@ -118,7 +118,9 @@ extension SecretKeeper {
         return .with {
             $0.secrets = secrets.map { secret in
                 .with {
-                    ($0.name, $0.user, $0.setUnixSeconds) = (secret.name, secret.owner.rawValue, secret.time.seconds)
+                    $0.name = secret.name
+                    $0.user = secret.owner.rawValue
+                    $0.setUnixSeconds = secret.time.seconds
                 }
             }
         }

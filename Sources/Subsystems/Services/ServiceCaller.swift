@@ -23,7 +23,10 @@ package final class ServiceCaller: Sendable {
     /// Yields when a report should not wait.
     let news = AsyncStream<Void>.makeStream(bufferingPolicy: .bufferingNewest(1))
 
-    package init(replica: Replica, hub: ChangeHub) { (self.replica, self.hub) = (replica, hub) }
+    package init(replica: Replica, hub: ChangeHub) {
+        self.replica = replica
+        self.hub = hub
+    }
 
     /// Runs `request` with `ADDRESS:PORT` of a ready instance of a call's service, and returns the HTTP status.
     ///
@@ -76,7 +79,8 @@ package final class ServiceCaller: Sendable {
             {
                 return (id, best.id, "\(address):\(port)")
             }
-            let (waited, limit) = (began.duration(to: .now), service.settings.update.progressTimeout)
+            let waited = began.duration(to: .now)
+            let limit = service.settings.update.progressTimeout
             guard waited < limit else {
                 throw Unreachable(
                     description:

@@ -15,7 +15,9 @@ package final class ServiceLoads: Sendable {
     private let held = Mutex<(term: Term, load: ServiceLoad)?>(nil)
 
     package init(replica: Replica, leadership: Leadership, now: @escaping @Sendable () -> Timestamp) {
-        (self.replica, self.leadership, self.now) = (replica, leadership, now)
+        self.replica = replica
+        self.leadership = leadership
+        self.now = now
     }
 
     /// Takes a node's report; throws unless this member leads.

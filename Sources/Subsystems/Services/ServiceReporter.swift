@@ -51,8 +51,14 @@ package struct ServiceReporter: Service {
         logger: Logger,
         usage: @escaping @Sendable () async -> [JobID: InstanceUsage]?
     ) {
-        (self.node, self.loads, self.hub, self.directory) = (node, loads, hub, directory)
-        (self.link, self.proxy, self.logger, self.usage) = (link, proxy, logger, usage)
+        self.node = node
+        self.loads = loads
+        self.hub = hub
+        self.directory = directory
+        self.link = link
+        self.proxy = proxy
+        self.logger = logger
+        self.usage = usage
         self.caller = caller
     }
 
@@ -65,7 +71,8 @@ package struct ServiceReporter: Service {
                 tasks.addTask(name: "services.report") { await report(on: passes, wake) }
                 tasks.addTask(name: "services.changes") {
                     for await _ in subscription.changes {
-                        let (changed, state) = (subscription.take(), await loads.replica.state)
+                        let changed = subscription.take()
+                        let state = await loads.replica.state
                         if changed.contains(where: { state.job($0)?.instance != nil }) { wake.yield() }
                     }
                 }
@@ -77,7 +84,8 @@ package struct ServiceReporter: Service {
     }
 
     private func report(on passes: AsyncStream<Void>, _ wake: AsyncStream<Void>.Continuation) async {
-        var (schedule, last) = (ReportSchedule(), ContinuousClock.now)
+        var schedule = ReportSchedule()
+        var last = ContinuousClock.now
         var timer: Task<Void, any Error>?
         defer { timer?.cancel() }
         wake.yield()
@@ -90,7 +98,8 @@ package struct ServiceReporter: Service {
             }
             let used = await usage()
             let moment = ContinuousClock.now
-            (report.usage, report.period) = (used ?? [:], moment - last)
+            report.usage = used ?? [:]
+            report.period = moment - last
             last = moment
             if schedule.isDue(report) { schedule.note(report, isDelivered: await send(report)) }
             let hasInstances = if used != nil { true } else if report.proxy != nil { await hasServers } else { false }

@@ -19,7 +19,10 @@ final class Dialler: Sendable {
     /// All that are open or still connecting; nil after the end.
     private let channels = Mutex<[ObjectIdentifier: any Channel]?>([:])
 
-    init(settings: RelaySettings, eventLoop: any EventLoop) { (self.settings, self.eventLoop) = (settings, eventLoop) }
+    init(settings: RelaySettings, eventLoop: any EventLoop) {
+        self.settings = settings
+        self.eventLoop = eventLoop
+    }
 
     /// Closes all channels, and makes no more.
     func close() async {
@@ -106,7 +109,10 @@ private final class AnswerReader: ChannelInboundHandler, RemovableChannelHandler
     private let answer: EventLoopPromise<[UInt8]?>
     private var bytes: [UInt8] = []
 
-    init(end: [UInt8], answer: EventLoopPromise<[UInt8]?>) { (self.end, self.answer) = (end, answer) }
+    init(end: [UInt8], answer: EventLoopPromise<[UInt8]?>) {
+        self.end = end
+        self.answer = answer
+    }
 
     func channelRead(context: ChannelHandlerContext, data: NIOAny) {
         bytes += unwrapInboundIn(data).readableBytesView

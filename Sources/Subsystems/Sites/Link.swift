@@ -36,7 +36,10 @@ final class Link {
 
     init?(_ channel: any Channel, _ certificate: CertificateSummary, approach: Approach?) {
         guard let peer = Station(anyNode: certificate.identity) else { return nil }
-        (self.channel, self.peer, self.certificate, self.approach) = (channel, peer, certificate, approach)
+        self.channel = channel
+        self.peer = peer
+        self.certificate = certificate
+        self.approach = approach
         pulse = Pulse(now: channel.eventLoop.uptime)
     }
 
@@ -69,7 +72,10 @@ final class LinkReader: ChannelInboundHandler {
         refused: @escaping (TLSError) -> Void,
         receive: @escaping (WireLinkMessage, CertificateSummary) -> Void
     ) {
-        (self.cluster, self.handshake, self.refused, self.receive) = (cluster, handshake, refused, receive)
+        self.cluster = cluster
+        self.handshake = handshake
+        self.refused = refused
+        self.receive = receive
     }
 
     func userInboundEventTriggered(context: ChannelHandlerContext, event: Any) {

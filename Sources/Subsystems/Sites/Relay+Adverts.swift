@@ -59,9 +59,11 @@ extension Relay {
         for link in links.values where link.isLive {
             link.advertised = link.pulse.roundTrip ?? .zero
             var told = WireSiteLink()
-            (told.to, told.roundTripSeconds) = (link.peer.node.rawValue, link.advertised.inSeconds)
+            told.to = link.peer.node.rawValue
+            told.roundTripSeconds = link.advertised.inSeconds
             if let approach = link.approach {
-                (told.address, told.throughProxy) = (approach.address.text(), approach.isProxied)
+                told.address = approach.address.text()
+                told.throughProxy = approach.isProxied
             }
             advert.links.append(told)
         }
@@ -74,7 +76,8 @@ extension Relay {
             var signed = WireSignedAdvert()
             signed.advert = try advert.serializedBytes()
             let signature = try tls.server.sign(head + signed.advert)
-            (signed.certificates, signed.signature) = (Data(signature.certificates), Data(signature.bytes))
+            signed.certificates = Data(signature.certificates)
+            signed.signature = Data(signature.bytes)
             adverts[own.node] = (signed, advert, eventLoop.uptime)
             for link in links.values { link.send(.advert(signed)) }
         } catch { logger.error("link.advert.failed", metadata: ["error": "\(error)"]) }

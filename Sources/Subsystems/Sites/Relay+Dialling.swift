@@ -33,7 +33,8 @@ extension Relay {
 
     func dial() {
         guard host != nil, owner != nil || plan.needsLinks || roster.isSeeking else { return }
-        let (now, ways) = (eventLoop.uptime, ways)
+        let now = eventLoop.uptime
+        let ways = ways
         let due = targets().filter { target in
             guard let attempt = attempts[target] else { return true }
             let hasWay = (target.station ?? attempt.answered).map { ways[$0.node] != nil } ?? !roster.isSeeking
@@ -55,7 +56,8 @@ extension Relay {
         guard owner == nil else { return dialledUplink == nil ? Set(settings.seeds.map { Target(address: $0) }) : [] }
         // A link that has only just fallen silent will more likely come back than a new one answer.
         let recent = links.values.filter { $0.isLive || eventLoop.uptime - $0.pulse.heard < settings.dialTimeout }
-        let (ways, linked) = (ways, Set(recent.map(\.peer)))
+        let ways = ways
+        let linked = Set(recent.map(\.peer))
         let wanted = plan.wanted(by: own, linked: linked) { ways[$0] != nil }
         var targets: Set<Target> = []
         for station in wanted {

@@ -64,7 +64,8 @@ extension Relay {
     private func sendHeartbeat(on link: Link) {
         let moment = eventLoop.uptime
         var beat = WireLinkBeat()
-        (beat.sent, beat.timeUnixNanoseconds) = (UInt64(moment.nanoseconds), now().rawValue)
+        beat.sent = UInt64(moment.nanoseconds)
+        beat.timeUnixNanoseconds = now().rawValue
         if let last = link.lastHeartbeat { beat.echo = last.beat.sent &+ UInt64((moment - last.at).nanoseconds) }
         if link.peer.isGateway, link.peer.site == own.site {
             beat.busySites = paces.filter { $0.value.pace.flow > Self.trickle }.map(\.key.rawValue)
@@ -73,7 +74,8 @@ extension Relay {
     }
 
     private func take(_ beat: WireLinkBeat, on link: Link) {
-        let (moment, isFirst) = (eventLoop.uptime, link.lastHeartbeat == nil)
+        let moment = eventLoop.uptime
+        let isFirst = link.lastHeartbeat == nil
         link.lastHeartbeat = (beat, moment)
         if isFirst { self.sendHeartbeat(on: link) }
         guard beat.echo != 0 else { return }

@@ -23,8 +23,11 @@ final class Leg {
     var isOpen = false
 
     init(_ ticket: [UInt8], on link: Link, isBulk: Bool) {
-        (self.ticket, self.link, self.isBulk) = (ticket, link, isBulk)
-        (arrival, onward) = (link.channel.eventLoop.makePromise(), link.channel.eventLoop.makePromise())
+        self.ticket = ticket
+        self.link = link
+        self.isBulk = isBulk
+        arrival = link.channel.eventLoop.makePromise()
+        onward = link.channel.eventLoop.makePromise()
     }
 
     func opened() async throws -> any Channel {
@@ -134,7 +137,8 @@ extension Relay {
     }
 
     func attach(_ channel: any Channel, to leg: Leg) {
-        let (ticket, site) = (leg.ticket, leg.link.peer.site)
+        let ticket = leg.ticket
+        let site = leg.link.peer.site
         guard legs[ticket] === leg, leg.channel == nil else { return channel.close(promise: nil) }
         leg.channel = channel
         whenClosed(channel) { relay in

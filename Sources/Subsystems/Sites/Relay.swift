@@ -24,7 +24,9 @@ package struct RelaySettings: Sendable {
     var timeout = Duration.seconds(5)
 
     package init(seeds: [PeerAddress], proxy: PeerAddress? = nil, proxyCredentials: String? = nil) {
-        (self.seeds, self.proxy, self.proxyCredentials) = (seeds, proxy, proxyCredentials)
+        self.seeds = seeds
+        self.proxy = proxy
+        self.proxyCredentials = proxyCredentials
     }
 }
 
@@ -126,7 +128,11 @@ package actor Relay {
         now: @escaping @Sendable () -> Timestamp
     ) {
         guard let own = Station(anyNode: tls.server.identity) else { preconditionFailure("only a node has links") }
-        (self.own, self.eventLoop, self.tls, self.logger, self.now) = (own, eventLoop, tls, logger, now)
+        self.own = own
+        self.eventLoop = eventLoop
+        self.tls = tls
+        self.logger = logger
+        self.now = now
         owner = tls.server.identity.owner
         executor = eventLoop.executor
         dialler = Dialler(settings: settings, eventLoop: eventLoop)
@@ -135,7 +141,8 @@ package actor Relay {
 
     /// Begins to take links; streams that end here go to `server`, and `found` is told of each node that got a way.
     package func start(_ server: RPCServer, at addresses: [PeerAddress], found: @escaping @Sendable (NodeID) -> Void) {
-        (host, listening) = ((server, found), addresses)
+        host = (server, found)
+        listening = addresses
     }
 
     /// Ends all links and streams for good.

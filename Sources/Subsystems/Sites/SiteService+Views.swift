@@ -38,21 +38,25 @@ extension SiteService {
     }
 
     private func summary(of site: SiteID, _ stations: [Station]) async -> WireSiteSummary {
-        let (state, ways) = (await replica.state, relay?.ways ?? [:])
+        let state = await replica.state
+        let ways = relay?.ways ?? [:]
         var summary = WireSiteSummary()
-        (summary.site, summary.nodeCount) = (site.rawValue, UInt32(stations.count))
+        summary.site = site.rawValue
+        summary.nodeCount = UInt32(stations.count)
         summary.gateways = stations.filter(\.isGateway).map(\.node.rawValue)
         summary.partitionTimeoutSeconds =
             state.sites.partitionTimeout(of: site, atLeast: fencing.partitionTimeout).inSeconds
         let record = state.sites[site]
         if state.version >= 10, let relay { summary.availability = record.availability(at: relay.now()) }
-        (summary.preference, summary.price) = (Int32(record.policy?.preference ?? 0), record.policy?.price ?? 0)
+        summary.preference = Int32(record.policy?.preference ?? 0)
+        summary.price = record.policy?.price ?? 0
         summary.storageNetworks = (record.policy?.storageNetworks ?? []).map(\.description)
         summary.state = site == own.site ? "here" : "reached"
         guard site != own.site else { return summary }
         let live = stations.filter { state.node($0.node)?.state.isLive == true }
         if let way = stations.compactMap({ ways[$0.node] }).min(by: { $0.roundTrip < $1.roundTrip }) {
-            (summary.roundTripSeconds, summary.through) = (way.roundTrip.inSeconds, way.sitesBetween)
+            summary.roundTripSeconds = way.roundTrip.inSeconds
+            summary.through = way.sitesBetween
         } else if let time = await roundTrip(toAnyOf: Array(live.prefix(8))) {
             summary.roundTripSeconds = time.inSeconds
         } else {
@@ -73,7 +77,8 @@ extension SiteService {
     }
 
     func show(_ name: String) async throws -> WireSiteShowReply {
-        let (site, all) = (SiteID(rawValue: name), await stations())
+        let site = SiteID(rawValue: name)
+        let all = await stations()
         let stations = all.filter { $0.site == site }
         guard !stations.isEmpty else { throw Self.unknown("site", name, among: all.map(\.site.rawValue)) }
         var reply = WireSiteShowReply()
@@ -91,7 +96,8 @@ extension SiteService {
 
     /// The node of that name, or else the one that stands for the site: a gateway, the nearest to this node.
     private func resolve(_ name: String) async throws -> Station {
-        let (all, ways) = (await stations(), relay?.ways ?? [:])
+        let all = await stations()
+        let ways = relay?.ways ?? [:]
         func rank(_ station: Station) -> (Int, Int, Duration) {
             (ways[station.node] == nil ? 1 : 0, station.isGateway ? 0 : 1, ways[station.node]?.roundTrip ?? .zero)
         }
@@ -173,7 +179,8 @@ extension Relay {
     private func told(_ from: Station, _ to: Station) -> WireSiteLink? {
         let told = adverts[from.node]?.advert.links.first { $0.to == to.node.rawValue && !$0.address.isEmpty }
         guard var link = told, let time = map.roundTrip(from: from, to: to) else { return nil }
-        (link.from, link.roundTripSeconds) = (from.node.rawValue, time.inSeconds)
+        link.from = from.node.rawValue
+        link.roundTripSeconds = time.inSeconds
         link.limitMegabits = UInt32(clamping: roster.sites.linkLimit(between: from.site, and: to.site) ?? 0)
         return link
     }

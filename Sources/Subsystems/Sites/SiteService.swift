@@ -22,7 +22,10 @@ package struct SiteService: Sendable {
 
     package init(_ node: OwnNode, relay: Relay?, replica: Replica, peers: any PeerLink, fencing: FencingConfiguration) {
         own = Station(node.node, site: node.site, isGateway: node.role == .gateway)
-        (self.relay, self.replica, self.peers, self.fencing) = (relay, replica, peers, fencing)
+        self.relay = relay
+        self.replica = replica
+        self.peers = peers
+        self.fencing = fencing
     }
 
     /// Runs until it is cancelled: from before the join until after the last service, which all need the links.
@@ -34,7 +37,8 @@ package struct SiteService: Sendable {
             try? PeerAddress(String($0))
         }
         await relay.remember(saved)
-        var (roster, records) = (Roster(), [NodeRecord]())
+        var roster = Roster()
+        var records = [NodeRecord]()
         while !Task.isCancelled {
             let (status, nodes) = await (replica.status, replica.state.members)
             if nodes != records {

@@ -42,7 +42,8 @@ final class Splice: ChannelDuplexHandler {
     }
 
     func channelInactive(context: ChannelHandlerContext) {
-        (hasEnded, waitingRead) = (true, nil)
+        hasEnded = true
+        waitingRead = nil
         context.eventLoop.scheduleTask(in: held == 0 ? .zero : Self.linger) { [other] in other.close(promise: nil) }
     }
 

@@ -39,7 +39,8 @@ final class FolderSource: Sendable {
     private let memory: Mutex<Memory>
 
     init(_ path: String, of trigger: FunctionTrigger) {
-        (self.path, marker) = (path, trigger.marker)
+        self.path = path
+        marker = trigger.marker
         memory = Mutex(Memory(files: SettlingFiles(trigger)))
     }
 
@@ -137,7 +138,8 @@ final class FolderSource: Sendable {
         _ walk: inout Walk
     ) throws {
         addToWatch(folder, at: prefix)
-        let (entries, isShared) = (try folder.entries(limit: walk.entriesLeft + 2), folder.isShared)
+        let entries = try folder.entries(limit: walk.entriesLeft + 2)
+        let isShared = folder.isShared
         walk.entriesLeft -= entries.count
         let marked = [above, entries.first { marker != nil && $0.name == marker }?.changed].compactMap(\.self).min()
         for entry in entries {
@@ -159,7 +161,9 @@ final class FolderSource: Sendable {
                     version: "\(entry.status.size.rawValue) \(entry.status.modified.rawValue)",
                     changed: entry.changed
                 )
-                (file.isEmpty, file.isShared, file.marked) = (entry.status.size == .zero, isShared, marked)
+                file.isEmpty = entry.status.size == .zero
+                file.isShared = isShared
+                file.marked = marked
                 // Only a file whose time was set afterwards can share its version with an earlier one.
                 let created =
                     entry.changed == entry.status.modified
@@ -204,7 +208,8 @@ final class FolderSource: Sendable {
         if let delay = walk.files.delay(of: file, closed: closed, now: WallClock.now(), isOpen: isOpen) {
             return walk.listing.addUnfinished(settlingIn: delay)
         }
-        let (name, arrived) = (String(decoding: file.path, as: UTF8.self), max(file.changed, file.marked ?? .epoch))
+        let name = String(decoding: file.path, as: UTF8.self)
+        let arrived = max(file.changed, file.marked ?? .epoch)
         var object = SourceObject(name: name, version: file.version, size: size, arrived: arrived)
         if let created, created <= file.changed { object.created = created }
         walk.listing.objects.append(object)

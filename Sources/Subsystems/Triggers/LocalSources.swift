@@ -33,7 +33,8 @@ final class LocalSources: Sendable {
 
     /// `open` refuses folders that the owner may not use.
     init(http: any HTTPClient, open: @escaping @Sendable (String, SecurityContext?) throws -> HeldFile?) {
-        (self.http, self.open) = (http, open)
+        self.http = http
+        self.open = open
     }
 
     func list(
@@ -74,7 +75,9 @@ final class LocalSources: Sendable {
     }
 
     private func list(_ bucket: BucketListing, through http: any HTTPClient) async throws -> SourceListing {
-        var (bucket, listing, count) = (bucket, SourceListing(), 0)
+        var bucket = bucket
+        var listing = SourceListing()
+        var count = 0
         while let page = try await bucket.next(through: http) {
             count += max(1, page.count)
             guard count <= SourceListing.entryLimit else { throw ListingError.tooMany }

@@ -42,7 +42,8 @@ actor OrthancSource {
         let login = login.isEmpty ? nil : String(decoding: login.prefix { $0 != 10 && $0 != 13 }, as: UTF8.self)
         guard let change = try await get(Changes.self, "changes?last", login, http)?.last else { throw notOrthanc }
         if let previous, previous.change == change, previous.until > .now { return previous.listing }
-        var (listing, seen) = (SourceListing(), Set<String>())
+        var listing = SourceListing()
+        var seen = Set<String>()
         for first in stride(from: 0, through: SourceListing.entryLimit, by: Self.pageSize) {
             let query = "studies?expand&since=\(first)&limit=\(Self.pageSize)"
             guard let studies = try await get([Study].self, query, login, http) else { throw notOrthanc }

@@ -47,7 +47,8 @@ struct SettlingFiles: Sendable {
     ///
     /// `closed` is when a writer was seen to close it, or to move it in.
     mutating func delay(of file: File, closed: Timestamp?, now: Timestamp, isOpen: () -> Bool) -> Duration? {
-        let (known, age) = (earlier[file.path], now - file.changed)
+        let known = earlier[file.path]
+        let age = now - file.changed
         var sighting =
             known.flatMap { $0.version == file.version ? $0 : nil }
             ?? Sighting(version: file.version, since: now, isFinished: false)

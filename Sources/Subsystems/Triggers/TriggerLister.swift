@@ -36,7 +36,10 @@ package final class TriggerLister: TriggerSource {
     /// `host` is nil where containers are not real, and no path is refused.
     package init(node: NodeID, replica: Replica, link: any PeerLink, secrets: SecretKeeper, host: SystemContainerHost?)
     {
-        (self.node, self.replica, self.link, self.secrets) = (node, replica, link, secrets)
+        self.node = node
+        self.replica = replica
+        self.link = link
+        self.secrets = secrets
         local = LocalSources(http: CurlClient(threadLimit: 16)) { path, context in
             if let host { try host.openFolder(path, under: context) } else { try? HeldFile(path) }
         }

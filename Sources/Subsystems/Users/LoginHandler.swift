@@ -37,7 +37,8 @@ struct LoginHandler: Sendable {
             logger.notice("login.refused", metadata: ["provider": "\(provider.name)", "reason": "\(error)"])
             throw RPCFailure(error.isTransient ? .unavailable : .forbidden, error.description)
         }
-        (login.address, login.time) = (call.request.address, store.now())
+        login.address = call.request.address
+        login.time = store.now()
         let known = await store.replica.users.user(issuer: login.issuer, subject: login.subject)
         // A known user's loss of all groups is recorded, since it ends that user's tokens.
         if !login.groups.isEmpty || known?.membership?.groups.isEmpty == false {

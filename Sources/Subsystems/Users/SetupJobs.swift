@@ -67,7 +67,8 @@ struct SetupJobs: Sendable {
         _ request: Request,
         as owner: UserID
     ) async throws -> Reply {
-        let (held, number) = (HeldReply(), method.facts.number)
+        let held = HeldReply()
+        let number = method.facts.number
         let peer = PeerIdentity.user(cluster: cluster, user: owner, right: .admin)
         let request = RPCRequest(method: number, payload: ByteBuffer(message: request), peer: peer)
         do {

@@ -22,7 +22,8 @@ extension Subsystem {
         now: @escaping @Sendable () -> Timestamp
     ) -> Subsystem {
         let store = UserStore(replica: replica, signer: signer, trust: trust, now: now)
-        let (verifier, setup) = (IDTokenVerifier(), SetupJobs(cluster: node.cluster, routes: jobs))
+        let verifier = IDTokenVerifier()
+        let setup = SetupJobs(cluster: node.cluster, routes: jobs)
         let routes = [
             TokenHandler(store: store).routes,
             LoginHandler(store: store, verifier: verifier, logger: logger).routes,

@@ -17,7 +17,8 @@ struct TokenHandler: Sendable {
     }
 
     func create(_ request: WireTokenCreateRequest, _ call: RPCCall) async throws -> WireTokenReply {
-        let (caller, now) = (try call.requireUser(), store.now())
+        let caller = try call.requireUser()
+        let now = store.now()
         guard let role = request.role.isEmpty ? caller.role : UserRole(rawValue: request.role) else {
             throw RPCFailure(.invalid, "the role of a token is read, submit or admin")
         }
@@ -41,7 +42,8 @@ struct TokenHandler: Sendable {
             key.makerSeesAll = call.peer.right?.permissions.contains(.viewAll) == true
         }
         if request.isLink {
-            (key.sessionExpires, key.grantLimit) = (key.expires, maker.limit)
+            key.sessionExpires = key.expires
+            key.grantLimit = maker.limit
             key.expires = min(key.expires, now + UserKey.linkLifetime)
         }
         try await store.commit(.createKey(key))

@@ -35,7 +35,8 @@ struct UserHandler: Sendable {
     }
 
     func show(_ request: WireUserShowRequest, _ call: RPCCall) async throws -> WireUserReply {
-        let (name, state) = (try call.user(named: request.name), await store.replica.state)
+        let name = try call.user(named: request.name)
+        let state = await store.replica.state
         var reply = reply(for: name, state, call)
         // The web page asks without a name at each load, and this looks at every job.
         if !request.name.isEmpty { Self.list(state.possessions(of: name), in: &reply) }
@@ -48,7 +49,8 @@ struct UserHandler: Sendable {
     }
 
     func disable(_ request: WireUserDisableRequest, _ call: RPCCall) async throws -> WireUserReply {
-        let (name, caller) = (UserID(rawValue: request.name), try call.requireUser().name)
+        let name = UserID(rawValue: request.name)
+        let caller = try call.requireUser().name
         // A mistyped name must not look like success.
         let before = await store.replica.state
         let isKnown = before.knows(user: name, at: store.now()) || before.hasData(for: name)
@@ -147,21 +149,28 @@ struct UserHandler: Sendable {
         let accounts = state.shares.accounts.filter { Self.users(of: $0).contains(name) }.map(\.name.rawValue)
         return .with { reply in
             reply.user = wire(name, accounts: accounts, keyCount: keys.count, state)
-            (reply.tokens, reply.cluster) = (keys.wire, call.peer.cluster.rawValue)
+            reply.tokens = keys.wire
+            reply.cluster = call.peer.cluster.rawValue
         }
     }
 
     private func wire(_ name: UserID, accounts: [String], keyCount: Int, _ state: ClusterState) -> WireUser {
-        let (users, record) = (state.users, state.users[name])
+        let users = state.users
+        let record = state.users[name]
         var wire = WireUser()
-        (wire.name, wire.accounts, wire.tokenCount) = (name.rawValue, accounts, UInt32(keyCount))
-        (wire.state, wire.unixUser) = ("active", state.access.account(of: name)?.description ?? "")
+        wire.name = name.rawValue
+        wire.accounts = accounts
+        wire.tokenCount = UInt32(keyCount)
+        wire.state = "active"
+        wire.unixUser = state.access.account(of: name)?.description ?? ""
         if let membership = record?.membership {
             wire.role = users.role(of: membership)?.rawValue ?? ""
             wire.state = wire.role.isEmpty ? "unmapped" : membership.isLapsed ? "lapsed" : "active"
             wire.provider = users.provider(issuer: membership.issuer)?.name ?? ""
-            (wire.issuer, wire.subject) = (membership.issuer, membership.subject)
-            (wire.email, wire.groups) = (membership.email, membership.groups)
+            wire.issuer = membership.issuer
+            wire.subject = membership.subject
+            wire.email = membership.email
+            wire.groups = membership.groups
             wire.createdUnixSeconds = membership.created.seconds
             wire.confirmedUnixSeconds = membership.confirmed.seconds
             wire.lapsesUnixSeconds = users.lapse(of: membership)?.seconds ?? 0

@@ -7,9 +7,13 @@ import Transport
 extension UserKey {
     var wire: WireToken {
         .with { wire in
-            (wire.id, wire.kind, wire.name) = (id, kind.rawValue, name)
-            (wire.user, wire.role) = (user.rawValue, role.rawValue)
-            (wire.createdUnixSeconds, wire.expiresUnixSeconds) = (created.seconds, expires.seconds)
+            wire.id = id
+            wire.kind = kind.rawValue
+            wire.name = name
+            wire.user = user.rawValue
+            wire.role = role.rawValue
+            wire.createdUnixSeconds = created.seconds
+            wire.expiresUnixSeconds = expires.seconds
         }
     }
 }
@@ -31,10 +35,16 @@ extension LoginProvider {
 
     var wire: WireLoginProvider {
         .with { wire in
-            (wire.client, wire.groupsClaim, wire.nameClaim) = (client, groupsClaim, nameClaim)
-            (wire.loginSeconds, wire.membershipSeconds) = (loginLifetime.inSeconds, membershipLifetime.inSeconds)
-            (wire.firstUid, wire.lastUid) = (unixUsers?.lowerBound ?? 0, unixUsers?.upperBound ?? 0)
-            (wire.uidClaim, wire.setupJob, wire.mappings) = (uidClaim ?? "", setupJob?.text ?? "", mappings.map(\.wire))
+            wire.client = client
+            wire.groupsClaim = groupsClaim
+            wire.nameClaim = nameClaim
+            wire.loginSeconds = loginLifetime.inSeconds
+            wire.membershipSeconds = membershipLifetime.inSeconds
+            wire.firstUid = unixUsers?.lowerBound ?? 0
+            wire.lastUid = unixUsers?.upperBound ?? 0
+            wire.uidClaim = uidClaim ?? ""
+            wire.setupJob = setupJob?.text ?? ""
+            wire.mappings = mappings.map(\.wire)
         }
     }
 }
@@ -61,7 +71,9 @@ extension GroupMapping {
 
     var wire: WireGroupMapping {
         .with { wire in
-            (wire.group, wire.role, wire.account) = (group, role.rawValue, account?.rawValue ?? "")
+            wire.group = group
+            wire.role = role.rawValue
+            wire.account = account?.rawValue ?? ""
             if let unixGroup { wire.unixGroup = unixGroup }
             if let vcpus = quota?.vcpus { wire.vcpus = vcpus.rawValue }
             if let memory = quota?.memory { wire.memoryBytes = memory.rawValue }

@@ -30,7 +30,9 @@ package struct BatchRequest: Sendable, Equatable {
     package var environment: [String] = []
 
     package init(token: String, script: String, folder: String) {
-        (self.token, self.script, self.folder) = (token, script, folder)
+        self.token = token
+        self.script = script
+        self.folder = folder
     }
 }
 
@@ -68,7 +70,11 @@ package struct BatchJob: Sendable, Equatable {
     /// How often it was requeued.
     package var restartCount = 0
 
-    package init(id: String, token: String, state: State) { (self.id, self.token, self.state) = (id, token, state) }
+    package init(id: String, token: String, state: State) {
+        self.id = id
+        self.token = token
+        self.state = state
+    }
 }
 
 /// Why a command of the batch system has failed.
@@ -87,5 +93,8 @@ package struct BatchError: Error, Sendable, Equatable, CustomStringConvertible {
     /// One line, with the batch system's own words.
     package var description: String
 
-    package init(_ kind: Kind, _ description: String) { (self.kind, self.description) = (kind, description) }
+    package init(_ kind: Kind, _ description: String) {
+        self.kind = kind
+        self.description = description
+    }
 }

@@ -11,7 +11,8 @@ package actor BatchQueue {
         package let jobs: [String: [BatchJob]]
 
         package init(began: Timestamp, jobs: [BatchJob]) {
-            (self.began, self.jobs) = (began, Dictionary(grouping: jobs, by: \.token))
+            self.began = began
+            self.jobs = Dictionary(grouping: jobs, by: \.token)
         }
     }
 
@@ -31,7 +32,9 @@ package actor BatchQueue {
         interval: Duration,
         now: @escaping @Sendable () -> Timestamp = { WallClock.now() }
     ) {
-        (self.commands, self.interval, self.now) = (commands, interval, now)
+        self.commands = commands
+        self.interval = interval
+        self.now = now
     }
 
     /// The last answer or failure while it is younger than the interval, else that of a new query.

@@ -64,10 +64,11 @@ package struct ReplacedCommands: BatchCommands {
                 )
             }
             var job = BatchJob(id: String(fields[0]), token: String(fields[1]), state: state)
-            (job.exitCode, job.cpus, job.reason) = (
-                Int(fields[3]), Int(fields[6]) ?? 0, BatchProgram.oneLine(fields[7])
-            )
-            (job.start, job.end) = (BatchProgram.time(fields[4]), BatchProgram.time(fields[5]))
+            job.exitCode = Int(fields[3])
+            job.cpus = Int(fields[6]) ?? 0
+            job.reason = BatchProgram.oneLine(fields[7])
+            job.start = BatchProgram.time(fields[4])
+            job.end = BatchProgram.time(fields[5])
             return job
         }
     }

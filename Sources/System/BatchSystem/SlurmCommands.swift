@@ -74,9 +74,11 @@ package struct SlurmCommands: BatchCommands {
             if job.state.isFinal, let status = Int(fields[2]) {
                 if status & 0x7F == 0 { job.exitCode = status >> 8 & 0xFF } else { job.signal = status & 0x7F }
             }
-            (job.start, job.end) = (BatchProgram.time(fields[3]), BatchProgram.time(fields[4]))
+            job.start = BatchProgram.time(fields[3])
+            job.end = BatchProgram.time(fields[4])
             job.preempted = BatchProgram.time(fields[5])
-            (job.cpus, job.restartCount) = (Int(fields[6]) ?? 0, Int(fields[7]) ?? 0)
+            job.cpus = Int(fields[6]) ?? 0
+            job.restartCount = Int(fields[7]) ?? 0
             job.reason = fields[8] == "None" ? "" : BatchProgram.oneLine(fields[8])
             return job
         }

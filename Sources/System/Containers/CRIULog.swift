@@ -117,7 +117,8 @@ extension CRIULog {
                 parts.append(String(rest[..<found.lowerBound]))
                 rest = String(rest[found.upperBound...])
             }
-            var (reason, remedy) = (reason, remedy)
+            var reason = reason
+            var remedy = remedy
             // What comes first is a file's name, which may have such signs in it: it goes in last.
             for (index, part) in parts.enumerated().dropFirst().reversed() {
                 reason = reason.replacing("%\(index)", with: part)

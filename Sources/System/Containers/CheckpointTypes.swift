@@ -30,7 +30,9 @@ package struct CheckpointOptions: Sendable {
     var frozenMemory: FrozenMemorySlot?
 
     package init(folder: String, afterwards: Afterwards = .thaw, tcpEstablished: Bool = false) {
-        (self.folder, self.afterwards, self.tcpEstablished) = (folder, afterwards, tcpEstablished)
+        self.folder = folder
+        self.afterwards = afterwards
+        self.tcpEstablished = tcpEstablished
     }
 
     /// Whether CRIU itself ends the container: on the node's network the only way in which its connections can go on

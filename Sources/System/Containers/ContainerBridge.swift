@@ -12,7 +12,10 @@ package struct ContainerBridge: Sendable, Equatable {
     package var holdLimit: ByteCount = .mebibytes(4)
 
     /// Takes the values as they are; ``capability(_:)`` looks whether they are good.
-    package init(name: String, namespace: String? = nil) { (self.name, self.namespace) = (name, namespace) }
+    package init(name: String, namespace: String? = nil) {
+        self.name = name
+        self.namespace = namespace
+    }
 
     static let cost = "Jobs that ask for an address of their own need the cluster's network, or go to other nodes."
 

@@ -50,7 +50,10 @@ package struct ContainerError: Error, Equatable, Sendable, CustomStringConvertib
     package var details: String?
 
     package init(_ code: Code, _ reason: String, remedy: String, details: String? = nil) {
-        (self.code, self.reason, self.remedy, self.details) = (code, reason, remedy, details)
+        self.code = code
+        self.reason = reason
+        self.remedy = remedy
+        self.details = details
     }
 
     package var description: String {

@@ -134,7 +134,8 @@ struct ContainerFolder: Sendable, Equatable {
 
     /// With a map the layers keep the container's own IDs on disk, so images, checkpoints and output need no chown.
     func mountLayers(over image: String, mappedBy map: IDMap?, mayLackMap: Bool = false) throws(SystemError) {
-        var (image, layers) = (image, self)
+        var image = image
+        var layers = self
         let shifted = (layers: ContainerFolder(path: "\(path)/shifted"), image: "\(path)/shifted/image")
         // The overlay keeps its own references.
         defer {
@@ -175,7 +176,8 @@ struct ContainerFolder: Sendable, Equatable {
 
     func write(_ record: Record, _ specification: RuntimeSpecification, criuOptions options: String) throws {
         let encoder = JSONEncoder()
-        let (recordBytes, specificationBytes) = (try encoder.encode(record), try encoder.encode(specification))
+        let recordBytes = try encoder.encode(record)
+        let specificationBytes = try encoder.encode(specification)
         try explaining("writing the container's configuration") { () throws(SystemError) in
             try FileSystem.writePlain(Array(specificationBytes), to: configuration)
             try FileSystem.writePlain(Array(options.utf8), to: criuOptions)

@@ -84,7 +84,8 @@ extension ContainerRuntime {
             in: options.folder,
             withMemory: options.frozenMemory == nil
         )
-        let (group, specification) = (try group(of: id), try folder.readSpecification())
+        let group = try group(of: id)
+        let specification = try folder.readSpecification()
         let patience = Interest()
         // In a user namespace CRIU could not clear the flags, such as nodev, that a folder of the node comes with.
         let masks = specification.hasUserNamespace ? "" : try await maskOptions(of: process.identity.pid)
@@ -172,7 +173,8 @@ extension ContainerRuntime {
             }
             // With connections, more must be done between the freeze and CRIU.
             if !endsInCRIU, !isPortable, !isNetworkLocked(of: id) { await dumper.begin(heldAt: folder.criuOptions) }
-            let (takenAt, start) = (WallClock.now(), MonotonicClock.nanoseconds())
+            let takenAt = WallClock.now()
+            let start = MonotonicClock.nanoseconds()
             do {
                 try await options.whenReady()
                 // Lifted before freezing: a throttled process can be frozen only when its next period begins.

@@ -97,7 +97,8 @@ extension ContainerRuntime {
         let container = try existingFolder(of: id)
         let specification = try container.readSpecification()
         var process = specification.process
-        (process.args, process.terminal) = (SIFLauncher.prefix(in: process.env) + arguments, terminal != nil)
+        process.args = SIFLauncher.prefix(in: process.env) + arguments
+        process.terminal = terminal != nil
         if arguments.isEmpty {
             guard let own = specification.attendedProgram,
                 (try? FileSystem.create(container.attendedMark, mode: 0o600)) != nil
@@ -116,9 +117,8 @@ extension ContainerRuntime {
         // As for every job of an account.
         if process.capabilities.bounding.isEmpty { process.user.additionalGids = nil }
         if terminal != nil, !process.env.contains(where: { $0.hasPrefix("TERM=") }) { process.env.append("TERM=xterm") }
-        let (folder, document) = (
-            "\(container.path)/command-\(UInt64.random(in: 0 ... .max))", try JSONEncoder().encode(process)
-        )
+        let folder = "\(container.path)/command-\(UInt64.random(in: 0 ... .max))"
+        let document = try JSONEncoder().encode(process)
         let words = ["exec", "--process", folder + "/process.json", "--pid-file", folder + "/pid", id.rawValue]
         var command = ProgramCommand.tool(runc.path, ["--root", configuration.runcRoot] + words).withOpenUmask
         let program = try explaining("starting a program in the container") { () throws(SystemError) in

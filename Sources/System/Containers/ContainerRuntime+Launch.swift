@@ -52,7 +52,8 @@ extension ContainerRuntime {
         }
         let timeout =
             if case .restore = operation { configuration.checkpointTimeout } else { configuration.startTimeout }
-        let (shim, text) = (shim, lines.joined(separator: "\n") + "\n")
+        let shim = shim
+        let text = lines.joined(separator: "\n") + "\n"
         let spawned: (pid: Int32, report: Int32) = try explaining("starting the shim") { () throws(SystemError) in
             try FileSystem.writePlain(Array(text.utf8), to: folder.shimSpecification)
             return try OwnedDescriptor.pipe().take { (reading, writing) throws(SystemError) in

@@ -90,7 +90,8 @@ extension ContainerRuntime {
     }
 
     static func announcement(_ network: ContainerNetwork) -> [UInt8] {
-        let (own, address) = (network.hardwareAddress, network.address.address.bytes)
+        let own = network.hardwareAddress
+        let address = network.address.address.bytes
         let everybody = [UInt8](repeating: 0xFF, count: 6)
         // Ethernet, IPv4, six and four bytes, a request; to be as long as a frame must be.
         let request: [UInt8] = [0x08, 0x06, 0, 1, 0x08, 0, 6, 4, 0, 1]

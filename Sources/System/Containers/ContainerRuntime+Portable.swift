@@ -58,7 +58,8 @@ extension ContainerRuntime {
 
     /// Dumps a frozen container into `images` of the options' folder, and leaves it frozen.
     func dumpPortable(_ id: ContainerID, _ folder: ContainerFolder, _ options: CheckpointOptions) async throws {
-        let (images, written) = (options.folder + "/images", options.folder + "/work/written")
+        let images = options.folder + "/images"
+        let written = options.folder + "/work/written"
         let pipes = [1, 2].map { FileSystem.linkTarget("/proc/\(folder.readProcess()?.identity.pid ?? 0)/fd/\($0)") }
         try FileSystem.createFolder(written, mode: 0o700)
         var arguments = ["dump", "--tree", "\(PortableContainer.rootProcess)", "--leave-running", "--skip-in-flight"]
@@ -111,8 +112,10 @@ extension ContainerRuntime {
 
     /// Has CRIU restore the job in a container whose init waits for it, and lets it run.
     func resumePortable(_ running: RunningContainer, from checkpoint: String) async throws {
-        let (id, images) = (running.id, checkpoint + "/images")
-        let (folder, group) = (try folder(of: id), try group(of: id))
+        let id = running.id
+        let images = checkpoint + "/images"
+        let folder = try folder(of: id)
+        let group = try group(of: id)
         let pipes = try FileSystem.readText("\(images)/\(Self.pipesName)", limit: 256).split(separator: "\n")
         var arguments = ["restore", "--restore-detached", "--tcp-close"]
         for (descriptor, pipe) in zip([4, 5], pipes) { arguments += ["--inherit-fd", "fd[\(descriptor)]:\(pipe)"] }
@@ -168,7 +171,8 @@ extension ContainerRuntime {
     ) async throws {
         let folder = try existingFolder(of: id)
         let specification = try folder.readSpecification()
-        let (home, first) = (PortableContainer.criuFolder, folder.readProcess()?.identity.pid ?? 0)
+        let home = PortableContainer.criuFolder
+        let first = folder.readProcess()?.identity.pid ?? 0
         var process = specification.process
         process.args =
             InitProcess.runningCRIU + ["\(home)/ld.so", "--library-path", home, "\(home)/criu"] + arguments
@@ -178,7 +182,9 @@ extension ContainerRuntime {
         let usual = LinuxCapability.standard.map { "CAP_" + $0 }
         let all = Set(Self.criuCapabilities + usual + process.capabilities.bounding).sorted()
         process.capabilities = .init(bounding: all, effective: all, permitted: all, inheritable: [], ambient: [])
-        (process.env, process.cwd, process.rlimits) = (["PATH=/proc/none"], "/", nil)
+        process.env = ["PATH=/proc/none"]
+        process.cwd = "/"
+        process.rlimits = nil
         try FileSystem.writePlain(Array(try JSONEncoder().encode(process)), to: work + "/process.json")
         try give(images, to: specification.linux.uidMappings?.first?.hostID ?? 0)
         // From the top of a mount that is attached nowhere, `..` leads no further.

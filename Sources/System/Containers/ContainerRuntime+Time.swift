@@ -11,7 +11,9 @@ package struct ContainerAlarm: Sendable, Equatable {
     package var overtime: Duration?
 
     package init(end: Timestamp, warning: SchedulingOptions.Warning?, overtime: Duration? = nil) {
-        (self.end, self.warning, self.overtime) = (end, warning, overtime)
+        self.end = end
+        self.warning = warning
+        self.overtime = overtime
     }
 
     /// When it is killed.
@@ -23,7 +25,8 @@ extension ContainerRuntime {
     /// Tells the shim when to warn and to kill the container; nil is never.
     package func setAlarm(_ alarm: ContainerAlarm?, of id: ContainerID) throws {
         let folder = try folder(of: id)
-        let (path, end) = (folder.alarm, alarm?.end ?? .epoch)
+        let path = folder.alarm
+        let end = alarm?.end ?? .epoch
         // Only where it is needed: the shim of an older release takes no longer line.
         let stop = alarm?.overtime == nil ? "" : " \(end.rawValue) \(folder.readRecord()?.stopSignal ?? SIGTERM)"
         let warning = alarm?.warning.map { "\((end - $0.grace).rawValue) \($0.signal)" } ?? "0 0"
@@ -36,7 +39,8 @@ extension ContainerRuntime {
 
     /// Freezes a container for a user, or thaws it.
     package func setPaused(_ isPaused: Bool, of id: ContainerID) async throws {
-        let (mark, group) = (try folder(of: id).pauseMark, try group(of: id))
+        let mark = try folder(of: id).pauseMark
+        let group = try group(of: id)
         guard isPaused else {
             try FileSystem.removeAll(mark)
             return try unfreeze(id)

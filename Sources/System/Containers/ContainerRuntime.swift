@@ -89,12 +89,16 @@ package final class ContainerRuntime: Sendable {
         let group = try group(of: request.id)
         // A limit would slow a restore down, or make it fail.
         var unlimited = request
-        if request.checkpoint != nil { (unlimited.cpuLimit, unlimited.memoryLimit) = (nil, nil) }
+        if request.checkpoint != nil {
+            unlimited.cpuLimit = nil
+            unlimited.memoryLimit = nil
+        }
         var bundle = BundleBuilder(folder: folder, cgroupPath: group.path)
         if let network = request.network {
             bundle.networkPath = NetworkNamespace.path(try newLink(request.id, network).namespace)
         }
-        (bundle.limitsSwap, bundle.hasInit) = (slice?.limitsSwap ?? false, hasInit)
+        bundle.limitsSwap = slice?.limitsSwap ?? false
+        bundle.hasInit = hasInit
         let paths = try HeldPaths(
             image: request.image,
             mounts: request.mounts,

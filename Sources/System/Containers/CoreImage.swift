@@ -32,7 +32,8 @@ enum CoreImage {
             }
             if key & 7 == 2 {
                 guard value <= range.upperBound - position else { break }
-                (start, position) = (position, position + Int(value))
+                start = position
+                position = position + Int(value)
             }
             found.append((key >> 3, start..<position))
         }

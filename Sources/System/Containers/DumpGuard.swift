@@ -28,7 +28,8 @@ final class DumpGuard: Sendable {
             )
             return (pid, writing.release())
         }
-        (process, self.watcher) = (pid, watcher)
+        process = pid
+        self.watcher = watcher
         life = Mutex(writing)
     }
 

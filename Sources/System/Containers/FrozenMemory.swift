@@ -58,8 +58,13 @@ package final class FrozenMemory: PageSource {
         watcher: ProcessWatcher,
         timeout: Duration
     ) {
-        (self.byteCount, self.process, self.watcher, self.timeout) = (byteCount, process, watcher, timeout)
-        (self.dumpGuard, self.cgroup, self.remains) = (dumpGuard, cgroup, remains)
+        self.byteCount = byteCount
+        self.process = process
+        self.watcher = watcher
+        self.timeout = timeout
+        self.dumpGuard = dumpGuard
+        self.cgroup = cgroup
+        self.remains = remains
         self.socket = Mutex(socket)
     }
 
@@ -177,7 +182,8 @@ extension ContainerRuntime {
         }
         var options = CheckpointOptions(folder: folder, afterwards: .stayFrozen, tcpEstablished: tcpEstablished)
         let slot = FrozenMemorySlot()
-        (options.frozenMemory, options.whenReady) = (slot, whenReady)
+        options.frozenMemory = slot
+        options.whenReady = whenReady
         let dump = try await checkpoint(id, options)
         guard let memory = slot.take() else { preconditionFailure("a lazy dump has no memory") }
         return (dump, memory)

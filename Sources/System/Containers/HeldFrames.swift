@@ -55,7 +55,10 @@ package struct FrameRing: Sendable {
         var held = HeldFrames()
         held.frames = Array(frames[first...])
         held.droppedCount = droppedCount
-        (frames, first, byteCount, droppedCount) = ([], 0, 0, 0)
+        frames = []
+        first = 0
+        byteCount = 0
+        droppedCount = 0
         return held
     }
 }

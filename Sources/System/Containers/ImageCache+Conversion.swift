@@ -49,7 +49,8 @@ extension ImageCache {
     /// Has skopeo copy the image between two folders as its transport `dir:` keeps them (`manifest.json` beside blobs
     /// that are named by their digests): with `oci:` it would take every manifest for an OCI one.
     private nonisolated func convert(_ image: OCILayout.Image, of layout: OCILayout, in folder: String) async throws {
-        let (given, converted) = ("\(folder)/given", "\(folder)/converted")
+        let given = "\(folder)/given"
+        let converted = "\(folder)/converted"
         let manifest = try layout.blob(image.digest)
         let blobs = try ([image.manifest.config] + image.manifest.layers).map { try layout.blob($0.digest) }
         try explaining("linking the image") { () throws(SystemError) in
@@ -106,7 +107,8 @@ extension ImageCache {
     ) async throws -> OCILayout {
         let index = try OCILayout.indexInDockerArchive(folder, reference: reference, name: path)
         // skopeo ends the path at the first colon.
-        let (archive, layout) = ("\(folder)/archive.tar", "\(folder)/layout")
+        let archive = "\(folder)/archive.tar"
+        let layout = "\(folder)/layout"
         try explaining("linking \(path)") { () throws(SystemError) in
             // skopeo reads the tar itself. Its files take room, and a link among them could lead what is written here
             // out of the folder.

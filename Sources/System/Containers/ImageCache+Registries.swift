@@ -8,7 +8,8 @@ internal import Synchronization
 extension ImageCache {
     /// Downloads an image unless this node's copy is current, or the job is content with it.
     func pull(_ reference: String, _ access: ImageAccess) async throws -> PreparedImage {
-        let (known, named) = (cached(reference, access), Self.digest(in: reference))
+        let known = cached(reference, access)
+        let named = Self.digest(in: reference)
         // What a digest names never changes.
         if let known, access.pull == .missing || access.pull == .newer && named != nil { return known.image }
         let fallback = access.pull == .always ? nil : known?.image

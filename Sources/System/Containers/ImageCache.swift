@@ -30,7 +30,8 @@ package actor ImageCache {
         self.configuration = configuration
         folder = configuration.imagesFolder
         timeout = configuration.imageTimeout
-        (umoci, skopeo) = (configuration.umoci, configuration.skopeo)
+        umoci = configuration.umoci
+        skopeo = configuration.skopeo
         try explaining("making the folder for images") { () throws(SystemError) in
             try FileSystem.createFolder(configuration.imagesFolder, mode: 0o700)
             for name in try FileSystem.list(configuration.imagesFolder) where name.hasPrefix("unpacking-") {

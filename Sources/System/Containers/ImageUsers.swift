@@ -21,7 +21,8 @@ struct ImageUsers {
             user.uid = number
             user.gid = account.flatMap { $0.count > 3 ? UInt32($0[3]) : nil } ?? 0
         } else if let account, account.count > 3, let uid = UInt32(account[2]), let gid = UInt32(account[3]) {
-            (user.uid, user.gid) = (uid, gid)
+            user.uid = uid
+            user.gid = gid
         } else {
             throw unknown("user", parts[0], "passwd")
         }

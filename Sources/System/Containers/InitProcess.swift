@@ -121,7 +121,8 @@ struct ContainerFiles {
     let user: RuntimeSpecification.Process.User
 
     init(root: String, mounts: [RuntimeSpecification.Mount], user: RuntimeSpecification.Process.User) {
-        (self.root, self.user) = (root, user)
+        self.root = root
+        self.user = user
         self.mounts = mounts.filter { $0.type == "bind" }.map { ($0.destination.split(separator: "/"), $0.source) }
         others = mounts.filter { $0.type != "bind" }.map { $0.destination.split(separator: "/") }
     }

@@ -15,7 +15,9 @@ final class LayoutMirror: Sendable {
     private let files = Mutex<[String: HeldFile]>([:])
 
     init(of source: String, in folder: String, by pathGuard: PathGuard) {
-        (self.source, self.folder, self.pathGuard) = (source, folder, pathGuard)
+        self.source = source
+        self.folder = folder
+        self.pathGuard = pathGuard
     }
 
     /// Makes a file of the layout appear in the mirror, if there is one.

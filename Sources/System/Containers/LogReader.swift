@@ -36,7 +36,10 @@ package struct LogPosition: Sendable, Hashable, Comparable, Codable {
     package var file: Int
     /// Bytes from the beginning of that file, always at the beginning of a line.
     package var offset: Int64
-    package init(file: Int, offset: Int64) { (self.file, self.offset) = (file, offset) }
+    package init(file: Int, offset: Int64) {
+        self.file = file
+        self.offset = offset
+    }
     /// Before the oldest line; a reader that begins here begins with the oldest file that is left.
     package static let beginning = LogPosition(file: 1, offset: 0)
     package static func < (left: Self, right: Self) -> Bool { (left.file, left.offset) < (right.file, right.offset) }
@@ -50,7 +53,8 @@ package struct LogReader: Sendable {
 
     /// Reads the logs in a folder; `isOpen` tells whether more can come.
     package init(folder: String, isOpen: @escaping @Sendable () -> Bool) {
-        (self.folder, self.isOpen) = (folder, isOpen)
+        self.folder = folder
+        self.isOpen = isOpen
     }
 
     /// The most that is read at once: what a slow consumer can make the agent hold.
@@ -87,7 +91,8 @@ package struct LogReader: Sendable {
 
     /// Keeps the newest lines that together have at most so many bytes.
     private static func cut(_ lines: inout [LogLine], to limit: Int) {
-        var (sum, kept) = (0, 0)
+        var sum = 0
+        var kept = 0
         for line in lines.reversed() {
             sum += line.bytes.count
             if sum > limit { break }
@@ -185,7 +190,10 @@ package struct LogLines: AsyncSequence, Sendable {
         private var ready: [LogLine] = []
         private var index = 0
 
-        init(reader: LogReader, position: LogPosition) { (self.reader, self.position) = (reader, position) }
+        init(reader: LogReader, position: LogPosition) {
+            self.reader = reader
+            self.position = position
+        }
 
         /// Waits for a line; nil when the container has ended and no more can come, or the task was cancelled.
         package mutating func next() async -> LogLine? {

@@ -19,7 +19,9 @@ struct OCILayout {
 
     /// Checks that the folder is a layout.
     init(folder: String, name: String, provide: @escaping @Sendable (String) throws -> Void = { _ in }) throws {
-        (self.folder, self.name, self.provide) = (folder, name, provide)
+        self.folder = folder
+        self.name = name
+        self.provide = provide
         for file in ["index.json", "oci-layout", "manifest.json"] { try provide(file) }
         guard FileSystem.exists("\(folder)/index.json"), FileSystem.exists("\(folder)/oci-layout") else {
             if Self.isDockerArchive(folder) {

@@ -36,7 +36,8 @@ package final class PostCopyServer: Sendable {
     private static let answerLimit = UInt64((1 << 20) / Machine.pageBytes)
 
     init(_ source: any PageSource, idleLimit: Duration) {
-        (self.source, self.idleLimit) = (source, idleLimit)
+        self.source = source
+        self.idleLimit = idleLimit
         byteCount = source.byteCount
     }
 

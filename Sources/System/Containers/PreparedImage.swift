@@ -29,7 +29,8 @@ package struct PinnedImage: Sendable, Hashable {
     package var registryDigest: String?
 
     package init(_ key: ImageKey, registryDigest: String? = nil) {
-        (self.key, self.registryDigest) = (key, registryDigest)
+        self.key = key
+        self.registryDigest = registryDigest
     }
 
     /// The same under the key that it has on this node, and with its digest there where this one knows none.
@@ -85,8 +86,11 @@ package struct PreparedImage: Sendable, Codable, Equatable {
     package var pin: PinnedImage { PinnedImage(key, registryDigest: registryDigest) }
 
     package init(key: ImageKey, rootFolder: String) {
-        (self.key, self.rootFolder) = (key, rootFolder)
-        (entryPoint, command, environment) = ([], [], [])
+        self.key = key
+        self.rootFolder = rootFolder
+        entryPoint = []
+        command = []
+        environment = []
         size = .zero
     }
 }

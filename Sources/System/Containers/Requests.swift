@@ -30,7 +30,10 @@ package struct ContainerMember: Sendable {
     /// Whether it runs only what other members start in it.
     var isIdle: Bool
 
-    package init(hosts: String, isIdle: Bool) { (self.hosts, self.isIdle) = (hosts, isIdle) }
+    package init(hosts: String, isIdle: Bool) {
+        self.hosts = hosts
+        self.isIdle = isIdle
+    }
 }
 
 /// What one container is to be: an unpacked image and what the job says about it.
@@ -91,9 +94,13 @@ package struct StartRequest: Sendable {
     var isNetworkIsolated: Bool { isolation != nil && setup.usesHostNetwork != true }
 
     package init(id: ContainerID, image: PreparedImage) {
-        (self.id, self.image) = (id, image)
+        self.id = id
+        self.image = image
         hostname = String(id.rawValue.prefix(63))
-        (command, environment, mounts, devices) = ([], [], [], [])
+        command = []
+        environment = []
+        mounts = []
+        devices = []
         processLimit = 4096
         cpuAllocation = 1
     }
@@ -137,7 +144,9 @@ package struct ContainerDevice: Sendable, Equatable, Codable {
     package var variables: [String] = []
 
     package init(number: Int, name: String, files: [String]) {
-        (self.number, self.name, self.files) = (number, name, files)
+        self.number = number
+        self.name = name
+        self.files = files
     }
 }
 
@@ -196,7 +205,9 @@ package struct RestoreRequest: Sendable {
     package var earlierOutput: EarlierOutput?
 
     package init(id: ContainerID, image: PreparedImage, folder: String) {
-        (self.id, self.image, self.folder) = (id, image, folder)
+        self.id = id
+        self.image = image
+        self.folder = folder
         cpuAllocation = 1
     }
 }
@@ -244,9 +255,12 @@ package struct ContainerExit: Sendable, Equatable, Codable {
         isFenced: Bool = false,
         isMemoryLost: Bool = false
     ) {
-        (self.cause, self.endedAt) = (cause, endedAt)
-        (self.memoryKillCount, self.droppedLineCount) = (memoryKillCount, droppedLineCount)
-        (self.isFenced, self.isMemoryLost) = (isFenced, isMemoryLost)
+        self.cause = cause
+        self.endedAt = endedAt
+        self.memoryKillCount = memoryKillCount
+        self.droppedLineCount = droppedLineCount
+        self.isFenced = isFenced
+        self.isMemoryLost = isMemoryLost
     }
 
     /// Whether its first process ended by itself with status 0.

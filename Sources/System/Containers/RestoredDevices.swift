@@ -80,7 +80,9 @@ struct RestoredDevices: Codable, Equatable {
     private static func replace(_ path: String, in dev: Int32, make: (Int32, String) -> Bool) throws {
         let names: [String] = path.split(separator: "/").map(String.init)
         guard names.count > 1, names[0] == "dev", !names.contains(".."), let file = names.last else { return }
-        var (folders, top, here) = ([dev], stat(), stat())
+        var folders = [dev]
+        var top = stat()
+        var here = stat()
         defer { for folder in folders.dropLast() { close(folder) } }
         _ = unsafe fstat(dev, &top)
         for name in names.dropFirst().dropLast() {

@@ -57,7 +57,8 @@ extension ContainerRuntime {
     /// The map for the layers of a container whose only user is this one of the node; nil for the agent's own.
     func layerMap(root hostUser: UInt32) throws -> IDMap? {
         guard hostUser != 0 else { return nil }
-        let (first, count) = (UserNamespace.firstID, UserNamespace.idCount)
+        let first = UserNamespace.firstID
+        let count = UserNamespace.idCount
         let others = "1 \(first + 1) \(count - 1)\n\(count) 0 1\n"
         return try explaining("preparing the container's user namespace") { () throws(SystemError) in
             try IDMap(

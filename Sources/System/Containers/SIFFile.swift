@@ -148,9 +148,11 @@ extension ImageCache {
                 try FileSystem.setMode(root + SIFLauncher.path, 0o755)
             }
             let runscript = "/.singularity.d/runscript"
-            (image.entryPoint, image.command) = (files.isExecutable(runscript) ? [runscript] : [], [])
+            image.entryPoint = files.isExecutable(runscript) ? [runscript] : []
+            image.command = []
             // Or a generated runscript would evaluate its arguments as shell code.
-            (image.environment, image.hasLauncher) = (["SINGULARITY_NO_EVAL=1"], true)
+            image.environment = ["SINGULARITY_NO_EVAL=1"]
+            image.hasLauncher = true
             return image
         }
     }

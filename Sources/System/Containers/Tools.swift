@@ -24,7 +24,11 @@ struct Tool: Sendable {
     }
 
     /// A program that this node has no use for, and need not have.
-    init(unused name: String) { (self.name, package, path) = (name, name, name) }
+    init(unused name: String) {
+        self.name = name
+        package = name
+        path = name
+    }
 
     /// Runs it to its end; the caller judges the result.
     ///

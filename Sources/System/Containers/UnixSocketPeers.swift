@@ -52,7 +52,8 @@ enum UnixSocketPeers {
         }
         var at = bytes.startIndex
         while at + 16 <= bytes.endIndex {
-            let (length, type) = (Int(number(at, 4)), number(at + 4, 2))
+            let length = Int(number(at, 4))
+            let type = number(at + 4, 2)
             guard length >= 16, at + length <= bytes.endIndex else { return false }
             if type == 3 { return true }  // NLMSG_DONE
             if type == 2 { return false }  // NLMSG_ERROR

@@ -9,7 +9,10 @@ package struct ContentError: Error, CustomStringConvertible {
     /// Whether bytes have arrived that do not fit the manifest.
     package private(set) var isMismatch = false
 
-    package init(_ description: String, path: String? = nil) { (self.description, self.path) = (description, path) }
+    package init(_ description: String, path: String? = nil) {
+        self.description = description
+        self.path = path
+    }
 
     static func mismatch(_ description: String, path: String? = nil) -> Self {
         var error = Self(description, path: path)

@@ -20,14 +20,16 @@ package final class ContentReader: Sendable {
     private let position: Mutex<Position>
 
     package init(_ selection: Selection, of manifest: Manifest, in folder: SourceFolder) {
-        (self.folder, entries) = (folder, selection.indices.map { manifest.entries[$0] })
+        self.folder = folder
+        entries = selection.indices.map { manifest.entries[$0] }
         position = Mutex(Position(offset: selection.offset))
     }
 
     /// The next piece; nil at the end.
     package func next() throws -> Data? {
         try position.withLock { position in
-            var (piece, count) = (Data(count: Self.pieceBytes), 0)
+            var piece = Data(count: Self.pieceBytes)
+            var count = 0
             while count < Self.pieceBytes, position.index < entries.count {
                 let entry = entries[position.index]
                 count += try ContentError.hiding(entry.path) { try read(entry, &position, into: &piece, at: count) }
@@ -45,7 +47,8 @@ package final class ContentReader: Sendable {
         at start: Int
     ) throws -> Int {
         if position.file == nil { position.file = try folder.open(entry) }
-        let (file, offset) = (position.file?.rawValue ?? -1, position.offset)
+        let file = position.file?.rawValue ?? -1
+        let offset = position.offset
         let wanted = Int(min(entry.size - offset, Int64(piece.count - start)))
         let count: Int = unsafe piece.withUnsafeMutableBytes { (buffer: UnsafeMutableRawBufferPointer) in
             unsafe pread(file, buffer.baseAddress?.advanced(by: start), wanted, off_t(offset))

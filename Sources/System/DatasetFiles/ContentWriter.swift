@@ -34,7 +34,8 @@ package final class ContentWriter: Sendable {
     private let count = Atomic<Int64>(0)
 
     package init(_ selection: Selection, into target: TargetFolder) {
-        (self.target, indices) = (target, selection.indices)
+        self.target = target
+        indices = selection.indices
         written = Mutex(Position(offset: selection.offset))
         verified = Mutex(Position(offset: selection.offset))
     }

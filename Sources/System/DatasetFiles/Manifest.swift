@@ -22,7 +22,11 @@ package struct Manifest: Sendable {
         package var stamp: String
 
         package init(_ kind: Kind, path: String, size: Int64 = 0, content: String = "", stamp: String = "") {
-            (self.kind, self.path, self.size, self.content, self.stamp) = (kind, path, size, content, stamp)
+            self.kind = kind
+            self.path = path
+            self.size = size
+            self.content = content
+            self.stamp = stamp
         }
 
         /// Whether it has bytes.
@@ -78,7 +82,8 @@ package struct Manifest: Sendable {
             return text
         }
         guard try field() == Self.header else { throw Self.damage }
-        var (entries, folders) = ([Entry](), Set<[UInt8]>())
+        var entries = [Entry]()
+        var folders = Set<[UInt8]>()
         while offset < bytes.count {
             guard entries.count < Self.entryLimit else { throw Self.excess }
             guard let kind = Entry.Kind(rawValue: try field()), case let path = try field(),

@@ -5,7 +5,10 @@ package struct Selection: Sendable, Equatable {
     /// The bytes that the receiver has of the first one.
     package var offset: Int64
 
-    package init(indices: [Int], offset: Int64 = 0) { (self.indices, self.offset) = (indices, offset) }
+    package init(indices: [Int], offset: Int64 = 0) {
+        self.indices = indices
+        self.offset = offset
+    }
 
     /// Reads what a receiver has sent; throws unless it fits the manifest.
     package init(bitmap: [UInt8], offset: UInt64, in manifest: Manifest) throws {

@@ -29,7 +29,8 @@ package final class SourceFolder: Sendable {
 
     /// Hashes the files of a listing that have no digest yet; `progress` gets the bytes read, and may throw to stop.
     package func hashed(_ listed: [Manifest.Entry], progress: (Int64) throws -> Void) throws -> [Manifest.Entry] {
-        var (entries, done) = (listed, Int64(0))
+        var entries = listed
+        var done = Int64(0)
         for (index, entry) in listed.enumerated() where entry.isFile && entry.content.isEmpty {
             try ContentError.hiding(entry.path) {
                 let file = try open(entry)
@@ -78,7 +79,8 @@ package final class SourceFolder: Sendable {
                 throw ContentError("a name is not UTF-8; rename it", path: "./\(prefix)")
             }
             guard all.count < Manifest.entryLimit else { throw Manifest.excess }
-            let (path, status) = (prefix + name, entry.status)
+            let path = prefix + name
+            let status = entry.status
             switch status.kind {
             case .file:
                 let kind: Manifest.Entry.Kind = status.mode & 0o100 == 0 ? .file : .executable

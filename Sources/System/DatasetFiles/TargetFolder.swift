@@ -10,7 +10,10 @@ package struct TargetFolder: Sendable {
     package let root: String
     package let manifest: Manifest
 
-    package init(root: String, manifest: Manifest) { (self.root, self.manifest) = (root, manifest) }
+    package init(root: String, manifest: Manifest) {
+        self.root = root
+        self.manifest = manifest
+    }
 
     /// Makes all that needs no transfer, and returns the files that do.
     ///
@@ -43,7 +46,8 @@ package struct TargetFolder: Sendable {
     package func adopt(_ missing: Selection, from source: String) throws -> Selection {
         let rest = try missing.indices.filter { index in
             let entry = manifest.entries[index]
-            let (old, new) = ("\(source)/\(entry.path)", path(of: entry))
+            let old = "\(source)/\(entry.path)"
+            let new = path(of: entry)
             remove(entry)
             return try ContentError.hiding(entry.path) {
                 // ACLs and file capabilities would make this copy differ from those on other nodes.

@@ -60,7 +60,8 @@ package struct GPUHealth: Sendable, Codable {
             known[0].uuid = "unknown-\(sample.index)"
         }
         for index in known.indices {
-            (known[index].problem, known[index].processes) = (sample.problem, sample.processes)
+            known[index].problem = sample.problem
+            known[index].processes = sample.processes
             known[index].recovery = sample.recovery
         }
         return known

@@ -163,7 +163,8 @@ package final class NVML: Sendable {
             var memory = godwit_nvml_memory_v2()
             memory.version = godwit_nvml_memory_v2_version
             if unsafe call(device, &memory) == GODWIT_NVML_SUCCESS {
-                (sample.memoryTotal, sample.memoryUsed) = (Self.amount(memory.total), Self.amount(memory.used))
+                sample.memoryTotal = Self.amount(memory.total)
+                sample.memoryUsed = Self.amount(memory.used)
                 return
             }
         }
@@ -175,7 +176,8 @@ package final class NVML: Sendable {
             if code != GODWIT_NVML_NOT_SUPPORTED { note(failure: code, in: &sample) }
             return
         }
-        (sample.memoryTotal, sample.memoryUsed) = (Self.amount(memory.total), Self.amount(memory.used))
+        sample.memoryTotal = Self.amount(memory.total)
+        sample.memoryUsed = Self.amount(memory.used)
     }
 
     private func readUtilization(_ device: godwit_nvml_device, into sample: inout DeviceSample) {

@@ -10,7 +10,9 @@ package struct XIDError: Sendable, Hashable {
     var instance: UInt32?
 
     package init(_ number: UInt64, card: Int, instance: UInt32? = nil) {
-        (self.number, self.card, self.instance) = (number, card, instance)
+        self.number = number
+        self.card = card
+        self.instance = instance
     }
 
     /// Errors that leave the device working, such as a program's invalid memory access.

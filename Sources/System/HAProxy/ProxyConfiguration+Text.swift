@@ -136,11 +136,13 @@ extension ProxyConfiguration {
     /// The runtime commands that turn the servers of a running process into ours: additions before removals.
     func commands(from present: [ServerStatistics]) -> [String] {
         let byBackend = Dictionary(grouping: present, by: \.backend)
-        var (additions, removals) = ([String](), [String]())
+        var additions = [String]()
+        var removals = [String]()
         for pool in pools {
             var left = Dictionary((byBackend[pool.name] ?? []).map { ($0.name, $0) }) { first, _ in first }
             for server in pool.servers {
-                let (id, known) = ("\(pool.name)/\(server.name)", left.removeValue(forKey: server.name))
+                let id = "\(pool.name)/\(server.name)"
+                let known = left.removeValue(forKey: server.name)
                 if known == nil {
                     additions.append("add server \(id) \(pool.options(of: server))")
                 } else if known?.endpoint != server.endpoint {
@@ -186,7 +188,7 @@ extension ProxyConfiguration {
         core.register_action("hold", {"http-req", "tcp-req"}, function(txn)
           local backend = txn:get_var("txn.backend")
           if count(backend) >= 512 then return end
-          last = last + 1
+          last += 1
           local id, own, began = last, waiters[backend] or {}, core.now().sec
           local now = began
           waiters[backend], own[id] = own, now

@@ -13,7 +13,10 @@ package struct ProxyConfiguration: Sendable, Equatable {
         package var isEnabled: Bool
 
         package init(name: String, address: IPv4Address, port: Int, isEnabled: Bool) {
-            (self.name, self.address, self.port, self.isEnabled) = (name, address, port, isEnabled)
+            self.name = name
+            self.address = address
+            self.port = port
+            self.isEnabled = isEnabled
         }
 
         var endpoint: String { "\(address):\(port)" }
@@ -30,7 +33,9 @@ package struct ProxyConfiguration: Sendable, Equatable {
         package var servers: [Server]
 
         package init(owner: String, tcpPort: Int? = nil, sendsProxyProtocol: Bool = false, servers: [Server]) {
-            (self.owner, self.tcpPort, self.servers) = (owner, tcpPort, servers)
+            self.owner = owner
+            self.tcpPort = tcpPort
+            self.servers = servers
             self.sendsProxyProtocol = sendsProxyProtocol
         }
 
@@ -47,7 +52,9 @@ package struct ProxyConfiguration: Sendable, Equatable {
         package var owner: String
 
         package init(host: String, path: String, owner: String) {
-            (self.host, self.path, self.owner) = (host, path, owner)
+            self.host = host
+            self.path = path
+            self.owner = owner
         }
     }
 
@@ -118,7 +125,10 @@ package struct ProxySettings: Sendable {
     package var httpsPort: Int
 
     package init(folder: String, address: String, httpPort: Int, httpsPort: Int) {
-        (self.folder, self.address, self.httpPort, self.httpsPort) = (folder, address, httpPort, httpsPort)
+        self.folder = folder
+        self.address = address
+        self.httpPort = httpPort
+        self.httpsPort = httpsPort
     }
 
     /// Whether this node runs a proxy.

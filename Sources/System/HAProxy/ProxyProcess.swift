@@ -38,7 +38,9 @@ package actor ProxyProcess {
 
     /// Starts nothing yet.
     package init(_ settings: ProxySettings, notify: @escaping @Sendable (Event) -> Void) {
-        (self.settings, self.notify, sockets) = (settings, notify, ProxySockets(folder: settings.folder))
+        self.settings = settings
+        self.notify = notify
+        sockets = ProxySockets(folder: settings.folder)
     }
 
     /// Whether HAProxy is installed, for `godwitd doctor`.
@@ -56,7 +58,8 @@ package actor ProxyProcess {
 
     /// Makes the proxy serve a configuration: servers change at run time, and anything else by a reload.
     package func apply(_ wanted: ProxyConfiguration) async -> Outcome {
-        var (configuration, outcome) = (wanted.sanitized, Outcome())
+        var configuration = wanted.sanitized
+        var outcome = Outcome()
         do {
             try prepare()
             outcome.problems = try await dropUnusableCertificates(&configuration)
@@ -107,7 +110,8 @@ package actor ProxyProcess {
     package func detach() {
         log?.close()
         watching?.task.cancel()
-        (log, watching) = (nil, nil)
+        log = nil
+        watching = nil
     }
 
     /// Ends the proxy and its connections, also if an earlier agent started it, and removes its files.
@@ -115,7 +119,8 @@ package actor ProxyProcess {
         detach()
         if let master { try? Pidfd(of: master).signal(SIGTERM) }
         try? FileSystem.removeAll(folder)
-        (loaded, verdicts) = (nil, [:])
+        loaded = nil
+        verdicts = [:]
     }
 
     /// Known by its arguments, since another process may have the number by now.
@@ -210,7 +215,8 @@ package actor ProxyProcess {
             for host in try FileSystem.list(certificateFolder) where !configuration.certificates.keys.contains(host) {
                 try FileSystem.removeAll("\(certificateFolder)/\(host)")
             }
-            (loaded, failure) = (structure, nil)
+            loaded = structure
+            failure = nil
             return nil
         } catch {
             let count = min(8, (failure?.count ?? 0) + 1)

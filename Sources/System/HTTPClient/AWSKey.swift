@@ -14,7 +14,8 @@ package struct AWSKey: Sendable {
             // The id becomes part of a header that libcurl does not check.
             id.utf8.allSatisfy({ (33..<127).contains($0) })
         else { return nil }
-        (self.id, self.secret) = (id, secret)
+        self.id = id
+        self.secret = secret
         sessionToken = variables["AWS_SESSION_TOKEN"].flatMap { $0.isEmpty ? nil : $0 }
     }
 }

@@ -19,7 +19,9 @@ package final class CurlClient: HTTPClient {
             until deadline: ContinuousClock.Instant,
             _ outcome: AsyncStream<Outcome>.Continuation
         ) {
-            (self.request, self.deadline, self.outcome) = (request, deadline, outcome)
+            self.request = request
+            self.deadline = deadline
+            self.outcome = outcome
         }
     }
 
@@ -30,7 +32,9 @@ package final class CurlClient: HTTPClient {
 
     /// Requests beyond `threadLimit` wait in their order, which counts towards `timeLimit`.
     package init(timeLimit: Duration = .seconds(60), answerLimitBytes: Int = 8 << 20, threadLimit: Int = 32) {
-        (self.timeLimit, self.answerLimitBytes, self.threadLimit) = (timeLimit, answerLimitBytes, threadLimit)
+        self.timeLimit = timeLimit
+        self.answerLimitBytes = answerLimitBytes
+        self.threadLimit = threadLimit
     }
 
     package func send(_ request: HTTPRequest) async throws(HTTPError) -> HTTPAnswer {

@@ -12,7 +12,8 @@ final class CurlTransfer {
     private var refusal: String?
 
     init(limitBytes: Int, isAbandoned: @escaping () -> Bool) {
-        (self.limitBytes, self.isAbandoned) = (limitBytes, isAbandoned)
+        self.limitBytes = limitBytes
+        self.isAbandoned = isAbandoned
     }
 
     func run(_ request: HTTPRequest, within time: Duration) throws(HTTPError) -> HTTPAnswer {

@@ -36,7 +36,10 @@ package struct HTTPError: Error, Sendable, Equatable, CustomStringConvertible {
     /// One line with the remedy, where there is one; never a secret.
     package var description: String
 
-    package init(_ kind: Kind, _ description: String) { (self.kind, self.description) = (kind, description) }
+    package init(_ kind: Kind, _ description: String) {
+        self.kind = kind
+        self.description = description
+    }
 
     /// The calling task was cancelled.
     package static let cancelled = HTTPError(.uncertain, "the call was cancelled")
@@ -54,7 +57,9 @@ package struct HTTPRequest: Sendable {
         package var secret: String
 
         package init(scope: String, key: String, secret: String) {
-            (self.scope, self.key, self.secret) = (scope, key, secret)
+            self.scope = scope
+            self.key = key
+            self.secret = secret
         }
     }
 
@@ -87,7 +92,10 @@ package struct HTTPRequest: Sendable {
     package var refusal: (@Sendable (String, UInt16) -> String?)?
 
     package init(_ method: String, _ url: String, headers: [String: String] = [:], body: String? = nil) {
-        (self.method, self.url, self.headers, self.body) = (method, url, headers, body)
+        self.method = method
+        self.url = url
+        self.headers = headers
+        self.body = body
     }
 }
 
@@ -101,7 +109,9 @@ package struct HTTPAnswer: Sendable {
     package var body: [UInt8]
 
     package init(status: Int, headers: [String: String] = [:], body: [UInt8] = []) {
-        (self.status, self.headers, self.body) = (status, headers, body)
+        self.status = status
+        self.headers = headers
+        self.body = body
     }
 
     /// Whether its status is 2xx.
@@ -127,7 +137,8 @@ package func percentEncoded(_ text: String) -> String {
 ///
 /// In a query, a plus sign stands for a space.
 package func percentDecoded(_ text: some StringProtocol, isQuery: Bool = false) -> String? {
-    var (rest, bytes) = (Array(text.utf8)[...], [UInt8]())
+    var rest = Array(text.utf8)[...]
+    var bytes = [UInt8]()
     while let byte = rest.popFirst() {
         guard byte == UInt8(ascii: "%") else {
             bytes.append(isQuery && byte == UInt8(ascii: "+") ? UInt8(ascii: " ") : byte)

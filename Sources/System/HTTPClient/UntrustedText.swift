@@ -5,7 +5,8 @@ internal import ClusterModel
 /// Servers quote what they were sent, also in part or encoded as it came, so every twelve bytes in a row that a secret
 /// has too are left out.
 package func printable(_ words: String, hiding secrets: [String] = []) -> String {
-    let (limit, window) = (300, 12)
+    let limit = 300
+    let window = 12
     // A little more than is shown, so that a secret is still recognised where the cut goes through it.
     let bytes = Array(words.utf8.prefix(limit + window))
     var isHidden = [Bool](repeating: false, count: bytes.count)

@@ -18,7 +18,9 @@ package final class CheckpointKeychain: Sendable {
         /// Takes `keyByteCount` random bytes and a number other than 0.
         package init(number: UInt64, bytes: [UInt8], isPerJob: Bool) {
             precondition(number != 0 && bytes.count == keyByteCount)
-            (self.number, self.bytes, self.isPerJob) = (number, bytes, isPerJob)
+            self.number = number
+            self.bytes = bytes
+            self.isPerJob = isPerJob
         }
     }
 

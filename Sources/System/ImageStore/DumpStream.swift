@@ -14,7 +14,10 @@ package struct DumpFile: Sendable, Equatable {
     package var size: UInt64
 
     package init(name: String, kind: ImageFile.Kind, mode: UInt16, size: UInt64) {
-        (self.name, self.kind, self.mode, self.size) = (name, kind, mode, size)
+        self.name = name
+        self.kind = kind
+        self.mode = mode
+        self.size = size
     }
 }
 
@@ -27,7 +30,9 @@ package struct DumpPiece: Sendable, Equatable {
     package var stored: [UInt8]
 
     package init(file: Int, region: ImageRegion, stored: [UInt8]) {
-        (self.file, self.region, self.stored) = (file, region, stored)
+        self.file = file
+        self.region = region
+        self.stored = stored
     }
 
     /// A region that was encoded into `output`; nil when it holds only zeros.
@@ -168,7 +173,8 @@ package final class DumpWriter: Sendable {
 
     /// Checks pieces and writes them to where they belong; throws an `ImageStoreError`.
     package func write(_ pieces: [DumpPiece]) async throws {
-        let (files, paths) = (files, paths)
+        let files = files
+        let paths = paths
         try await WorkerThreads.run { _ in
             let codec = try RegionCodec()
             for piece in pieces {

@@ -69,10 +69,12 @@ final class ImageReader: Sendable {
         if ImageSealing.isSealed(bytes) {
             let digest = try ImageSealing.digest(of: bytes)
             let opened = try ImageSealing.open(index: bytes, of: place, keychain: keychain, orOutline: orOutline)
-            (sealing, bytes) = (opened.sealing, opened.index)
+            sealing = opened.sealing
+            bytes = opened.index
             seal = ImageSeal(key: opened.key, digest: digest)
         } else {
-            (sealing, seal) = (nil, nil)
+            sealing = nil
+            seal = nil
         }
         do throws(ImageIndexError) { index = try ImageIndex.decode(bytes.span) } catch {
             throw ImageStoreError.undecodable(place, error)
@@ -275,7 +277,8 @@ final class ImageReader: Sendable {
         if let extent = region.extent { return try unsafe content(of: extent, in: (number, file), with: tool) }
         for part in region.parts {
             let pages = try unsafe content(of: part.extent, in: (number, file), with: tool)
-            var (taken, given) = (part.taken, part.pages)
+            var taken = part.taken
+            var given = part.pages
             while given != 0 {
                 let from = taken.trailingZeroBitCount * ImageIndex.pageBytes
                 let before = region.pages & ((1 << UInt64(given.trailingZeroBitCount)) - 1)

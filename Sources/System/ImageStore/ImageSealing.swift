@@ -36,7 +36,9 @@ struct ImageSealing: Sendable {
 
     /// For the data of an image that was sealed before.
     init(key: UInt64, salt: [UInt8], _ bytes: [UInt8]) throws {
-        (self.key, self.salt, parent) = (key, salt, bytes)
+        self.key = key
+        self.salt = salt
+        parent = bytes
         let info = Array("godwit image".utf8) + salt + [1]
         var derived = [UInt8](repeating: 0, count: CheckpointKeychain.keyByteCount)
         var count = 0
@@ -165,7 +167,8 @@ struct ImageSealing: Sendable {
                 "its index is encrypted in format \(form), which this release does not know; upgrade this node's agent"
             )
         }
-        let (start, end) = (prefixByteCount + 8, file.count - 8)
+        let start = prefixByteCount + 8
+        let end = file.count - 8
         let length = number(in: file[prefixByteCount..<start])
         guard length <= end - start, number(in: file[end...]) == XXHash64.hash(file.span.extracting(first: end)) else {
             throw refuse("its index cannot be decrypted: it was changed, or is cut off")

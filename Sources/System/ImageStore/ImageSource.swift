@@ -99,7 +99,8 @@ struct SourceFile: Sendable {
             throw ImageStoreError(.unsuitable, "Folders of images are nested too deeply at \(folder).")
         }
         for part in try FileSystem.list(folder) {
-            let (path, name) = ("\(folder)/\(part)", prefix + part)
+            let path = "\(folder)/\(part)"
+            let name = prefix + part
             guard name != layerName, ImageFile.isValidName(name) else {
                 throw ImageStoreError(.unsuitable, "\(path) has a name that an image cannot have.")
             }

@@ -82,7 +82,9 @@ package final class OutgoingImage: Sendable {
         }
         files.append((try PositionedFile(place.dataPath, O_RDONLY), end..<end + reader.index.dataLength))
         (data, dataLength) = (files, end + reader.index.dataLength)
-        (self.store, self.place, self.seal) = (store, place, seal)
+        self.store = store
+        self.place = place
+        self.seal = seal
     }
 
     deinit { store.endReading(place) }
@@ -135,7 +137,9 @@ package final class IncomingImage: Sendable {
     package let held: [CheckpointGeneration]
 
     fileprivate init(_ store: ImageStore, _ place: CheckpointPlace, sharing: Bool, room: ByteCount?) throws {
-        (self.store, self.place, self.room) = (store, place, room)
+        self.store = store
+        self.place = place
+        self.room = room
         guard !FileSystem.exists(place.path) else {
             throw ImageStoreError(
                 .alreadyExists,

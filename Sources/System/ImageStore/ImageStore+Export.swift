@@ -78,18 +78,24 @@ package final class ExportedImage: Sendable {
             for region in index.files[file].regions.indices {
                 for extent in index.files[file].regions[region].extents where places[extent] == nil {
                     var new = extent
-                    (new.source, new.offset, new.length) = (0, length, extent.length - sealBytes)
+                    new.source = 0
+                    new.offset = length
+                    new.length = extent.length - sealBytes
                     places[extent] = new
                     pieces.append(Piece(extent: extent, file: file, region: region))
                     length += UInt64(new.length)
                 }
             }
         }
-        (index.isSealed, index.dataLength) = (false, length)
+        index.isSealed = false
+        index.dataLength = length
         (dataLength, indexLength) = (length, UInt64(Self.alone(index, places).encoded().count))
         modified = UInt64(max(0, reader.index.taken.seconds))
-        (self.store, self.place, self.reader) = (store, place, reader)
-        (self.description, self.document) = (description, document)
+        self.store = store
+        self.place = place
+        self.reader = reader
+        self.description = description
+        self.document = document
         state = Mutex(
             State(
                 pieces: pieces[...],

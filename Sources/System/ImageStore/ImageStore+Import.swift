@@ -117,7 +117,9 @@ package final class ArchivedImage: Sendable {
         }
         if next == .data { try checkSpace(for: header.size) }
         state.expected.removeFirst()
-        (state.entry, state.rest, state.size) = (next, header.size, header.size)
+        state.entry = next
+        state.rest = header.size
+        state.size = header.size
         if header.size == 0 { try endFile(&state) }
     }
 
@@ -166,7 +168,9 @@ package final class ArchivedImage: Sendable {
         package var record: CheckpointRecord
 
         package init(description: [UInt8], document: [UInt8], record: CheckpointRecord) {
-            (self.description, self.document, self.record) = (description, document, record)
+            self.description = description
+            self.document = document
+            self.record = record
         }
     }
 
@@ -258,9 +262,12 @@ package final class ArchivedImage: Sendable {
             throw Self.refuse("its data and its index are not of the same checkpoint")
         }
         let sealing = try store.keychain.newest(for: place.job).map { try ImageSealing($0) }
-        let (cipher, tool) = (try sealing?.cipher(), try reader.makeTool())
+        let cipher = try sealing?.cipher()
+        let tool = try reader.makeTool()
         var index = old
-        (index.job, index.generation, index.incarnation) = (place.job, place.generation, incarnation)
+        index.job = place.job
+        index.generation = place.generation
+        index.incarnation = incarnation
         index.isSealed = sealing != nil
         let file = try PositionedFile("\(place.partialPath)/data", O_RDWR | O_CREAT | O_EXCL)
         try file.setMode(0o600)
@@ -288,7 +295,8 @@ package final class ArchivedImage: Sendable {
                     }
                     try unsafe bytes.withUnsafeBytes { try unsafe file.write($0, at: offset) }
                     var new = extent
-                    (new.offset, new.length) = (offset, UInt32(bytes.count))
+                    new.offset = offset
+                    new.length = UInt32(bytes.count)
                     new.checksum = XXHash64.hash(bytes.span)
                     places[extent] = new
                     offset += UInt64(bytes.count)

@@ -236,14 +236,17 @@ private final class ImageWriter: Sendable {
             )
             if encoded.encoding == .zero { continue }
             if encoded.isKnown, var known = encoded.contentHash.flatMap({ base?.regions[$0] }) {
-                (known.rawOffset, known.rawLength) = (offset, UInt64(rawLength))
+                known.rawOffset = offset
+                known.rawLength = UInt64(rawLength)
                 shared.append(known)
                 continue
             }
             var region = ImageRegion(rawOffset: offset, rawLength: UInt64(rawLength))
-            (region.pages, region.contentHash) = (encoded.pages, encoded.contentHash)
+            region.pages = encoded.pages
+            region.contentHash = encoded.contentHash
             guard encoded.storedPages != 0 else {
-                (region.encoding, region.parts) = (.composed, parts)
+                region.encoding = .composed
+                region.parts = parts
                 shared.append(region)
                 continue
             }
@@ -258,11 +261,14 @@ private final class ImageWriter: Sendable {
                 checksum: encoded.checksum
             )
             if parts.isEmpty {
-                (region.encoding, region.storedOffset) = (extent.encoding, extent.offset)
-                (region.storedLength, region.checksum) = (extent.length, extent.checksum)
+                region.encoding = extent.encoding
+                region.storedOffset = extent.offset
+                region.storedLength = extent.length
+                region.checksum = extent.checksum
             } else {
                 parts.append(RegionPart(extent: extent, taken: extent.allPages, pages: encoded.storedPages))
-                (region.encoding, region.parts) = (.composed, parts)
+                region.encoding = .composed
+                region.parts = parts
             }
             made.append(region)
             length += Int(extent.length)
@@ -276,7 +282,8 @@ private final class ImageWriter: Sendable {
                 var extent = extent
                 // The place of an extent is its nonce, so it is sealed when that is known.
                 if let cipher = tool.cipher {
-                    let (first, count) = (Int(extent.offset), Int(extent.length))
+                    let first = Int(extent.offset)
+                    let count = Int(extent.length)
                     let stored = unsafe UnsafeMutableRawBufferPointer(rebasing: tool.output[first..<first + count])
                     try unsafe cipher.seal(stored, nonce: ImageSealing.nonce(at: start + extent.offset))
                     extent.checksum = unsafe XXHash64.hash(UnsafeRawBufferPointer(stored))

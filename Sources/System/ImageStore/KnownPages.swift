@@ -53,9 +53,11 @@ internal import Glibc
                 guard earlier.pages >> UInt64(page) & 1 == 1, present >> UInt64(here) & 1 == 1,
                     previous.map({ $0 < here }) ?? true, let new = raw.baseAddress, let old = unsafe bytes.baseAddress
                 else { continue }
-                let (at, before) = (Int(here) * ImageIndex.pageBytes, page * ImageIndex.pageBytes)
+                let at = Int(here) * ImageIndex.pageBytes
+                let before = page * ImageIndex.pageBytes
                 guard unsafe memcmp(new + at, old + before, ImageIndex.pageBytes) == 0 else { continue }
-                (same, previous) = (same | 1 << UInt64(page), here)
+                same = same | 1 << UInt64(page)
+                previous = here
             }
             parts += earlier.parts(for: same).compactMap { place($0, overlap) }
         }
@@ -111,7 +113,8 @@ internal import Glibc
                         overlaps.append(Overlap(file: file, region: region))
                     }
                     let page = UInt64(ImageIndex.pageBytes)
-                    let (first, new) = ((at - begin) / page, (run.offset + done - range.lowerBound) / page)
+                    let first = (at - begin) / page
+                    let new = (run.offset + done - range.lowerBound) / page
                     for number in 0..<count / page {
                         overlaps[overlaps.count - 1].pages[Int(first + number)] = UInt8(new + number)
                     }
@@ -149,7 +152,8 @@ extension ImageRegion {
     func parts(for wanted: UInt64) -> [RegionPart] {
         let whole = extent.map { [RegionPart(extent: $0, taken: $0.allPages, pages: pages)] } ?? parts
         return whole.compactMap { part in
-            var (taken, given) = (part.taken, part.pages)
+            var taken = part.taken
+            var given = part.pages
             var result = RegionPart(extent: part.extent, taken: 0, pages: part.pages & wanted)
             while given != 0 {
                 if given & (~given + 1) & wanted != 0 { result.taken |= taken & (~taken + 1) }

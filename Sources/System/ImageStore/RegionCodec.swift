@@ -95,10 +95,12 @@ internal import LinuxSystem
         let encoding: ImageRegion.Encoding
         let length: Int
         if compressed > 0 {
-            (encoding, length) = (.lz4, Int(compressed))
+            encoding = .lz4
+            length = Int(compressed)
         } else {
             unsafe output.copyMemory(from: present)
-            (encoding, length) = (.raw, present.count)
+            encoding = .raw
+            length = present.count
         }
         return Encoded(
             encoding: encoding,

@@ -25,7 +25,10 @@ final class SharedBase: Sendable {
         numbers: [UInt16],
         alignment: PageAlignment?
     ) {
-        (self.reader, self.sources, self.numbers, self.alignment) = (reader, sources, numbers, alignment)
+        self.reader = reader
+        self.sources = sources
+        self.numbers = numbers
+        self.alignment = alignment
         files = Dictionary(
             reader.index.files.enumerated().map { ($1.name, $0) },
             uniquingKeysWith: { first, _ in first }

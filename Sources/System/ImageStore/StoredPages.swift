@@ -105,7 +105,9 @@ package final class StoredPages: Sendable {
     /// nil when the images hold no memory that could be found; a damaged page map is an error.
     fileprivate init?(_ reader: ImageReader, onClose: @escaping @Sendable () -> Void) throws {
         guard let memory = try reader.memory(with: reader.makeTool()), memory.deferrableBytes > 0 else { return nil }
-        (self.memory, self.reader, self.onClose) = (memory, reader, onClose)
+        self.memory = memory
+        self.reader = reader
+        self.onClose = onClose
         files = Dictionary(
             reader.index.files.enumerated().filter { $1.kind == .image }.map { ($1.name, $0) },
             uniquingKeysWith: { first, _ in first }

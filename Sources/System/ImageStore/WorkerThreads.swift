@@ -10,7 +10,10 @@ enum WorkerThreads {
     private final class Work: Sendable {
         let niceness: Int
         let body: @Sendable () -> Void
-        init(niceness: Int, body: @escaping @Sendable () -> Void) { (self.niceness, self.body) = (niceness, body) }
+        init(niceness: Int, body: @escaping @Sendable () -> Void) {
+            self.niceness = niceness
+            self.body = body
+        }
     }
 
     /// Runs `body` on a thread of its own and waits without holding a thread of Swift's.

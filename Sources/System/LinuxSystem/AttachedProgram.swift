@@ -58,7 +58,10 @@ package struct TerminalSize: Sendable, Equatable {
     package var columns: UInt16
 
     /// Takes the values as they are.
-    package init(rows: UInt16, columns: UInt16) { (self.rows, self.columns) = (rows, columns) }
+    package init(rows: UInt16, columns: UInt16) {
+        self.rows = rows
+        self.columns = columns
+    }
 }
 
 /// A child whose input and output this process has, through pipes or a terminal.
@@ -83,10 +86,13 @@ package final class AttachedProgram: Sendable {
             let peer = other.descriptor.rawValue
             pid = try ProcessRunner.spawn(command, standardInput: peer, standardOutput: peer, standardError: peer)
             withExtendedLifetime(other) {}
-            (output, errors) = (own, nil)
+            output = own
+            errors = nil
             input = Mutex(own)
         } else {
-            let (first, second, third) = (try Self.pipe(), try Self.pipe(), try Self.pipe())
+            let first = try Self.pipe()
+            let second = try Self.pipe()
+            let third = try Self.pipe()
             pid = try ProcessRunner.spawn(
                 command,
                 standardInput: first.reading.descriptor.rawValue,

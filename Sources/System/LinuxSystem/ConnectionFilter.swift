@@ -21,7 +21,8 @@ package final class ConnectionFilter: Sendable {
 
     /// Answers the call that has made the listener readable.
     func answerNext() {
-        var (call, address) = (godwit_connect(), [UInt8](repeating: 0, count: 16))
+        var call = godwit_connect()
+        var address = [UInt8](repeating: 0, count: 16)
         // It fails when the caller was interrupted meanwhile.
         guard unsafe godwit_next_connect(listener.rawValue, &call, &address) == 0 else { return }
         var isAllowed = call.address_length == 0 || call.port == Self.dnsPort

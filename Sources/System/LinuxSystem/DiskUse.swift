@@ -13,7 +13,10 @@ package struct DiskUse: Sendable, Equatable {
     package var files: Int64
 
     /// Takes the values as they are.
-    package init(bytes: Int64, files: Int64) { (self.bytes, self.files) = (bytes, files) }
+    package init(bytes: Int64, files: Int64) {
+        self.bytes = bytes
+        self.files = files
+    }
 
     /// What some paths take together, links not followed; nil if counting takes longer than `timeout`.
     package static func of(_ paths: [String], timeout: Duration = .seconds(60)) async -> DiskUse? {

@@ -10,7 +10,8 @@ extension FileSystem {
 
     /// The name of the network file system that a path is on, or would be made on; nil for a local one.
     package static func networkType(at path: String) -> String? {
-        var (path, raw) = (path, godwit_file_system())
+        var path = path
+        var raw = godwit_file_system()
         while unsafe godwit_statfs(path, &raw) != 0 {
             guard path.count > 1 else { return nil }
             path = parent(of: path)

@@ -14,7 +14,8 @@ extension FileSystem {
     ///
     /// Throws beyond a million, and for what cannot be looked at: nothing is left out in silence.
     package static func tree(at root: String) throws(SystemError) -> [TreeEntry] {
-        var (found, open) = ([TreeEntry](), [""])
+        var found = [TreeEntry]()
+        var open = [""]
         while let path = open.popLast() {
             guard let status = status(root + path) else {
                 throw SystemError(
@@ -50,7 +51,8 @@ extension FileSystem {
             return SystemError("remove", ([root] + names.prefix(20)).joined(separator: "/"), code: code)
         }
         while true {
-            var (number, status) = (folder.rawValue, stat())
+            var number = folder.rawValue
+            var status = stat()
             if let name = left.popLast() {
                 if unsafe unlinkat(number, name, 0) == 0 || errno == ENOENT { continue }
                 guard errno == EISDIR else { throw failure(name, errno) }

@@ -58,7 +58,8 @@ extension Machine {
         defer { close(descriptor) }
         var address = sockaddr()
         address.sa_family = sa_family_t(AF_INET)
-        (address.sa_data.0, address.sa_data.1) = (CChar(truncatingIfNeeded: port >> 8), CChar(truncatingIfNeeded: port))
+        address.sa_data.0 = CChar(truncatingIfNeeded: port >> 8)
+        address.sa_data.1 = CChar(truncatingIfNeeded: port)
         return unsafe bind(descriptor, &address, socklen_t(MemoryLayout<sockaddr>.size)) == 0
     }
 

@@ -14,7 +14,9 @@ package struct VersionNumber: Comparable, Hashable, Sendable, CustomStringConver
 
     /// Puts a version together.
     package init(_ major: Int, _ minor: Int, _ patch: Int = 0) {
-        (self.major, self.minor, self.patch) = (major, minor, patch)
+        self.major = major
+        self.minor = minor
+        self.patch = patch
     }
 
     /// Reads a release such as `6.1.0-18-amd64`, `5.15`, `4.18.0-553.el8_10.x86_64`, `6.18-rc3`; nil when it does not

@@ -42,7 +42,9 @@ package struct ProcessIdentity: Hashable, Sendable, Codable, CustomStringConvert
 
     /// Puts an identity together that was recorded elsewhere.
     package init(pid: Int32, startTicks: UInt64, boot: String) {
-        (self.pid, self.startTicks, self.boot) = (pid, startTicks, boot)
+        self.pid = pid
+        self.startTicks = startTicks
+        self.boot = boot
     }
 
     /// Looks up the process that has this number now; nil when none has.

@@ -100,7 +100,8 @@ package enum ProcessRunner {
         _ = unsafe godwit_spawn_close_from(&actions, Int32(copies.count))
         if let folder = command.workingDirectory { _ = unsafe godwit_spawn_change_folder(&actions, folder) }
 
-        var (none, all) = (sigset_t(), sigset_t())
+        var none = sigset_t()
+        var all = sigset_t()
         unsafe sigemptyset(&none)
         unsafe sigfillset(&all)
         unsafe posix_spawnattr_setsigmask(&attributes, &none)
@@ -246,7 +247,9 @@ package enum ProcessRunner {
             inherited: inherited.map { $0.descriptor.rawValue }
         )
         closeIfOpen(inputRead, outputWrite, errorWrite)
-        (inputRead, outputWrite, errorWrite) = (-1, -1, -1)
+        inputRead = -1
+        outputWrite = -1
+        errorWrite = -1
         let process: Pidfd
         do throws(SystemError) { process = try Pidfd(of: pid) } catch {
             kill(-pid, SIGKILL)
@@ -259,7 +262,9 @@ package enum ProcessRunner {
 
         var output = BoundedOutput(limit: outputLimit)
         var errorOutput = BoundedOutput(limit: outputLimit)
-        var (written, hasTimedOut, isKilled) = (0, false, false)
+        var written = 0
+        var hasTimedOut = false
+        var isKilled = false
         var deadline = start.addingReportingOverflow(max(0, timeout.nanoseconds)).partialValue
         while true {
             var queries = [
@@ -364,7 +369,8 @@ package enum ProcessRunner {
 
     private static func feed(_ input: [UInt8], from offset: Int, to descriptor: Int32) -> Int {
         // The reader may be gone: without this the write would end the agent (EPIPE comes back instead).
-        var (set, old) = (sigset_t(), sigset_t())
+        var set = sigset_t()
+        var old = sigset_t()
         unsafe sigemptyset(&set)
         unsafe sigaddset(&set, SIGPIPE)
         unsafe pthread_sigmask(SIG_BLOCK, &set, &old)

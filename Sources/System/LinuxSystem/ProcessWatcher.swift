@@ -76,7 +76,8 @@ package final class ProcessWatcher: Sendable {
         init() throws(SystemError) {
             let epoll = OwnedDescriptor(owning: try retrying("make an epoll", "") { godwit_epoll_create() })
             let wake = OwnedDescriptor(owning: try retrying("make an eventfd", "") { godwit_eventfd() })
-            let (epollNumber, wakeNumber) = (epoll.rawValue, wake.rawValue)
+            let epollNumber = epoll.rawValue
+            let wakeNumber = wake.rawValue
             _ = try retrying("add to an epoll", "") { godwit_epoll_add(epollNumber, wakeNumber, 0, 0) }
             self.epoll = epoll
             self.wake = wake

@@ -6,7 +6,10 @@ package enum SystemThread {
     private final class Body {
         let name: String
         let run: @Sendable () -> Void
-        init(name: String, run: @escaping @Sendable () -> Void) { (self.name, self.run) = (name, run) }
+        init(name: String, run: @escaping @Sendable () -> Void) {
+            self.name = name
+            self.run = run
+        }
     }
 
     /// Gives the next thread a heap of its own, and lets all later ones share the two.

@@ -28,7 +28,10 @@ package indirect enum Claims: Sendable, Decodable, Equatable {
     }
 
     private static func depth(of json: [UInt8]) -> Int {
-        var (depth, deepest, isText, isEscaped) = (0, 0, false, false)
+        var depth = 0
+        var deepest = 0
+        var isText = false
+        var isEscaped = false
         for byte in json {
             switch Unicode.Scalar(byte) {
             case _ where isEscaped: isEscaped = false

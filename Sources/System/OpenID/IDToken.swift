@@ -54,7 +54,10 @@ package struct IDToken: Sendable {
         else { throw OpenIDError("the ID token has no valid subject") }
         let signed = "\(parts[0]).\(parts[1])"
         do { hash = try RunningDigest.of(text: signed) } catch { throw OpenIDError("\(error)") }
-        (self.claims, self.header, self.subject, self.signed) = (claims, header, subject, Array(signed.utf8))
+        self.claims = claims
+        self.header = header
+        self.subject = subject
+        self.signed = Array(signed.utf8)
         (signature, expires) = (decoded[2], try Self.expiry(of: claims, now: now.seconds))
     }
 
@@ -67,7 +70,8 @@ package struct IDToken: Sendable {
                 "the ID token \(what) by \(Int(min(seconds, 1e12))) s; log in again, or compare the clocks of the provider and the leader"
             )
         }
-        let (start, end) = (max(issued, claims["nbf"]?.number ?? issued), min(expiry, issued + ageLimit))
+        let start = max(issued, claims["nbf"]?.number ?? issued)
+        let end = min(expiry, issued + ageLimit)
         guard start <= now + clockTolerance else { throw refusal("is too early", by: start - now) }
         guard now < end + clockTolerance else { throw refusal("is too old", by: now - end) }
         // Longer than it is accepted, since the next leader's clock may be behind.

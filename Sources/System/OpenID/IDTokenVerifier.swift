@@ -20,7 +20,8 @@ package actor IDTokenVerifier {
 
     /// `pause` is the least time between two fetches from one provider.
     package init(http: any HTTPClient = OpenIDProvider.http, pause: Duration = .seconds(1)) {
-        (self.http, self.pause) = (http, pause)
+        self.http = http
+        self.pause = pause
     }
 
     /// Reads a token that the provider has issued for our client.

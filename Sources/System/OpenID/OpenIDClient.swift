@@ -38,7 +38,8 @@ package struct OpenIDClient: Sendable {
         // A web server holds one client for each login that is under way.
         let names = ["authorization_endpoint", "device_authorization_endpoint", "token_endpoint"]
         metadata = .object(names.reduce(into: [:]) { $0[$1] = all[$1] })
-        (self.provider, self.http) = (provider, http)
+        self.provider = provider
+        self.http = http
         scope = (["openid"] + scopes.filter { $0 != "openid" }).joined(separator: " ")
     }
 
@@ -102,7 +103,8 @@ package struct OpenIDClient: Sendable {
         for request: DeviceRequest,
         sleep: (Duration) async throws -> Void = { try await Task.sleep(for: $0) }
     ) async throws -> Tokens {
-        var (interval, waited) = (request.interval, 0.0)
+        var interval = request.interval
+        var waited = 0.0
         let form = [("grant_type", "urn:ietf:params:oauth:grant-type:device_code"), ("device_code", request.code)]
         while waited < request.lifetime {
             try await sleep(.seconds(interval))

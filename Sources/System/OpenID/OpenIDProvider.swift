@@ -9,7 +9,8 @@ package struct OpenIDError: Error, Sendable, Equatable, CustomStringConvertible 
     package var isTransient = false
 
     init(_ description: String, isTransient: Bool = false) {
-        (self.description, self.isTransient) = (description, isTransient)
+        self.description = description
+        self.isTransient = isTransient
     }
 }
 
@@ -29,7 +30,9 @@ package struct OpenIDProvider: Sendable, Hashable {
 
     /// Takes the values as they are.
     package init(issuer: String, clientID: String, authorities: String? = nil) {
-        (self.issuer, self.clientID, self.authorities) = (issuer, clientID, authorities)
+        self.issuer = issuer
+        self.clientID = clientID
+        self.authorities = authorities
     }
 
     /// Reads the provider's metadata (OpenID Connect Discovery, section 4).

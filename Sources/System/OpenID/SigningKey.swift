@@ -20,12 +20,15 @@ struct SigningKey: Sendable {
         let (kind, content): ([UInt8], [UInt8])
         switch key["kty"]?.text {
         case "RSA" where (256...1025).contains(bytes("n").count) && (1...8).contains(bytes("e").count):
-            (algorithm, kind) = ("RS256", Self.rsa)
+            algorithm = "RS256"
+            kind = Self.rsa
             content = Self.der(0x30, Self.integer(bytes("n")) + Self.integer(bytes("e")))
         case "EC" where key["crv"]?.text == "P-256":
             // Some providers drop leading zeros.
             let point = ["x", "y"].flatMap { ([UInt8](repeating: 0, count: 32) + bytes($0)).suffix(32) }
-            (algorithm, kind, content) = ("ES256", Self.p256, [4] + point)
+            algorithm = "ES256"
+            kind = Self.p256
+            content = [4] + point
         default: return nil
         }
         guard key["use"]?.text ?? "sig" == "sig", key["alg"]?.text ?? algorithm == algorithm else { return nil }
@@ -54,7 +57,8 @@ struct SigningKey: Sendable {
     }
 
     private static func der(_ tag: UInt8, _ content: [UInt8]) -> [UInt8] {
-        let (high, low) = (UInt8(content.count >> 8), UInt8(content.count & 0xFF))
+        let high = UInt8(content.count >> 8)
+        let low = UInt8(content.count & 0xFF)
         return [tag] + (high > 0 ? [0x82, high, low] : low > 127 ? [0x81, low] : [low]) + content
     }
 

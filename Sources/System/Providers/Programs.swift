@@ -42,7 +42,9 @@ enum Programs {
     ///
     /// Every folder and link on the way counts, since who can write a folder can replace what is in it.
     private static func objection(to path: String) -> String? {
-        var (rest, here, linkCount) = (path.split(separator: "/")[...], "", 0)
+        var rest = path.split(separator: "/")[...]
+        var here = ""
+        var linkCount = 0
         while let step = rest.popFirst() {
             let next = "\(here)/\(step)"
             guard let status = FileSystem.status(next), linkCount < 40 else { return "\(next) cannot be inspected" }

@@ -65,7 +65,9 @@ package struct MachineMark: Sendable, Hashable {
     package var token: String
 
     package init(owner: String, name: String, token: String) {
-        (self.owner, self.name, self.token) = (owner, name, token)
+        self.owner = owner
+        self.name = name
+        self.token = token
     }
 }
 
@@ -101,8 +103,13 @@ package struct Launch: Sendable, Equatable {
         identity: String = "",
         isWaking: Bool = false
     ) {
-        (self.className, self.options, self.vcpus, self.memory) = (className, options, vcpus, memory)
-        (self.seeds, self.identity, self.isWaking) = (seeds, identity, isWaking)
+        self.className = className
+        self.options = options
+        self.vcpus = vcpus
+        self.memory = memory
+        self.seeds = seeds
+        self.identity = identity
+        self.isWaking = isWaking
     }
 }
 
@@ -124,7 +131,10 @@ package struct FoundMachine: Sendable, Equatable {
     package var mark: MachineMark
     package var condition: Condition
 
-    package init(_ mark: MachineMark, _ condition: Condition) { (self.mark, self.condition) = (mark, condition) }
+    package init(_ mark: MachineMark, _ condition: Condition) {
+        self.mark = mark
+        self.condition = condition
+    }
 }
 
 /// Why a provider has not done what it was asked.
@@ -141,5 +151,8 @@ package struct ProviderError: Error, Sendable, Equatable, CustomStringConvertibl
     /// One line with the remedy, where there is one; never a secret.
     package var description: String
 
-    package init(_ kind: Kind, _ description: String) { (self.kind, self.description) = (kind, description) }
+    package init(_ kind: Kind, _ description: String) {
+        self.kind = kind
+        self.description = description
+    }
 }

@@ -13,7 +13,10 @@ package struct JobOrder: Sendable {
         package var mark: JobMark
 
         /// Takes the values as they are.
-        package init(name: String = "", mark: JobMark) { (self.name, self.mark) = (name, mark) }
+        package init(name: String = "", mark: JobMark) {
+            self.name = name
+            self.mark = mark
+        }
     }
 
     package var field: Field
@@ -21,7 +24,10 @@ package struct JobOrder: Sendable {
     package var isDescending: Bool
 
     /// Takes the values as they are.
-    package init(_ field: Field, isDescending: Bool = false) { (self.field, self.isDescending) = (field, isDescending) }
+    package init(_ field: Field, isDescending: Bool = false) {
+        self.field = field
+        self.isDescending = isDescending
+    }
 
     /// The key of a job; one that has not ended counts as ending last.
     package func key(name: String, mark: JobMark, ended: Timestamp?) -> Key {

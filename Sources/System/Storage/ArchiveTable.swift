@@ -114,7 +114,8 @@ struct ArchiveTable: JobArchive {
     func summaries(_ search: ArchiveSearch, limit: Int) async throws -> [(key: JobOrder.Key, summary: Data)] {
         let order = search.order
         let columns = (order.field == .name ? ["name"] : []) + [order.field == .ended ? "ended" : "submitted", "id"]
-        var (conditions, values) = ([String](), [Database.Value]())
+        var conditions = [String]()
+        var values = [Database.Value]()
         func require(_ condition: String, _ arguments: [Database.Value] = []) {
             conditions.append(condition)
             values += arguments

@@ -23,7 +23,10 @@ package struct ArchivedJob: Sendable, Codable, Equatable {
     package var record = Data()
 
     /// The rest is filled in afterwards.
-    package init(number: UInt64, id: JobID) { (self.number, self.id) = (number, id) }
+    package init(number: UInt64, id: JobID) {
+        self.number = number
+        self.id = id
+    }
 
     var mark: JobMark { JobMark(time: submitted, id: id) }
 }

@@ -113,7 +113,8 @@ enum AuditTable {
 
     /// At least one, and as many as fit a page.
     private static func decoded(_ rows: some Sequence<[UInt8]>) throws -> [AuditEntry] {
-        var (entries, byteCount) = ([AuditEntry](), 0)
+        var entries = [AuditEntry]()
+        var byteCount = 0
         for bytes in rows {
             byteCount += bytes.count
             guard entries.isEmpty || byteCount <= pageByteLimit else { break }

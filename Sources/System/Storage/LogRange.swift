@@ -37,7 +37,8 @@ struct LogRange: Sendable, Equatable {
             }
             let isContinued = try continues(snapshot, term: term)
             deletion.through = isContinued ? snapshot.index : UInt64(Int64.max)
-            (next.snapshotIndex, next.snapshotTerm) = (snapshot.index, snapshot.term)
+            next.snapshotIndex = snapshot.index
+            next.snapshotTerm = snapshot.term
             next.lastIndex = isContinued ? max(lastIndex, snapshot.index) : snapshot.index
         }
         if let first = batch.entries.first {
@@ -70,7 +71,8 @@ struct LogRange: Sendable, Equatable {
             "A snapshot of log index \(snapshot.index) came when \(lastIndex) was the last durable one."
         }
         guard snapshot.index >= snapshotIndex else { return nil }
-        (snapshotIndex, snapshotTerm) = (snapshot.index, snapshot.term)
+        snapshotIndex = snapshot.index
+        snapshotTerm = snapshot.term
         return snapshot.index - min(snapshot.index, UInt64(max(0, count)))
     }
 

@@ -21,7 +21,8 @@ package struct PackedParts {
     /// Adds a value.
     package mutating func append(_ value: some Encodable) throws {
         let plain = try StateCoding.encode(value)
-        let (length, room) = (Int32(clamping: plain.count), LZ4_compressBound(Int32(clamping: plain.count)))
+        let length = Int32(clamping: plain.count)
+        let room = LZ4_compressBound(Int32(clamping: plain.count))
         var block = [UInt8](repeating: 0, count: Int(room))
         let packed = unsafe LZ4_compress_default(plain, &block, length, room)
         guard packed > 0 else { throw StorageError(.failed, "\(plain.count) bytes are too many to be compressed.") }
@@ -32,7 +33,8 @@ package struct PackedParts {
     /// Reads the next value; nil after the last.
     package mutating func next<Value: Decodable>(_ type: Value.Type) throws -> Value? {
         guard offset < bytes.count else { return nil }
-        let (length, packed) = (try number(), try number())
+        let length = try number()
+        let packed = try number()
         let block = Array(try take(Int(packed)))
         // LZ4 packs no better than that.
         guard (0...255 * block.count).contains(Int(length)) else { throw damage }

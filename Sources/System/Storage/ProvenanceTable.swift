@@ -29,7 +29,8 @@ enum ProvenanceTable {
 
     static func write(_ all: [RecordPage.Provenance], to database: Database) throws {
         for numbered in all {
-            let (number, record) = (Database.Value.number(numbered.number), numbered.record)
+            let number = Database.Value.number(numbered.number)
+            let record = numbered.record
             let user = Database.Value.text(record.user.rawValue)
             try database.execute(
                 "INSERT INTO provenance VALUES (?, ?, ?, ?, ?)",
@@ -91,7 +92,8 @@ enum ProvenanceTable {
         each lists: [[Database.Value]],
         from database: Database
     ) throws -> [RecordPage.Provenance] {
-        var (found, byteCount) = ([RecordPage.Provenance](), 0)
+        var found = [RecordPage.Provenance]()
+        var byteCount = 0
         for values in lists where byteCount < pageByteLimit {
             try database.forEachRow("SELECT number, record FROM provenance \(clause)", values) { row in
                 guard byteCount < pageByteLimit else { return }

@@ -24,7 +24,8 @@ extension StateStore {
 
     private func keepCopy(suffix: String) async throws -> String {
         let folder = URL(filePath: file).deletingLastPathComponent()
-        let (kept, partial) = (folder.path + suffix, folder.path + suffix + ".partial")
+        let kept = folder.path + suffix
+        let partial = folder.path + suffix + ".partial"
         try? FileManager.default.removeItem(atPath: partial)
         defer { try? FileManager.default.removeItem(atPath: partial) }
         try await copy(to: partial)

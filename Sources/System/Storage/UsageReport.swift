@@ -31,7 +31,9 @@ package struct UsageReport: Sendable {
 
     /// An empty report; `includes` is asked with all parts of a key.
     package init(period: Range<Timestamp>, by dimensions: Set<Dimension>, includes: @escaping @Sendable (Key) -> Bool) {
-        (self.period, self.dimensions, self.includes) = (period, Array(dimensions), includes)
+        self.period = period
+        self.dimensions = Array(dimensions)
+        self.includes = includes
     }
 
     /// Adds the part of a record that lies in the period.

@@ -125,7 +125,9 @@ enum UsageTable {
             start: Timestamp(rawValue: row.integer(1)),
             end: Timestamp(rawValue: row.integer(2))
         )
-        (record.site, record.currency, record.amounts) = (row.text(5), row.text(6), amounts(row, from: 7))
+        record.site = row.text(5)
+        record.currency = row.text(6)
+        record.amounts = amounts(row, from: 7)
         return record
     }
 

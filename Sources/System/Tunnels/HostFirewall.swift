@@ -11,7 +11,9 @@ package struct HostRule: Sendable, Equatable {
 
     /// Takes the match as one text; nothing that a user wrote may be in it.
     package init(_ chain: String, _ match: String, isIPv4Only: Bool = false) {
-        (self.chain, self.match, self.isIPv4Only) = (chain, match.split(separator: " ").map(String.init), isIPv4Only)
+        self.chain = chain
+        self.match = match.split(separator: " ").map(String.init)
+        self.isIPv4Only = isIPv4Only
     }
 
     /// The comment by which Godwit knows its rules.
@@ -130,11 +132,16 @@ struct NftChain: Equatable {
 
     /// The forward chains with the policy `drop` in what `nft list chains` prints, apart from those of iptables.
     static func droppingForwardChains(in text: String) -> [NftChain] {
-        var (family, table, name) = ("", "", "")
+        var family = ""
+        var table = ""
+        var name = ""
         var found: [NftChain] = []
         for line in text.split(separator: "\n") {
             let words = line.split(whereSeparator: \.isWhitespace).map(String.init)
-            if words.count > 2, words[0] == "table" { (family, table) = (words[1], words[2]) }
+            if words.count > 2, words[0] == "table" {
+                family = words[1]
+                table = words[2]
+            }
             if words.count > 1, words[0] == "chain" { name = words[1] }
             let isOfIPTables = family != "inet" && table == "filter" && name == "FORWARD"
             if words.contains(["hook", "forward"]), words.contains(["policy", "drop;"]), !isOfIPTables,

@@ -43,7 +43,8 @@ package final class InMemoryNetwork: KernelNetwork, FramePort {
 
     package func addLink(_ name: String, _ kind: LinkKind, hardwareAddress: [UInt8]?) throws(SystemError) {
         guard content.isPermitted else { throw SystemError("make the interface", name, code: EPERM) }
-        let (index, address) = ((links().last?.index ?? 0) + 1, hardwareAddress ?? [2, 0, 0, 0, 0, 0])
+        let index = (links().last?.index ?? 0) + 1
+        let address = hardwareAddress ?? [2, 0, 0, 0, 0, 0]
         change {
             $0.links[name] = KernelLink(name: name, index: index, kind: kind, hardwareAddress: address, isOurs: true)
         }
@@ -58,8 +59,11 @@ package final class InMemoryNetwork: KernelNetwork, FramePort {
     package func removeLink(_ name: String) {
         guard link(name)?.isOurs == true else { return }
         change {
-            ($0.links[name], $0.addresses[name], $0.moving[name]) = (nil, nil, nil)
-            ($0.neighbours[name], $0.remotes[name]) = (nil, nil)
+            $0.links[name] = nil
+            $0.addresses[name] = nil
+            $0.moving[name] = nil
+            $0.neighbours[name] = nil
+            $0.remotes[name] = nil
             $0.routes = $0.routes.mapValues { $0.filter { $0.device != name } }
         }
     }

@@ -129,7 +129,10 @@ package struct KernelRoute: Sendable, Hashable {
 
     /// All addresses are of the prefix's family.
     package init(_ prefix: IPPrefix, via: IPAddress? = nil, device: String?, source: IPAddress? = nil) {
-        (self.prefix, self.via, self.device, self.source) = (prefix, via, device, source)
+        self.prefix = prefix
+        self.via = via
+        self.device = device
+        self.source = source
     }
 }
 
@@ -151,7 +154,8 @@ package struct Neighbour: Sendable, Hashable {
 
     /// Takes the values as they are.
     package init(_ address: IPAddress, _ hardwareAddress: [UInt8]) {
-        (self.address, self.hardwareAddress) = (address, hardwareAddress)
+        self.address = address
+        self.hardwareAddress = hardwareAddress
     }
 }
 

@@ -25,7 +25,8 @@ package actor Dnsmasq: NameServer {
 
     /// `addressFile` tells new containers where it listens, while it does.
     package init(addressFile: String, port: UInt16 = 53) {
-        (self.addressFile, self.port) = (addressFile, port)
+        self.addressFile = addressFile
+        self.port = port
         let namespace = (FileSystem.linkTarget("/proc/self/ns/net") ?? "").filter(\.isNumber)
         hostsFile = "/run/godwit-names-" + namespace + (port == 53 ? "" : "-\(port)")
     }

@@ -33,7 +33,8 @@ package final class NetlinkSocket {
         let number = Glibc.socket(AF_NETLINK, Int32(SOCK_RAW.rawValue | SOCK_CLOEXEC.rawValue), family.rawValue)
         guard number >= 0 else { throw .last("open", "a netlink socket") }
         socket = OwnedDescriptor(owning: number)
-        var (limit, yes) = (timeval(tv_sec: 5, tv_usec: 0), Int32(1))
+        var limit = timeval(tv_sec: 5, tv_usec: 0)
+        var yes = Int32(1)
         unsafe setsockopt(number, SOL_SOCKET, SO_RCVTIMEO, &limit, socklen_t(MemoryLayout<timeval>.size))
         // NETLINK_CAP_ACK: errors do not repeat the request, which may hold keys. NETLINK_GET_STRICT_CHK: dumps filter.
         for option: Int32 in [10, 12] { unsafe setsockopt(number, 270, option, &yes, 4) }

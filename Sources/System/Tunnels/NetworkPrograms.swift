@@ -8,7 +8,8 @@ package enum NetworkPrograms {
         var hasModule = FileSystem.exists("/sys/module/wireguard")
         if !hasModule { hasModule = await succeeds("modprobe", "--dry-run", "wireguard") }
         let wireGuard = hasModule ? "the kernel's" : FileSystem.exists("/dev/net/tun") ? WireGuardProgram.path : nil
-        var (filter, filterRemedy) = (FilterProgram.find("nft"), "")
+        var filter = FilterProgram.find("nft")
+        var filterRemedy = ""
         do { _ = try await FilterProgram.run("nft", ["list", "tables"]) } catch {
             (filter, filterRemedy) = (nil, "\(error)")
         }

@@ -8,7 +8,10 @@ package struct FilterTable: Sendable, Equatable {
     package let body: String
 
     /// Takes the text as it is: nothing that a user wrote may be in it.
-    package init(_ name: String, _ body: String) { (self.name, self.body) = (name, body) }
+    package init(_ name: String, _ body: String) {
+        self.name = name
+        self.body = body
+    }
 }
 
 /// The packet filter of a machine, as far as it is Godwit's.

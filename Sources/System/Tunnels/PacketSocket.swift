@@ -32,9 +32,11 @@ final class PacketSocket: FramePort {
         if index != 0 { _ = unsafe bind(socket.rawValue, Self.address(of: index, type: [0, 0]), Self.address.length) }
         var query = pollfd(fd: socket.rawValue, events: Int16(POLLIN), revents: 0)
         guard unsafe poll(&query, 1, Int32(max(0, limit / .milliseconds(1)).rounded(.up))) > 0 else { return [] }
-        var (frames, buffer) = ([[UInt8]](), [UInt8](repeating: 0, count: 128))
+        var frames = [[UInt8]]()
+        var buffer = [UInt8](repeating: 0, count: 128)
         for _ in 0..<1024 {
-            var (address, length) = ([sockaddr(), sockaddr()], Self.address.length)
+            var address = [sockaddr(), sockaddr()]
+            var length = Self.address.length
             let count = unsafe recvfrom(socket.rawValue, &buffer, 128, 0, &address, &length)
             guard count >= 0 else { break }
             let from = unsafe address.withUnsafeBytes {

@@ -42,7 +42,9 @@ package struct SteeringTable: Sendable {
     /// `port`. An interface believes its peers to be on this machine: packets that are routed to the loopback first
     /// have checksums that survive both rewriting and segmentation.
     package static func rules(port: UInt16) -> FilterTable {
-        let (data, index, guests) = ("@th,64,32 0x04000000", "@th,96,32", WireGuardNames.guestPort)
+        let data = "@th,64,32 0x04000000"
+        let index = "@th,96,32"
+        let guests = WireGuardNames.guestPort
         let onward = "ip daddr set \(index) map @address udp dport set \(index) map @port udp sport set \(port)"
         let source = "ip saddr set \(index) map @source"
         let body = """

@@ -18,7 +18,8 @@ extension SystemNetwork {
         peerNamespace: String
     ) throws(SystemError) {
         let namespace = try OwnedDescriptor(opening: peerNamespace, O_RDONLY)
-        var (message, peer) = (Self.naming(name), Self.naming("eth0"))
+        var message = Self.naming(name)
+        var peer = Self.naming("eth0")
         peer.attributes.add(IFLA.address, peerAddress)
         peer.attributes.add(IFLA.namespace, namespace.rawValue)
         message.attributes.add(IFLA.address, hardwareAddress)
@@ -44,7 +45,8 @@ extension SystemNetwork {
         bridge: String? = nil
     ) throws(SystemError) {
         var message = Self.naming(name)
-        (message.header[8], message.header[12]) = (1, 1)
+        message.header[8] = 1
+        message.header[12] = 1
         if let mtu { message.attributes.add(IFLA.mtu, UInt32(mtu)) }
         if let hardwareAddress { message.attributes.add(IFLA.address, hardwareAddress) }
         if let queueLength { message.attributes.add(IFLA.queue, queueLength) }
@@ -54,7 +56,8 @@ extension SystemNetwork {
 
     /// Has a bridge without ports keep its hardware address, which would else follow that of its first port.
     package func pinAddress(ofBridge name: String) throws(SystemError) {
-        let (bridge, all) = (try index(name), try list(.link, Message(header: [])))
+        let bridge = try index(name)
+        let all = try list(.link, Message(header: []))
         guard !all.contains(where: { $0.attributes[IFLA.master] == bridge.native }),
             let address = all.first(where: { $0.number(at: 4) == bridge })?.attributes[IFLA.address]
         else { return }

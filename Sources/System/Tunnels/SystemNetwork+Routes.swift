@@ -104,13 +104,16 @@ extension SystemNetwork {
         var message = Message(header: [0, 0, 0, 0, 0, 0, 0, FRA.lookUp, 0, 0, 0, 0])
         switch rule {
         case .to(let prefix), .except(let prefix):
-            (message.header[0], message.header[1]) = (prefix.address.family, UInt8(prefix.length))
+            message.header[0] = prefix.address.family
+            message.header[1] = UInt8(prefix.length)
             message.attributes.add(FRA.to, prefix.address.bytes)
         case .from(let prefix):
-            (message.header[0], message.header[2]) = (prefix.address.family, UInt8(prefix.length))
+            message.header[0] = prefix.address.family
+            message.header[2] = UInt8(prefix.length)
             message.attributes.add(FRA.from, prefix.address.bytes)
         case .forwarded(let isIPv6):
-            (message.header[0], message.header[8]) = (UInt8(isIPv6 ? AF_INET6 : AF_INET), FRA.invert)
+            message.header[0] = UInt8(isIPv6 ? AF_INET6 : AF_INET)
+            message.header[8] = FRA.invert
             message.attributes.add(FRA.input, "lo")
         }
         let (priority, table) = if case .except = rule { (mark - 1, RTA.mainTable) } else { (mark, mark) }

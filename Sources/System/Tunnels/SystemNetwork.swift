@@ -107,7 +107,8 @@ package struct SystemNetwork: KernelNetwork {
     }
 
     private static func link(_ message: Message) -> KernelLink {
-        let (all, info) = (message.attributes, message.attributes.nested(IFLA.info))
+        let all = message.attributes
+        let info = message.attributes.nested(IFLA.info)
         let data = info.nested(IFLA.data)
         let kind: LinkKind? =
             switch info.text(IFLA.kind) {
@@ -133,7 +134,8 @@ package struct SystemNetwork: KernelNetwork {
     }
 
     package func addLink(_ name: String, _ kind: LinkKind, hardwareAddress: [UInt8]?) throws(SystemError) {
-        var (message, data) = (Self.naming(name), NetlinkAttributes())
+        var message = Self.naming(name)
+        var data = NetlinkAttributes()
         message.attributes.add(IFLA.group, Self.mark)
         if let hardwareAddress { message.attributes.add(IFLA.address, hardwareAddress) }
         let module: String
@@ -163,7 +165,8 @@ package struct SystemNetwork: KernelNetwork {
     package func raiseLink(_ name: String, mtu: Int, alias: String?) throws(SystemError) {
         var message = Self.naming(name)
         // IFF_UP, among the flags and among those that change.
-        (message.header[8], message.header[12]) = (1, 1)
+        message.header[8] = 1
+        message.header[12] = 1
         message.attributes.add(IFLA.group, Self.mark)
         message.attributes.add(IFLA.mtu, UInt32(mtu))
         if let alias { message.attributes.add(IFLA.alias, alias) }

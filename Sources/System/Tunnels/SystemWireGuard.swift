@@ -63,7 +63,8 @@ package struct SystemWireGuard: WireGuard {
     package func setPeers(_ peers: [WireGuardPeer], on name: String) throws(SystemError) {
         let control = try control(name)
         var found = Dictionary(try control.read().peers.map { ($0.key, Set($0.allowed)) }) { first, _ in first }
-        var (changes, stale) = ([WireGuardChange](), Set<IPPrefix>())
+        var changes = [WireGuardChange]()
+        var stale = Set<IPPrefix>()
         for var peer in peers {
             if let known = found.removeValue(forKey: peer.key) {
                 stale.formUnion(known)

@@ -23,7 +23,9 @@ package struct WireGuardPeer: Sendable, Equatable {
     package var lastHandshake: Timestamp?
 
     package init(key: [UInt8], allowed: [IPPrefix], endpoint: UDPEndpoint? = nil) {
-        (self.key, self.allowed, self.endpoint) = (key, allowed, endpoint)
+        self.key = key
+        self.allowed = allowed
+        self.endpoint = endpoint
     }
 }
 

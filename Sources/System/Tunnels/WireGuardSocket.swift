@@ -10,7 +10,8 @@ struct WireGuardSocket: WireGuardControl {
     var path: String { "/var/run/wireguard/\(name).sock" }
 
     func read() throws(SystemError) -> (port: UInt16, peers: [WireGuardPeer]) {
-        var (port, peers) = (UInt16(0), [WireGuardPeer]())
+        var port = UInt16(0)
+        var peers = [WireGuardPeer]()
         for line in try ask(["get=1"]) {
             let value = String(line.drop { $0 != "=" }.dropFirst())
             switch line.prefix(while: { $0 != "=" }) {

@@ -26,7 +26,9 @@ struct YAMLEvent {
         defer { unsafe yaml_parser_delete(parser) }
         unsafe yaml_parser_set_input_string(parser, bytes.baseAddress, bytes.initialize(fromContentsOf: text.utf8))
 
-        var (events, depth, partCount) = ([YAMLEvent](), 0, 0)
+        var events = [YAMLEvent]()
+        var depth = 0
+        var partCount = 0
         while depth <= YAMLDocument.depthLimit, partCount <= YAMLDocument.partLimit * 2 {
             var raw = unsafe yaml_event_t()
             guard unsafe yaml_parser_parse(parser, &raw) == 1 else { throw unsafe complaint(of: parser, in: text) }
@@ -44,7 +46,11 @@ struct YAMLEvent {
         return events
     }
 
-    init(kind: Kind, place: DocumentPlace, tag: String?) { (self.kind, self.place, self.tag) = (kind, place, tag) }
+    init(kind: Kind, place: DocumentPlace, tag: String?) {
+        self.kind = kind
+        self.place = place
+        self.tag = tag
+    }
 
     private init?(_ raw: yaml_event_t) {
         func text(_ pointer: UnsafeMutablePointer<yaml_char_t>?) -> String? {

@@ -6,7 +6,8 @@ struct YAMLTree {
 
     /// The next one is the last.
     private var events: [YAMLEvent]
-    private var (partCount, repeatedBytes) = (0, 0)
+    private var partCount = 0
+    private var repeatedBytes = 0
     /// The events of what has an anchor, with those that its own aliases stand for.
     private var anchors: [String: Range<Int>] = [:]
     private var taken: [YAMLEvent] = []
@@ -18,7 +19,8 @@ struct YAMLTree {
         guard let event = try next(path) else {
             return DocumentNode(content: .scalar(text: "", isQuoted: false), place: .start)
         }
-        let (place, first) = (event.place, taken.count - 1)
+        let place = event.place
+        let first = taken.count - 1
         partCount += 1
         guard partCount <= YAMLDocument.partLimit else {
             throw DocumentProblems(
@@ -56,7 +58,8 @@ struct YAMLTree {
         depth: Int,
         path: String
     ) throws(DocumentProblems) -> [(key: DocumentKey, value: DocumentNode)] {
-        var (pairs, keys) = ([(key: DocumentKey, value: DocumentNode)](), Set<String>())
+        var pairs = [(key: DocumentKey, value: DocumentNode)]()
+        var keys = Set<String>()
         while try !takeEnd(), let key = try next(path) {
             guard case .scalar(let text, let isPlain) = key.kind else {
                 throw DocumentProblems(key.place, path: path, "a key must be a text, not a list or a mapping")

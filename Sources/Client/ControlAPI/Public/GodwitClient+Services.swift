@@ -24,11 +24,15 @@ public struct ServiceSummary: Sendable, Hashable {
     public let readyCount: Int
 
     init(_ wire: WireService) {
-        (id, name, state, message, isSettled) = (wire.id, wire.name, wire.state, wire.message, wire.isSettled)
-        (targetVersion, stableVersion) = (
-            Int(wire.targetVersion), wire.stableVersion == 0 ? nil : Int(wire.stableVersion)
-        )
-        (desiredCount, readyCount) = (Int(wire.desired), Int(wire.ready))
+        id = wire.id
+        name = wire.name
+        state = wire.state
+        message = wire.message
+        isSettled = wire.isSettled
+        targetVersion = Int(wire.targetVersion)
+        stableVersion = wire.stableVersion == 0 ? nil : Int(wire.stableVersion)
+        desiredCount = Int(wire.desired)
+        readyCount = Int(wire.ready)
     }
 }
 

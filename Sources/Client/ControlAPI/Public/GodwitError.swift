@@ -61,7 +61,8 @@ public struct GodwitError: Error, Sendable, Hashable, CustomStringConvertible {
 
     /// Of a call that never left this process.
     init(_ code: Code, _ message: String) {
-        (self.code, self.message) = (code, message)
+        self.code = code
+        self.message = message
         reason = GodwitReason(Reason(Reason.Code(rawValue: "\(code)")))
     }
 
@@ -79,7 +80,8 @@ public struct GodwitError: Error, Sendable, Hashable, CustomStringConvertible {
             case .unimplemented: .unsupported
             case .internal: .internal
             }
-        (message, wasNotBegun) = (failure.message, failure.wasNotBegun)
+        message = failure.message
+        wasNotBegun = failure.wasNotBegun
         reason = GodwitReason(failure.reason)
         problems = failure.problems.map {
             Problem(line: $0.place.line, column: $0.place.column, path: $0.path, message: $0.message)

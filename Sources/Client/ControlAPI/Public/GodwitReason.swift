@@ -14,7 +14,10 @@ public struct GodwitReason: Sendable, Hashable {
     public let names: [String: String]
 
     init(_ reason: Reason) {
-        (code, node, job) = (reason.code.rawValue, reason.node?.rawValue, reason.job?.rawValue)
-        (numbers, names) = (reason.numbers, reason.names)
+        code = reason.code.rawValue
+        node = reason.node?.rawValue
+        job = reason.job?.rawValue
+        numbers = reason.numbers
+        names = reason.names
     }
 }

@@ -16,9 +16,11 @@ public struct JobDetails: Sendable, Hashable {
     public let members: [JobStatus]
 
     init(_ wire: WireJobShowReply) {
-        (status, decisions) = (JobStatus(wire.job), wire.recentDecisions.map(JobDecision.init))
+        status = JobStatus(wire.job)
+        decisions = wire.recentDecisions.map(JobDecision.init)
         members = wire.members.map(JobStatus.init)
-        (exit, peakMemoryBytes) = (wire.exit.unlessEmpty, Int(clamping: wire.memoryPeakBytes))
+        exit = wire.exit.unlessEmpty
+        peakMemoryBytes = Int(clamping: wire.memoryPeakBytes)
     }
 }
 
@@ -46,6 +48,8 @@ public struct JobDecision: Sendable, Hashable {
     init(_ wire: WireDecision) {
         reason = GodwitReason(wire.cause)
         time = Date(timeIntervalSince1970: wire.timeUnixSeconds)
-        (kind, sentence, numbers) = (wire.kind, wire.sentence, wire.numbers)
+        kind = wire.kind
+        sentence = wire.sentence
+        numbers = wire.numbers
     }
 }

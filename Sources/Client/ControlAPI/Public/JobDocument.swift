@@ -20,7 +20,8 @@ public struct JobDocument: Sendable {
         guard let content = try? Data(contentsOf: file) else {
             throw GodwitError(.invalid, "cannot read \(path): check that it is a file, and that this user may read it")
         }
-        (wire.name, self.file) = (path, path)
+        wire.name = path
+        self.file = path
         wire.content = content
         wire.workingDirectory = file.deletingLastPathComponent().path
     }

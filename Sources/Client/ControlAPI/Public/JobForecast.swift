@@ -44,10 +44,12 @@ public struct JobForecast: Sendable, Hashable {
             case .bestEffort: .bestEffort
             case .unspecified, .UNRECOGNIZED: .unknown
             }
-        (reason, self.node) = (wire.reason, node.unlessEmpty)
+        reason = wire.reason
+        self.node = node.unlessEmpty
         deadline = Date(unlessZero: wire.deadlineUnixSeconds)
         predictedEnd = Date(unlessZero: wire.predictedEndUnixSeconds)
-        (requiredCPUs, availableCPUs) = (wire.requiredVcpus, wire.availableVcpus)
+        requiredCPUs = wire.requiredVcpus
+        availableCPUs = wire.availableVcpus
     }
 }
 
@@ -63,7 +65,9 @@ public struct SubmittedJob: Sendable, Hashable, Identifiable {
     public let waitsFor: String?
 
     init(_ wire: WireJobSubmitReply, notes: [JobNote] = []) {
-        (id, name, waitsFor) = (wire.id, wire.name, wire.waitsFor.unlessEmpty)
+        id = wire.id
+        name = wire.name
+        waitsFor = wire.waitsFor.unlessEmpty
         forecast = JobForecast(wire.admission, node: wire.node, notes: notes)
     }
 }

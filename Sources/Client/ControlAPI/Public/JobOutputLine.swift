@@ -20,6 +20,8 @@ public struct JobOutputLine: Sendable, Hashable {
     init(_ wire: WireLogLine) {
         time = Date(timeIntervalSince1970: wire.timeUnixSeconds)
         member = wire.hasMember ? Int(wire.member) : nil
-        (bytes, isStandardError, isPartial) = (Array(wire.text), wire.isStderr, wire.isPartial)
+        bytes = Array(wire.text)
+        isStandardError = wire.isStderr
+        isPartial = wire.isPartial
     }
 }

@@ -75,10 +75,15 @@ public struct JobStatus: Sendable, Hashable, Identifiable {
     public let memoryBytes: Int
 
     init(_ wire: WireJobSummary) {
-        (id, name, user, message) = (wire.id, wire.name, wire.user, wire.message)
+        id = wire.id
+        name = wire.name
+        user = wire.user
+        message = wire.message
         waitReason = Reason(wire.waitReason).map(GodwitReason.init)
-        (waitsFor, node) = (wire.waitsFor.unlessEmpty, wire.node.unlessEmpty)
-        (memberCount, memberNodes) = (wire.memberCount > 0 ? Int(wire.memberCount) : nil, wire.memberNodes)
+        waitsFor = wire.waitsFor.unlessEmpty
+        node = wire.node.unlessEmpty
+        memberCount = wire.memberCount > 0 ? Int(wire.memberCount) : nil
+        memberNodes = wire.memberNodes
         outputWarning = wire.outputWarning.unlessEmpty
         warnings = wire.warnings.isEmpty ? [wire.outputWarning].filter { !$0.isEmpty } : wire.warnings
         state = State(rawValue: wire.state) ?? .unknown
@@ -91,7 +96,8 @@ public struct JobStatus: Sendable, Hashable, Identifiable {
         progress = wire.progress >= 0 ? wire.progress : nil
         // `Duration` traps on what is no number, or too large.
         cpuTime = .seconds(wire.consumedCpuSeconds > 0 ? min(wire.consumedCpuSeconds, 1e15) : 0)
-        (allocatedCPUs, usedCPUs) = (wire.allocationVcpus, wire.usageVcpus)
+        allocatedCPUs = wire.allocationVcpus
+        usedCPUs = wire.usageVcpus
         memoryBytes = Int(clamping: wire.memoryBytes)
     }
 }

@@ -34,7 +34,8 @@ extension JobSubmitter {
         files: [String: [UInt8]] = [:]
     ) {
         context = SubmitterContext(user: "\(uid):\(gid)", userName: name, files: InMemoryFiles(files))
-        (context.umask, context.environmentNames) = (umask & 0o777, Array(environment.keys))
+        context.umask = umask & 0o777
+        context.environmentNames = Array(environment.keys)
         context.environment = { environment[$0] }
     }
 }
@@ -63,14 +64,22 @@ public struct JobConversionOptions: Sendable, Hashable {
         arguments: [String] = [],
         accepted: [String] = []
     ) {
-        (self.image, self.volumes, self.sbatch, self.qsub) = (image, volumes, sbatch, qsub)
-        (self.arguments, self.accepted) = (arguments, accepted)
+        self.image = image
+        self.volumes = volumes
+        self.sbatch = sbatch
+        self.qsub = qsub
+        self.arguments = arguments
+        self.accepted = accepted
     }
 
     func conversion(ofFile file: String?) throws -> Conversion {
         var conversion = Conversion()
-        (conversion.file, conversion.image, conversion.volumes) = (file, image, volumes)
-        (conversion.sbatchOptions, conversion.qsubOptions, conversion.arguments) = (sbatch, qsub, arguments)
+        conversion.file = file
+        conversion.image = image
+        conversion.volumes = volumes
+        conversion.sbatchOptions = sbatch
+        conversion.qsubOptions = qsub
+        conversion.arguments = arguments
         conversion.accepted = try accepted.map { name in
             if let difference = Difference(rawValue: name) { return difference }
             let known = Difference.allCases.map(\.rawValue).joined(separator: ", ")
@@ -95,7 +104,9 @@ public struct JobNote: Sendable, Hashable, CustomStringConvertible {
 
     init(_ remark: Remark) {
         line = remark.line > 0 ? remark.line : nil
-        (subject, difference, message) = (remark.subject, remark.difference?.rawValue, remark.reason)
+        subject = remark.subject
+        difference = remark.difference?.rawValue
+        message = remark.reason
         description = (remark.line > 0 ? "\(remark.line): " : "") + remark.text
     }
 }

@@ -45,7 +45,9 @@ extension Endpoint {
     private static func changes(_ request: WireEventsRequest, _ call: APICall) throws -> Response {
         let agent = try call.agent
         let logs = WireJobLogsRequest.with {
-            ($0.job.nameOrID, $0.tailLines, $0.follow) = (request.logs, request.tailLines, true)
+            $0.job.nameOrID = request.logs
+            $0.tailLines = request.tailLines
+            $0.follow = true
         }
         @Sendable func followLog(_ events: EventStream) async throws {
             guard !request.logs.isEmpty else { return }
@@ -169,7 +171,8 @@ extension Endpoint {
     private static func invite(_ input: WireInviteRequest, _ call: APICall) async throws -> Response {
         var request = input
         let key = try TokenKey.random()
-        (request.keyHash, request.useLimit) = (key.hash, max(input.useLimit, 1))
+        request.keyHash = key.hash
+        request.useLimit = max(input.useLimit, 1)
         if input.role.isEmpty { request.role = input.user.isEmpty ? "worker" : "submit" }
         if input.lifetimeSeconds == 0 { request.lifetimeSeconds = input.user.isEmpty ? 3600 : 86400 }
         var reply = try await call.agent.call(.invite, request)

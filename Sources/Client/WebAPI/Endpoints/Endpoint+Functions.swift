@@ -69,7 +69,8 @@ extension Endpoint {
             ) {
                 (address: WireCallAddress, call) in
                 let request = WireFunctionCallShowRequest.with {
-                    ($0.call, $0.waitSeconds) = (address.name, address.waitSeconds)
+                    $0.call = address.name
+                    $0.waitSeconds = address.waitSeconds
                 }
                 return try .json(await call.agent.call(.functionCallShow, request))
             },

@@ -111,7 +111,8 @@ final class JobFileUpload {
         }
         conversion.file = options.fileName.isEmpty ? name : options.fileName
         var source = WireDocument()
-        (source.name, source.content) = (conversion.file ?? "the job file", Data(content))
+        source.name = conversion.file ?? "the job file"
+        source.content = Data(content)
         source.workingDirectory = "/" + parts.joined(separator: "/")
         var submitter = SubmitterContext(
             user: options.unixUser.isEmpty ? "65534:65534" : options.unixUser,
@@ -119,13 +120,16 @@ final class JobFileUpload {
             files: files
         )
         submitter.calendar = LocalCalendar { _ in Int(options.utcOffsetMinutes) * 60 }
-        (self.source, self.submitter, self.conversion) = (source.normalized, submitter, conversion)
+        self.source = source.normalized
+        self.submitter = submitter
+        self.conversion = conversion
     }
 
     private static func conversion(_ options: WireJobFileOptions) throws -> Conversion {
         var conversion = Conversion()
         if !options.image.isEmpty { conversion.image = options.image }
-        (conversion.sbatchOptions, conversion.qsubOptions) = (options.sbatch, options.qsub)
+        conversion.sbatchOptions = options.sbatch
+        conversion.qsubOptions = options.qsub
         conversion.arguments = options.argument
         conversion.volumes = try assignments(options.volume, parameter: "volume")
         conversion.accepted = try options.accept.flatMap { $0.split(separator: ",") }.map { name in
@@ -141,7 +145,9 @@ final class JobFileUpload {
         var (name, content, isJobFile): (String?, [UInt8], Bool) = (nil, [], false)
         try await form.read(call, limit: call.server.settings.uploadLimitBytes) { event in
             switch event {
-            case .part("file", let fileName) where content.isEmpty: (name, isJobFile) = (fileName, true)
+            case .part("file", let fileName) where content.isEmpty:
+                name = fileName
+                isJobFile = true
             case .part("attachment", let fileName?):
                 isJobFile = false
                 try attachments.begin(fileName)

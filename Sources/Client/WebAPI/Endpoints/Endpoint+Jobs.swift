@@ -84,7 +84,8 @@ extension Endpoint {
             output: .json([WireJobSteerReply.self])
         ) { (input: WireJobSteerRequest, call) in
             var request = input
-            (request.verb, request.jobs) = (verb, Array(input.jobs.suffix(1)))
+            request.verb = verb
+            request.jobs = Array(input.jobs.suffix(1))
             let reply = try await call.agent.call(.jobSteer, request)
             guard reply.changedCount + reply.unchangedCount == 0, let refusal = reply.refusals.first else {
                 return try .json(reply)

@@ -53,7 +53,8 @@ extension Endpoint {
     }
 
     private static func finishLogin(_ call: APICall) async throws -> Response {
-        let (server, query) = (call.server, Dictionary(call.query.map { ($0.name, $0.value) }) { first, _ in first })
+        let server = call.server
+        let query = Dictionary(call.query.map { ($0.name, $0.value) }) { first, _ in first }
         // Without the cookie, anybody could make a browser finish their own login.
         guard let state = query["state"], server.sessions.cookies("login", of: call.request).contains(state[...]),
             let login = await server.logins.take(state)

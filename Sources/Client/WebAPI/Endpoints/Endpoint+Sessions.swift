@@ -76,7 +76,8 @@ extension Endpoint {
     }
 
     private static func signIn(_ request: WireSignInRequest, _ call: APICall) async throws -> Response {
-        let (sessions, pool) = (call.server.sessions, call.server.pool)
+        let sessions = call.server.sessions
+        let pool = call.server.pool
         let content = try await sessions.signIn(with: request.token, at: pool.cluster)
         let credential = try await sessions.credential(content)
         var reply = try await session(of: credential, through: PooledConnection(credential, from: pool), call.server)

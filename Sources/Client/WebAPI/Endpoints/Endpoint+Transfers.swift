@@ -137,12 +137,14 @@ extension Endpoint {
         try await call.forEachPiece(limit: .max) { bytes in
             if piece.data.count + bytes.readableBytes > APICall.bodyLimit {
                 _ = try await call.agent.call(.checkpointImport, piece)
-                (piece.offset, piece.data) = (piece.offset + UInt64(piece.data.count), Data())
+                piece.offset = piece.offset + UInt64(piece.data.count)
+                piece.data = Data()
             }
             piece.data += bytes.readableBytesView
         }
         guard !piece.data.isEmpty else { throw APIError(.badRequest, "send an exported checkpoint as the body") }
-        (piece.isLast, piece.name) = (true, input.name)
+        piece.isLast = true
+        piece.name = input.name
         if input.hasInto { piece.into = input.into }
         return try await call.agent.call(.checkpointImport, piece)
     }

@@ -43,7 +43,8 @@ struct Field: Sendable {
     }
 
     private init?(number: Int, of type: any Message.Type) {
-        var (message, probe) = (type.init(), FieldProbe(number: number))
+        var message = type.init()
+        var probe = FieldProbe(number: number)
         try? message.decodeMessage(decoder: &probe)
         // Only this field is set, so the JSON begins with its name.
         guard let kind = probe.kind, let json = try? message.jsonString() else { return nil }

@@ -11,7 +11,8 @@ struct OpenAPI {
 
     /// `server` is the path below which the API is served.
     static func document(of endpoints: [Endpoint], server: String) -> JSON {
-        var (writer, paths) = (OpenAPI(), [String: [String: JSON]]())
+        var writer = OpenAPI()
+        var paths = [String: [String: JSON]]()
         for endpoint in endpoints {
             paths[endpoint.path, default: [:]][endpoint.verb.rawValue.lowercased()] = writer.operation(endpoint)
         }

@@ -35,7 +35,8 @@ struct Parameter: Sendable {
 
     /// Sets the field, or appends to it.
     func assign<Target: Message>(_ text: String, in message: inout Target) throws {
-        var (value, expected) = (JSON.string(text), "a whole number in its range")
+        var value = JSON.string(text)
+        var expected = "a whole number in its range"
         switch field.kind {
         case .flag:
             (value, expected) = (["true", "false"].contains(text) ? .literal(text) : [], "true or false")

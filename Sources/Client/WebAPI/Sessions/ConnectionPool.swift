@@ -89,7 +89,8 @@ actor ConnectionPool {
         if open.count >= Self.capacity, let oldest = open.min(by: { $0.value.lastUse < $1.value.lastUse }) {
             open[oldest.key] = nil
         }
-        let (id, identity) = (credential.id, ObjectIdentifier(client))
+        let id = credential.id
+        let identity = ObjectIdentifier(client)
         open[id] = (client, .now)
         client.rpc.whenClosed { Task(name: "web.closed") { await self.forget(identity, of: id) } }
         learnAgents(through: client, as: credential)
@@ -142,7 +143,8 @@ final class PooledConnection: BorrowedConnection {
     private let current: Mutex<ControlClient>
 
     init(_ credential: Credential, from pool: ConnectionPool) async throws {
-        (self.credential, self.pool) = (credential, pool)
+        self.credential = credential
+        self.pool = pool
         current = Mutex(try await pool.client(for: credential))
     }
 

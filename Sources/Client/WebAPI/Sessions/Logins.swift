@@ -19,7 +19,10 @@ actor Logins {
     private var pending: [(login: PendingLogin, expiry: ContinuousClock.Instant)] = []
     private var beginningCount = 0
 
-    init(_ settings: WebSettings, pool: ConnectionPool) { (address, self.pool) = (settings.address, pool) }
+    init(_ settings: WebSettings, pool: ConnectionPool) {
+        address = settings.address
+        self.pool = pool
+    }
 
     /// Kept for a moment, because anybody may ask; a private server offers none.
     func providers() async throws -> [WireLoginClient] {

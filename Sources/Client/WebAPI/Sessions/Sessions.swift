@@ -60,7 +60,8 @@ actor Sessions {
     private var finishedLogins: [(link: String, session: String, expiry: ContinuousClock.Instant)] = []
 
     init(_ settings: WebSettings, show: @escaping @Sendable (String) -> Void) {
-        (self.settings, self.show) = (settings, show)
+        self.settings = settings
+        self.show = show
     }
 
     // MARK: Signing in and out

@@ -70,7 +70,8 @@ struct TESCall {
     // MARK: Changes
 
     private func create() async throws -> String {
-        let (task, keys) = (try await TESTask(json: call.wholeBody()), call.server.taskKeys)
+        let task = try await TESTask(json: call.wholeBody())
+        let keys = call.server.taskKeys
         if let key = try call.idempotencyKey { return try await submit(task, key: key) }
         let request = try RunningDigest.of(text: call.credential.id + task.json)
         let key = await keys.key(for: request, isLegacy: route.isLegacy, now: .now)
@@ -82,8 +83,10 @@ struct TESCall {
     private func submit(_ task: TESTask, key: String) async throws -> String {
         let conversion = try TESConversion(task, key: key)
         var request = WireJobSubmitRequest()
-        (request.idempotencyKey, request.refuseMissing) = (key, true)
-        (request.document.name, request.document.content) = ("the task", Data(conversion.document.utf8))
+        request.idempotencyKey = key
+        request.refuseMissing = true
+        request.document.name = "the task"
+        request.document.content = Data(conversion.document.utf8)
         // The job has the task's fields twice: converted, and in its annotation.
         guard request.document.content.count <= 900 << 10 else {
             throw APIError(
@@ -120,7 +123,9 @@ struct TESCall {
     // MARK: Views
 
     private func list(_ query: TESQuery) async throws -> String {
-        var (search, tasks, left) = (query.search, [JSON](), Self.pageLimits)
+        var search = query.search
+        var tasks = [JSON]()
+        var left = Self.pageLimits
         repeat {
             // No more than fit into the page, so that the search's token is also the page's.
             search.pageSize = UInt32(min(query.pageSize - tasks.count, 32))
@@ -163,10 +168,12 @@ struct TESCall {
 
     /// Nil when the log cannot be read: the task's state matters more.
     private func tail(of job: TESJob, isErrors: Bool) async -> String? {
-        var (request, bytes) = (WireJobLogsRequest(), [UInt8]())
-        (request.job.nameOrID, request.tailLines, request.noStdout, request.noStderr) = (
-            job.id, 200, isErrors, !isErrors
-        )
+        var request = WireJobLogsRequest()
+        var bytes = [UInt8]()
+        request.job.nameOrID = job.id
+        request.tailLines = 200
+        request.noStdout = isErrors
+        request.noStderr = !isErrors
         do {
             try await call.agent.forEach(.jobLogs, request) { reply in
                 for line in reply.lines { bytes += [UInt8](line.text) + (line.isPartial ? [] : [UInt8(ascii: "\n")]) }

@@ -43,8 +43,12 @@ struct TESConversion {
                 "executors: a task must have exactly one executor, and this has \(count); \(remedy)"
             )
         }
-        (self.task, self.executor) = (task, executor)
-        (self.task.id, self.task.state, self.task.logs, self.task.creationTime) = (nil, nil, nil, nil)
+        self.task = task
+        self.executor = executor
+        self.task.id = nil
+        self.task.state = nil
+        self.task.logs = nil
+        self.task.creationTime = nil
         keys["name"] =
             "\(Self.jobNamePrefix(for: task.name ?? "task"))-\(String(stableHash(key), radix: 36).suffix(10))"
         try readParameters()
@@ -87,7 +91,8 @@ struct TESConversion {
     }
 
     private mutating func set(_ key: String, _ value: JSON?, from field: String) {
-        (keys[key], fields[key]) = (value, field)
+        keys[key] = value
+        fields[key] = field
     }
 
     // MARK: Executor and resources
@@ -144,7 +149,8 @@ struct TESConversion {
             resources["gpus"] = ["count": resources["gpus"] ?? .literal("1"), "model": .string(model)]
         }
         set("resources", .object(resources), from: "resources")
-        (fields["resources.cpus"], fields["resources.gpus"]) = ("resources.cpu_cores", Parameter.gpus.field)
+        fields["resources.cpus"] = "resources.cpu_cores"
+        fields["resources.gpus"] = Parameter.gpus.field
         if let zones = wanted.zones, !zones.isEmpty {
             set("constraints", ["site": .array(zones.map(JSON.string))], from: "resources.zones")
         }

@@ -37,7 +37,9 @@ struct TESJob {
             let task = try? TESTask(json: Array(annotation.utf8.dropFirst(TESConversion.annotationPrefix.count))),
             task.executors?.count == 1
         else { return nil }
-        (self.shown, self.specification, submitted) = (shown, specification, task)
+        self.shown = shown
+        self.specification = specification
+        submitted = task
     }
 
     var id: String { shown.job.id }
@@ -70,7 +72,9 @@ struct TESJob {
     func task(_ view: View) -> TESTask {
         guard view != .minimal else { return TESTask(id: id, state: state) }
         var task = submitted
-        (task.id, task.state, task.creationTime) = (id, state, Self.time(shown.job.submittedUnixSeconds))
+        task.id = id
+        task.state = state
+        task.creationTime = Self.time(shown.job.submittedUnixSeconds)
         task.executors?[0].env = specification.env
         task.logs = [log]
         guard view == .full else { return task }
@@ -86,7 +90,8 @@ struct TESJob {
 
     /// One for all containers of the job: clients read the exit code from the first.
     private var log: TESTask.Log {
-        let (start, end) = (Self.time(shown.job.startedUnixSeconds), Self.time(shown.job.endedUnixSeconds))
+        let start = Self.time(shown.job.startedUnixSeconds)
+        let end = Self.time(shown.job.endedUnixSeconds)
         var log = TESTask.Log(startTime: start, endTime: end)
         log.metadata = ["job": shown.job.name, "node": shown.job.node].filter { !$0.value.isEmpty }
         if let exitCode { log.logs = [TESTask.ExecutorLog(startTime: start, endTime: end, exitCode: exitCode)] }

@@ -50,7 +50,8 @@ struct TESQuery {
     /// Finds the jobs of all matching tasks, and some others.
     var search: WireJobSearchRequest {
         var request = WireJobSearchRequest()
-        (request.name, request.pageToken) = (TESConversion.jobNamePrefix(for: namePrefix), pageToken)
+        request.name = TESConversion.jobNamePrefix(for: namePrefix)
+        request.pageToken = pageToken
         switch state {
         case nil: break
         case .complete: request.states = ["completed", "failed"]

@@ -133,7 +133,8 @@ extension TESTask {
     }
 
     private static func field(_ path: [any CodingKey]) -> String {
-        var (text, isOwnKey) = ("", false)
+        var text = ""
+        var isOwnKey = false
         for key in path {
             let name = key.stringValue.prefix(64).map {
                 $0.isUppercase && !isOwnKey ? "_" + $0.lowercased() : String($0)

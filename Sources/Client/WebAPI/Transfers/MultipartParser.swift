@@ -103,7 +103,8 @@ struct MultipartParser {
                 isQuoted.toggle()
             } else if scalar == ";", !isQuoted {
                 values[name.lowercased()] = value?.replacing("%22", with: "\"")
-                (name, value) = ("", nil)
+                name = ""
+                value = nil
             } else if value != nil {
                 value?.unicodeScalars.append(scalar)
             } else if scalar == "=" {

@@ -13,7 +13,10 @@ final class UploadSpace: Sendable {
     private let limitBytes: Int
     private let usedBytes = Mutex(0)
 
-    init(folder: String, limitBytes: Int) { (self.folder, self.limitBytes) = (folder, limitBytes) }
+    init(folder: String, limitBytes: Int) {
+        self.folder = folder
+        self.limitBytes = limitBytes
+    }
 
     func take(_ count: Int) throws {
         try usedBytes.withLock { used in
@@ -44,7 +47,10 @@ final class UploadedFiles: SubmitterFiles {
     private let disk = LocalFiles()
 
     /// A job file sees the files in the folder `base`.
-    init(in space: UploadSpace, seenAt base: [String] = []) { (self.space, self.base) = (space, base) }
+    init(in space: UploadSpace, seenAt base: [String] = []) {
+        self.space = space
+        self.base = base
+    }
 
     deinit {
         let (root, count) = state.withLock { ($0.root, $0.byteCount) }

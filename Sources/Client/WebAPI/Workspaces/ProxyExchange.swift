@@ -63,7 +63,8 @@ struct ProxyExchange: Sendable {
 
     /// Writes exactly as much as the head has announced, since a reverse proxy in front may reuse the connection.
     private func receiveBody(_ reply: ProxyRules.Reply, _ first: Data, _ write: Response.Writer) async throws {
-        var (count, next) = (0, Optional(first))
+        var count = 0
+        var next = Optional(first)
         while let piece = next?.prefix((reply.length ?? .max) - count) {
             try await check(piece.count, after: &count)
             try await write(ByteBuffer(bytes: piece))

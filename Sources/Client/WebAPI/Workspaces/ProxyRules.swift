@@ -80,7 +80,8 @@ enum ProxyRules {
         for line in lines.dropFirst() {
             guard let colon = line.firstIndex(of: ":"), line[..<colon].utf8.allSatisfy({ (0x21...0x7E).contains($0) })
             else { throw invalid }
-            let (name, value) = (line[..<colon].lowercased(), line[colon...].dropFirst().drop(while: \.isWhitespace))
+            let name = line[..<colon].lowercased()
+            let value = line[colon...].dropFirst().drop(while: \.isWhitespace)
             switch name {
             case "content-length":
                 guard let length = Int(value), length >= 0, reply.length ?? length == length else { throw invalid }

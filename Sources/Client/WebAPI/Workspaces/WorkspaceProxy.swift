@@ -23,7 +23,9 @@ final class WorkspaceProxy: Sendable {
     private let hostSecret = "\(UInt128.random(in: .min ... .max))"
 
     init(_ settings: WebSettings, pool: ConnectionPool, pages: PageFiles) {
-        (self.settings, self.pool, self.pages) = (settings, pool, pages)
+        self.settings = settings
+        self.pool = pool
+        self.pages = pages
     }
 
     private var isSecure: Bool { settings.address?.isSecure == true }
@@ -90,7 +92,8 @@ final class WorkspaceProxy: Sendable {
 
     /// Nil unless the request is for the host name of a work space.
     func respond(to request: Request) async -> Response? {
-        let (host, port) = (host(of: request), port(of: request))
+        let host = host(of: request)
+        let port = port(of: request)
         let label = String(host.prefix { $0 != "." })
         guard let domain, isLabel(label), host == "\(label).\(domain)\(port)", host != settings.address?.host else {
             return nil

@@ -4,7 +4,10 @@ package struct DatasetUse: Sendable, Codable, Equatable {
     /// An absolute path in the container.
     package var target: String
 
-    package init(_ reference: DatasetReference, target: String) { (self.reference, self.target) = (reference, target) }
+    package init(_ reference: DatasetReference, target: String) {
+        self.reference = reference
+        self.target = target
+    }
 }
 
 extension JobSpecification {

@@ -35,7 +35,8 @@ extension JobSpecification {
 
     /// Takes in what was sent; `env` wins over files of variables, and a later file over an earlier one.
     package mutating func attach(_ attached: (Need, String) -> FileAttachment?) {
-        var (files, values) = (files, [String: String]())
+        var files = files
+        var values = [String: String]()
         let left = (files.environmentFiles ?? []).filter { path in
             guard case .variables(let variables) = attached(.variables, path) else { return true }
             for variable in variables { values[variable.name] = variable.value }

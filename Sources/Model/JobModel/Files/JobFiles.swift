@@ -103,7 +103,10 @@ package struct InputFile: Sendable, Codable, Equatable {
     /// Whether the job's variables are put into it; see ``filled(_:with:)``.
     package var isTemplate = false
 
-    package init(_ source: Source, target: String) { (self.source, self.target) = (source, target) }
+    package init(_ source: Source, target: String) {
+        self.source = source
+        self.target = target
+    }
 
     /// Whether it comes from the submitting machine.
     package var isUpload: Bool { if case .upload = source { true } else { false } }
@@ -115,7 +118,8 @@ package struct InputFile: Sendable, Codable, Equatable {
     ///
     /// - Throws: the name of a variable that is not set.
     package static func filled(_ template: [UInt8], with variables: [String: String]) throws(UnsetVariable) -> [UInt8] {
-        var (result, rest) = ([UInt8](), template[...])
+        var result = [UInt8]()
+        var rest = template[...]
         while let byte = rest.popFirst() {
             if byte == UInt8(ascii: "$"), rest.starts(with: "${".utf8) {
                 result += "${".utf8
@@ -170,7 +174,8 @@ package struct StoragePlace: Sendable, Codable, Equatable, CustomStringConvertib
         guard let first = parts.first, first.first != ".", !parts.contains(".."), !parts.contains("."),
             first.allSatisfy({ $0.isASCII && ($0.isLetter || $0.isNumber || ".-_".contains($0)) })
         else { return nil }
-        (bucket, key) = (String(first), parts.dropFirst().joined(separator: "/"))
+        bucket = String(first)
+        key = parts.dropFirst().joined(separator: "/")
     }
 
     /// What lies below it.
@@ -198,7 +203,9 @@ package struct SecretUse: Sendable, Codable, Equatable {
     package var mode: UInt32?
 
     package init(_ name: String, variable: String? = nil, target: String? = nil) {
-        (self.name, self.variable, self.target) = (name, variable, target)
+        self.name = name
+        self.variable = variable
+        self.target = target
     }
 
     /// Whether a text can name a secret: up to 128 letters, digits and `-_.`, the first of them a letter or digit.

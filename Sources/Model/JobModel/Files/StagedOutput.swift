@@ -26,7 +26,10 @@ package struct StagedOutput: Sendable, Codable, Equatable {
     /// The secret that lets a node store it.
     package var login: String?
 
-    package init(_ path: String, to destination: Destination) { (self.path, self.destination) = (path, destination) }
+    package init(_ path: String, to destination: Destination) {
+        self.path = path
+        self.destination = destination
+    }
 
     /// The names below the destination under which a match is stored; nil if they would lead out of it.
     package func names(for match: String) -> [String]? {

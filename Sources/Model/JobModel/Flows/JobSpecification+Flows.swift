@@ -5,7 +5,10 @@ extension JobSpecification {
         /// The most tasks that run at once; nil leaves it to the room.
         package var atOnce: Int?
 
-        package init(indices: TaskIndices, atOnce: Int? = nil) { (self.indices, self.atOnce) = (indices, atOnce) }
+        package init(indices: TaskIndices, atOnce: Int? = nil) {
+            self.indices = indices
+            self.atOnce = atOnce
+        }
     }
 
     /// Runs the job again and again; each time is a turn.
@@ -47,7 +50,10 @@ extension JobSpecification {
         package var job: String
         package var on: Condition
 
-        package init(job: String, on: Condition = .success) { (self.job, self.on) = (job, on) }
+        package init(job: String, on: Condition = .success) {
+            self.job = job
+            self.on = on
+        }
     }
 
     /// What a job does when one of its dependencies has ended in the wrong way.
@@ -61,7 +67,9 @@ extension JobSpecification {
     /// The same as a job that stands alone, which is what an exported checkpoint becomes.
     package var untied: JobSpecification {
         var result = self
-        (result.name, result.after, result.ifNever) = (nameAsLabel, nil, nil)
+        result.name = nameAsLabel
+        result.after = nil
+        result.ifNever = nil
         for key in StartKey.allCases { result.extraKeys[key.rawValue] = nil }
         return result
     }

@@ -62,9 +62,13 @@ private struct RepeatingInterval {
     }
 
     private mutating func read(period: String) -> Bool {
-        var (rest, isTime) = (period.dropFirst(), false)
+        var rest = period.dropFirst()
+        var isTime = false
         while !rest.isEmpty {
-            if rest.first == "T", !isTime { (rest, isTime) = (rest.dropFirst(), true) }
+            if rest.first == "T", !isTime {
+                rest = rest.dropFirst()
+                isTime = true
+            }
             let digits = rest.prefix { $0.isNumber }
             guard let number = UInt32(digits).map(Int64.init), period.count < 64 else { return false }
             rest = rest.dropFirst(digits.count)

@@ -67,7 +67,8 @@ package struct TaskIndices: Sendable, Codable, Equatable, CustomStringConvertibl
 
     /// The indices at some positions.
     package subscript(positions: Range<Int>) -> TaskIndices {
-        var (result, before) = (self, 0)
+        var result = self
+        var before = 0
         result.runs = runs.compactMap { run in
             defer { before += run.count }
             let part = positions.clamped(to: before..<(before + run.count))
@@ -90,7 +91,9 @@ package struct TaskIndices: Sendable, Codable, Equatable, CustomStringConvertibl
 
     /// Where those of the other indices stand that are among these, rising.
     package func positions(of others: TaskIndices) -> [Int] {
-        var (found, run, before) = ([Int](), 0, 0)
+        var found = [Int]()
+        var run = 0
+        var before = 0
         for index in others.runs.lazy.flatMap({ stride(from: $0.first, through: $0.last, by: $0.step) }) {
             while run < runs.count, runs[run].last < index { (before, run) = (before + runs[run].count, run + 1) }
             guard run < runs.count else { break }

@@ -10,7 +10,9 @@ package struct FunctionCall: Sendable, Codable, Equatable {
         package var digest: String?
 
         package init(name: String, size: ByteCount, digest: String? = nil) {
-            (self.name, self.size, self.digest) = (name, size, digest)
+            self.name = name
+            self.size = size
+            self.digest = digest
         }
 
         /// Whether a name stays below the folder that it is appended to, and fits into a path.
@@ -33,7 +35,10 @@ package struct FunctionCall: Sendable, Codable, Equatable {
     /// Who made a direct call; nil for a call of the trigger.
     package var caller: UserID?
 
-    package init(inputs: [Input], caller: UserID? = nil) { (self.inputs, self.caller) = (inputs, caller) }
+    package init(inputs: [Input], caller: UserID? = nil) {
+        self.inputs = inputs
+        self.caller = caller
+    }
 }
 
 extension JobSpecification {
@@ -49,8 +54,12 @@ extension JobSpecification {
             EnvironmentVariable(name: $0.name, value: values[$0.name] ?? $0.defaultValue ?? "")
         }
         job.environment = (environment + parameters).sorted { $0.name < $1.name }
-        (job.files.call, job.files.samples) = (call, nil)
-        if call.caller != nil { (job.files.trigger, job.files.output) = (nil, nil) }
+        job.files.call = call
+        job.files.samples = nil
+        if call.caller != nil {
+            job.files.trigger = nil
+            job.files.output = nil
+        }
         job.function?.callers = []
         job.function?.title = ""
         job.function?.description = ""

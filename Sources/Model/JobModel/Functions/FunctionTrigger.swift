@@ -75,6 +75,9 @@ package struct SourceObject: Sendable, Equatable {
     package var created: Timestamp?
 
     package init(name: String, version: String, size: ByteCount, arrived: Timestamp) {
-        (self.name, self.version, self.size, self.arrived) = (name, version, size, arrived)
+        self.name = name
+        self.version = version
+        self.size = size
+        self.arrived = arrived
     }
 }

@@ -11,7 +11,10 @@ package struct WorkspaceSettings: Sendable, Codable, Equatable {
     /// The data sets that its owner asked for, sorted.
     package var datasets: [String] = []
 
-    package init(name: String, template: String) { (self.name, self.template) = (name, template) }
+    package init(name: String, template: String) {
+        self.name = name
+        self.template = template
+    }
 }
 
 /// An administrator's file from which users make work spaces.
@@ -24,7 +27,9 @@ package struct WorkspaceTemplate: Sendable, Codable, Equatable {
     package var text: String
 
     package init(name: String, summary: String, text: String) {
-        (self.name, self.summary, self.text) = (name, summary, text)
+        self.name = name
+        self.summary = summary
+        self.text = text
     }
 }
 

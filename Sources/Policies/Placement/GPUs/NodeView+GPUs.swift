@@ -32,7 +32,8 @@ extension NodeView {
         guard let share = request.share else {
             return .devices(free: free, total: healthy.count, wanted: request.count)
         }
-        var (most, isKept) = ((free: ByteCount.zero, total: ByteCount.zero), false)
+        var most = (free: ByteCount.zero, total: ByteCount.zero)
+        var isKept = false
         for var device in healthy {
             let load = gpuClaims.load(on: device, for: job.account)
             let amounts = (free: load.freeMemory(of: device), total: device.memory)

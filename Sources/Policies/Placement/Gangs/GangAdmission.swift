@@ -13,12 +13,14 @@ struct GangAdmission {
 
     /// The verdict on a gang that is not submitted yet.
     func verdict(on submission: Submission) -> AdmissionSummary {
-        var (after, promised) = (state, submission)
+        var after = state
+        var promised = submission
         promised.admission = AdmissionSummary(verdict: .feasible, reason: "")
         // It may be planned under a name that is taken.
         promised.specification.name = "(candidate)"
         _ = after.apply(.job(.submit(promised)))
-        let (job, deadline) = (submission.specification, JobRecord(submission).deadline ?? now)
+        let job = submission.specification
+        let deadline = JobRecord(submission).deadline ?? now
         var summary = AdmissionSummary(verdict: .infeasible, reason: "", deadline: deadline)
         summary.required = VCPUCount(job.resources.cpus.rawValue * Double(job.memberCount))
         guard waitingPromises.count < Pass.bookingLimit else {

@@ -14,7 +14,8 @@ struct GangPreemption {
     ///
     /// With `isUnderWay` the job has been admitted, and has already waited for a part of the pause.
     init?(for job: PlacementCandidate, on node: NodeView, in state: ClusterState, isUnderWay: Bool = false) {
-        let (name, now) = (node.record.node, job.now)
+        let name = node.record.node
+        let now = job.now
         guard job.demand != nil, state.count(of: .placedGangs) > 0 else { return nil }
         let present = state.jobsLeft(on: name).filter { $0.id != job.id }
         let candidates = Set(present.filter(\.isMember).compactMap(\.parent)).compactMap(state.job)
@@ -40,7 +41,8 @@ struct GangPreemption {
             needed.removeAll { $0.id == gang.id }
         }
         guard !needed.isEmpty else { return nil }
-        (gangs, pause) = (needed, Self.pause(of: needed))
+        gangs = needed
+        pause = Self.pause(of: needed)
     }
 
     /// The node on which the fewest members would stand still.

@@ -10,8 +10,10 @@ package struct MemberShortage: Sendable {
     let isPossible: Bool
 
     init(_ job: JobSpecification, fitting: Int, isPossible: Bool) {
-        (needed, spansSites) = (job.memberCount, job.gang?.spansSites == true)
-        (self.fitting, self.isPossible) = (fitting, isPossible)
+        needed = job.memberCount
+        spansSites = job.gang?.spansSites == true
+        self.fitting = fitting
+        self.isPossible = isPossible
     }
 
     var missing: Int { needed - fitting }

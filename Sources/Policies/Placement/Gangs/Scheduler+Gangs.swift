@@ -26,7 +26,8 @@ extension Scheduler {
         ticket.length = min(ticket.length, left.inSeconds)
         ticket.expected = ticket.length
         guard let deadline = record.deadline ?? record.deadlineOfTasks else { return ticket }
-        (ticket.deadline, ticket.isPromised) = (deadline.seconds, record.hasPromise)
+        ticket.deadline = deadline.seconds
+        ticket.isPromised = record.hasPromise
         return ticket
     }
 
@@ -40,7 +41,8 @@ extension Scheduler {
 
     /// A node for every member, or nil.
     mutating func choose(forGang record: JobRecord, _ offer: Pass.Offer, beside booked: [Pass.Booked]) -> Start? {
-        let (placed, count) = (state.members(of: record.id), record.specification.memberCount)
+        let placed = state.members(of: record.id)
+        let count = record.specification.memberCount
         let members =
             placed.isEmpty
             ? Array(repeating: PlacementCandidate(record.newMember(0), now: now), count: count)
@@ -76,7 +78,9 @@ extension Scheduler {
 
     /// Gives each member the best free slot, minding what the queue does not know: disks, addresses, checkpoints.
     private func match(_ members: [PlacementCandidate], to slots: [Int], beside booked: [Pass.Booked]) -> [NodeID]? {
-        var (views, free, nodes) = (roster.views, slots, [NodeID]())
+        var views = roster.views
+        var free = slots
+        var nodes = [NodeID]()
         // Admitted deadlines of gangs were rehearsed with the queue's own order of nodes.
         let sparesBestEffort = !waitingGangs.values.contains(true)
         for member in members {

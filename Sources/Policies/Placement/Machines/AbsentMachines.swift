@@ -71,7 +71,8 @@ package struct ClassStatus: Sendable {
 extension MachineInventory {
     /// Nil when a machine is started as soon as the queue needs one.
     fileprivate func status(of kind: Int) -> ClassStatus? {
-        let (settings, name) = (classes[kind], classes[kind].name)
+        let settings = classes[kind]
+        let name = classes[kind].name
         let error = state.machines.histories[name]?.complaint
         if let booting = fleet.machines(of: kind).first(where: { records[$0].power == .booting }) {
             let before = error.map { " The previous start failed: \($0)" } ?? ""

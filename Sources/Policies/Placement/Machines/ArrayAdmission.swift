@@ -113,7 +113,8 @@ extension Placement {
     ) -> JobRecord? {
         let arrays = old.promisedArrays(at: now).filter { !own.contains($0.id) }
         guard !arrays.isEmpty else { return nil }
-        var (before, after) = (Growth(old, suspects: suspects, now: now), Growth(new, suspects: suspects, now: now))
+        var before = Growth(old, suspects: suspects, now: now)
+        var after = Growth(new, suspects: suspects, now: now)
         _ = (before.startMachines(), after.startMachines())
         return arrays.first { array in
             guard let deadline = array.deadlineOfTasks, let was = before.course(of: array)?.end, was <= deadline.seconds

@@ -11,7 +11,8 @@ struct ArrayDeadlines: Sendable {
     /// How often they are rehearsed while a machine is overdue.
     private static let period = Duration.seconds(10)
 
-    private var (nextLook, nextReview) = (Timestamp.epoch, Timestamp.epoch)
+    private var nextLook = Timestamp.epoch
+    private var nextReview = Timestamp.epoch
     /// What has happened last, and the arrays that were not rehearsed since; the earliest deadline is the last.
     private var (cause, unchecked) = ("", [JobID]())
     /// Those that know that they are late.
@@ -19,7 +20,8 @@ struct ArrayDeadlines: Sendable {
 
     /// The warnings that are due after the orders of a look; `arrays` are all that have not ended.
     mutating func warnings(for arrays: some Sequence<JobID>, _ demand: Demand, _ look: MachineLook) -> [Command] {
-        let (state, now) = (look.inventory.state, look.inventory.now)
+        let state = look.inventory.state
+        let now = look.inventory.now
         let failure = look.failures.min { $0.key < $1.key }?.value
         if let news = failure ?? (now >= nextLook && unchecked.isEmpty ? Self.delay(in: look.inventory) : nil) {
             told.formIntersection(arrays)
@@ -91,7 +93,8 @@ extension MachineInventory {
         let words = ["one", "two", "three", "four", "five", "six", "seven", "eight", "nine"]
         let byClass = Dictionary(grouping: machines) { fleet.machines[$0.machine].kind }
         return byClass.sorted { $0.key < $1.key }.map { kind, machines in
-            let (settings, count) = (classes[kind], machines.count)
+            let settings = classes[kind]
+            let count = machines.count
             let cost = settings.price * machines.reduce(0) { $0 + $1.seconds } / 3600
             return "\(count <= words.count ? words[count - 1] : "\(count)") more `\(settings.name)`"
                 + (cost > 0 ? ", about \(settings.money(cost))" : "")

@@ -26,7 +26,8 @@ struct DeadlineCover {
     private var allowances: [Int]
 
     init(_ inventory: MachineInventory, supposed: ClusterState, suspects: Set<NodeID>) {
-        (self.inventory, self.supposed) = (inventory, supposed)
+        self.inventory = inventory
+        self.supposed = supposed
         present = NodeView.all(of: inventory.state, suspects: suspects, now: inventory.now)
         allowances = inventory.classes.indices.map(inventory.fleet.allowance)
     }
@@ -86,7 +87,8 @@ struct DeadlineCover {
     /// Seconds until a job that counts on a machine is done there.
     func time(of job: PlacementCandidate, on number: Int) -> Double {
         guard let demand = job.demand, let view = counted[number] else { return 0 }
-        let (vcpus, work) = (view.record.vcpus.rawValue, view.demands.reduce(0) { $0 + $1.work })
+        let vcpus = view.record.vcpus.rawValue
+        let work = view.demands.reduce(0) { $0 + $1.work }
         return min(demand.deadline, wait(for: number) + max(demand.work / min(demand.limit, vcpus), work / vcpus))
     }
 
@@ -100,7 +102,8 @@ struct DeadlineCover {
 
     /// What is paid for anyway, then what can be had now by its price, then what has just failed.
     private func candidates() -> [Int] {
-        let (fleet, now) = (inventory.fleet, inventory.now.seconds)
+        let fleet = inventory.fleet
+        let now = inventory.now.seconds
         var tried: Set<[Int]> = []
         let usable = fleet.machines.indices.filter { number in
             let machine = fleet.machines[number]
@@ -125,7 +128,8 @@ struct DeadlineCover {
 
     /// Seconds until a machine can take a job.
     private func wait(for number: Int) -> Double {
-        let (machine, now) = (inventory.fleet.machines[number], inventory.now.seconds)
+        let machine = inventory.fleet.machines[number]
+        let now = inventory.now.seconds
         let left = max(0, inventory.fleet.readiness(of: number, now: now) - now)
         let pause = max(0, inventory.fleet.pauseEnd(of: machine.kind) - now)
         return switch machine.power {
@@ -170,7 +174,8 @@ extension Placement {
         guard let deadline = job.deadline,
             case .machine(let number, _, let isNew) = cover.cover(job, stretch: MachineInventory.stretched)
         else { return nil }
-        let (settings, time) = (inventory.settings(of: number), cover.time(of: job, on: number))
+        let settings = inventory.settings(of: number)
+        let time = cover.time(of: job, on: number)
         let plan =
             isNew
             ? inventory.offer([(number, time)]) : "\(inventory.records[number].name), which is already being started"

@@ -25,7 +25,9 @@ struct MachineInventory {
         now: Timestamp
     ) {
         let table = state.machines
-        (self.state, self.now, classes) = (state, now, table.classes)
+        self.state = state
+        self.now = now
+        classes = table.classes
         fleet = Fleet(
             classes.map { MachineClass($0, in: state, mayFreeze: !observation.ignoresPauses) },
             now: now.seconds
@@ -33,7 +35,8 @@ struct MachineInventory {
         records = fleet.machines.map { table.record(NodeID(rawValue: $0.name), of: table.classes[$0.kind], at: now) }
         for kind in classes.indices { fleet.restore(table.histories[classes[kind].name] ?? ClassHistory(), of: kind) }
         for (number, record) in records.enumerated() {
-            let (node, mustGo) = (state.node(record.name), controller(toStop: number) != nil)
+            let node = state.node(record.name)
+            let mustGo = controller(toStop: number) != nil
             var shown = record
             if record.power == .on || record.power == .draining { shown.power = mustGo ? .draining : .on }
             let isRenewing =
@@ -68,7 +71,8 @@ struct MachineInventory {
     /// Whether a machine is beyond a maximum that was lowered.
     func isSurplus(_ number: Int) -> Bool {
         let kind = fleet.machines[number].kind
-        let (numbers, maximum) = (fleet.machines(of: kind), classes[kind].maximum)
+        let numbers = fleet.machines(of: kind)
+        let maximum = classes[kind].maximum
         guard !classes[kind].nodes.isEmpty else { return number - numbers.lowerBound >= maximum }
         // Any of its own nodes may be on: those that were started by hand stay, and then the first.
         func runs(_ one: Int) -> Bool {
@@ -109,7 +113,8 @@ struct MachineInventory {
         let samples = classes.indices.map(lastNode)
         let supposed = records.indices.filter(isSupposed).map { number in
             let kind = fleet.machines[number].kind
-            let (settings, room) = (classes[kind], fleet.classes[kind].room)
+            let settings = classes[kind]
+            let room = fleet.classes[kind].room
             // One that was there before has told what it has.
             let known = state.node(records[number].name).flatMap { $0.state == .left ? nil : $0 }
             let like = known ?? samples[kind]

@@ -27,7 +27,8 @@ struct MachineLook {
     private var now: Timestamp { inventory.now }
 
     init(_ inventory: MachineInventory, observation: MachineObservation) {
-        (self.inventory, self.observation) = (inventory, observation)
+        self.inventory = inventory
+        self.observation = observation
         histories = inventory.classes.map { inventory.state.machines.histories[$0.name] ?? ClassHistory() }
     }
 
@@ -35,14 +36,16 @@ struct MachineLook {
 
     /// Takes in what providers and nodes have shown of a machine.
     mutating func hear(of number: Int) {
-        let (record, node) = (inventory.records[number], state.node(inventory.records[number].name))
+        let record = inventory.records[number]
+        let node = state.node(inventory.records[number].name)
         let silence = node?.state == .active ? observation.silences[record.name] : nil
         let isThere = silence.map { $0 < Self.silenceLimit } ?? false
         switch (record.power, observation.reports[MachineStep(record)]) {
         case (.booting, _) where isThere && silence ?? .zero < now - record.since:
             let kind = inventory.fleet.machines[number].kind
             (histories[kind].vcpus, histories[kind].memory) = (node?.vcpus, node?.memory)
-            (histories[kind].gpus, histories[kind].complaint) = (node?.deviceCount, nil)
+            histories[kind].gpus = node?.deviceCount
+            histories[kind].complaint = nil
             receive(.joined, of: number, "Machine \(record.name) has joined after \((now - record.since).text).")
         case (.booting, .refused(let why)): fail(.refused, number, "The provider refuses \(record.name): \(why)")
         case (.booting, .failed(let why)): fail(.failed, number, "Machine \(record.name) has failed: \(why)")
@@ -79,7 +82,8 @@ struct MachineLook {
 
     /// Takes a machine that is on although nobody here has asked for it.
     private mutating func adopt(_ number: Int, since: Timestamp) {
-        let (record, isKnown) = (inventory.records[number], state.machines[inventory.records[number].name] != nil)
+        let record = inventory.records[number]
+        let isKnown = state.machines[inventory.records[number].name] != nil
         // One that is shutting down is still heard.
         guard !isKnown || since > record.since || now - record.since > inventory.settings(of: number).shutdownLimit
         else {
@@ -124,7 +128,9 @@ struct MachineLook {
 
     /// Carries out what administrators, providers and certificates demand of a machine.
     mutating func oblige(_ number: Int) {
-        let (record, machine, moment) = (inventory.records[number], inventory.fleet.machines[number], now.seconds)
+        let record = inventory.records[number]
+        let machine = inventory.fleet.machines[number]
+        let moment = now.seconds
         guard let reason = inventory.controller(toStop: number) else {
             let settings = inventory.fleet.classes[machine.kind]
             guard !machine.power.isPaid, !machine.isBarred || record.hand == .started, settings.isAvailable,
@@ -150,7 +156,8 @@ struct MachineLook {
 
     /// One that was awake after its moment has tried in vain; waking it again at once would keep it on for ever.
     private func isDueForRenewal(_ number: Int) -> Bool {
-        let (record, settings) = (inventory.records[number], inventory.settings(of: number))
+        let record = inventory.records[number]
+        let settings = inventory.settings(of: number)
         guard let due = state.node(record.name)?.renewal, due < now, !state.issuers(for: settings).isEmpty else {
             return false
         }
@@ -163,7 +170,8 @@ struct MachineLook {
     /// Writes an order into the machine's record; one to stop a machine that works is carried out by way of draining.
     mutating func carryOut(_ order: Order) {
         let number = order.machine
-        var (record, order) = (inventory.records[number], order)
+        var record = inventory.records[number]
+        var order = order
         switch order.action {
         case .undrain: return
         case .start, .wake: (record.power, record.since, record.suspends) = (.booting, now, order.action == .wake)
@@ -187,7 +195,8 @@ struct MachineLook {
         record.reason = inventory.fleet.sentence(for: order)
         if case .notJoined(let limit) = order.reason {
             let complaint = "Machine \(record.name) has not joined within \(Duration.seconds(saturating: limit).text)."
-            (failures[record.name], histories[inventory.fleet.machines[number].kind].complaint) = (complaint, complaint)
+            failures[record.name] = complaint
+            histories[inventory.fleet.machines[number].kind].complaint = complaint
         }
         audit(record, record.reason)
         inventory.records[number] = record
@@ -247,7 +256,8 @@ struct MachineLook {
                 decision.machines.append(record)
             }
         }
-        (decision.sentences, decision.keepers) = (sentences + warnings.map { "Class \($0.message)" }, keepers)
+        decision.sentences = sentences + warnings.map { "Class \($0.message)" }
+        decision.keepers = keepers
         decision.reasons = reasons + warnings.map { Reason(.budgetWarning, names: ["class": $0.className]) }
         for (kind, settings) in inventory.classes.enumerated() {
             let isPaid =

@@ -30,7 +30,11 @@ package struct MachineStep: Sendable, Hashable {
 
     /// That at which a machine is.
     package init(_ record: MachineRecord) {
-        (name, token, power, since, drained) = (record.name, record.token, record.power, record.since, record.drained)
+        name = record.name
+        token = record.token
+        power = record.power
+        since = record.since
+        drained = record.drained
     }
 }
 

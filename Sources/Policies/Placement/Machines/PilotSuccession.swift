@@ -18,13 +18,15 @@ struct PilotSuccession {
 
     /// Starts and keeps machines in `look`, and returns the pilots to drain now.
     static func plan(_ look: inout MachineLook, supposed: ClusterState) -> [NodeID] {
-        let (inventory, now) = (look.inventory, look.inventory.now)
+        let inventory = look.inventory
+        let now = look.inventory.now
         let pilots = inventory.records.indices.compactMap { number in
             inventory.drainTime(of: number).map { (number: number, drain: $0) }
         }
         var (succession, due): (PilotSuccession?, [NodeID]) = (nil, [])
         for (number, drain) in pilots.sorted(by: { ($0.drain, $0.number) < ($1.drain, $1.number) }) {
-            let (record, kind) = (inventory.records[number], inventory.fleet.machines[number].kind)
+            let record = inventory.records[number]
+            let kind = inventory.fleet.machines[number].kind
             var isDue = drain <= now || look.observation.reports[MachineStep(record)] == .reclaimed
             let lead = MachineInventory.stretched(inventory.fleet.lead(of: kind, isSuspended: false))
             if isDue || drain - now <= .seconds(saturating: lead), let node = inventory.state.node(record.name) {
@@ -97,7 +99,8 @@ struct PilotSuccession {
 
     /// The pilots of a class that wait in the queue and that no job counts on, then one that may be requested.
     private func candidates(_ inventory: MachineInventory, like source: Int) -> [Int] {
-        let (fleet, kind) = (inventory.fleet, inventory.fleet.machines[source].kind)
+        let fleet = inventory.fleet
+        let kind = inventory.fleet.machines[source].kind
         let counted = Set(targets.compactMap(\.machine))
         let queued = fleet.machines(of: kind).filter { fleet.machines[$0].power == .booting && !counted.contains($0) }
         guard fleet.allowance(of: kind) > 0, !fleet.isPaused(kind, now: inventory.now.seconds) else { return queued }

@@ -55,8 +55,10 @@ package struct ScalingPlan: Sendable {
             MachineInventory(state, observation: observation, lastUsed: lastUsed, now: now),
             observation: observation
         )
-        let (numbers, supposed) = (look.inventory.records.indices, look.inventory.supposedState())
-        let (names, stored) = (look.inventory.records.map(\.name), look.inventory)
+        let numbers = look.inventory.records.indices
+        let supposed = look.inventory.supposedState()
+        let names = look.inventory.records.map(\.name)
+        let stored = look.inventory
         for number in numbers { look.hear(of: number) }
         for number in numbers { look.oblige(number) }
         var limits = Plan()
@@ -88,7 +90,8 @@ package struct ScalingPlan: Sendable {
     // MARK: Deadlines
 
     private mutating func keepDeadlines(_ look: inout MachineLook, supposed: ClusterState, _ outcome: inout Outcome) {
-        let (state, now) = (look.inventory.state, look.inventory.now)
+        let state = look.inventory.state
+        let now = look.inventory.now
         let waiting = DeadlineCover.waiting(in: state, now: now)
         let before = awaited
         awaited = [:]
@@ -97,7 +100,8 @@ package struct ScalingPlan: Sendable {
         }
         var cover = DeadlineCover(look.inventory, supposed: supposed, suspects: look.observation.doubted)
         for record in waiting {
-            let (job, old) = (PlacementCandidate(record, now: now), before[record.id])
+            let job = PlacementCandidate(record, now: now)
+            let old = before[record.id]
             let failure = old.flatMap { look.failures[$0.machine] }
             func tell(_ event: JobEvent) {
                 outcome.commands.append(.job(.note([event.decision(for: record.id, at: now)])))
@@ -114,7 +118,8 @@ package struct ScalingPlan: Sendable {
             guard way == nil else { continue }
             let alone = cover.timeWithoutMachines(of: job)
             if let (number, time) = cover.soonest(for: job), time < alone ?? .infinity {
-                let (name, end) = (look.inventory.records[number].name, now + .seconds(saturating: time))
+                let name = look.inventory.records[number].name
+                let end = now + .seconds(saturating: time)
                 awaited[record.id] = (name, true)
                 guard old?.isLate != true else { continue }
                 tell(.machineTooLate(name, end: end))
@@ -131,7 +136,9 @@ package struct ScalingPlan: Sendable {
 
     /// Starts machines to which `RescuePlan` can move the jobs of nodes that cannot keep their deadlines.
     private mutating func relieve(_ look: inout MachineLook, _ cover: inout DeadlineCover) {
-        let (state, now, before) = (look.inventory.state, look.inventory.now, troubleSince)
+        let state = look.inventory.state
+        let now = look.inventory.now
+        let before = troubleSince
         troubleSince = [:]
         for view in cover.present where !view.isSuspect && view.record.state == .active && !view.demands.isEmpty {
             let node = view.record.node
@@ -186,13 +193,15 @@ package struct ScalingPlan: Sendable {
     }
 
     private static func estimator(of inventory: MachineInventory) -> [String] {
-        let (fleet, now) = (inventory.fleet, inventory.now.seconds)
+        let fleet = inventory.fleet
+        let now = inventory.now.seconds
         func text(until moment: Double) -> String {
             Duration.seconds(saturating: max(0, moment - now).rounded(.up)).text
         }
         var lines: [String] = []
         for (number, record) in inventory.records.enumerated() {
-            let (end, settings) = (fleet.idleEnd(of: number), inventory.settings(of: number))
+            let end = fleet.idleEnd(of: number)
+            let settings = inventory.settings(of: number)
             if record.power == .booting {
                 let limit = text(until: (record.since + settings.effectiveBootLimit).seconds)
                 let ready = text(until: fleet.readiness(of: number, now: now))

@@ -13,14 +13,17 @@ extension Scheduler {
         let imagined = machines.indices.filter(inventory.isSupposed).map { machines[$0] }
         look(at: supposed, suspects: suspects.subtracting(imagined), now: inventory.now)
         // Tickets first: they may bring accounts and pools.
-        let (rests, end) = (rests(), now + .seconds(saturating: inventory.fleet.foresight))
+        let rests = rests()
+        let end = now + .seconds(saturating: inventory.fleet.foresight)
         var upcoming = sleeping().filter { $0.moment <= end }.map { (ticket: $0.ticket, time: $0.moment.seconds) }
         for schedule in state.jobs(in: .scheduled) where schedule.nextRunNeedsCapacity {
             guard let due = schedule.flow?.turns?.due, due <= end else { continue }
             // Of a workflow, the jobs that begin it.
             for job in state.templates(of: schedule) where !job.isTemplate || job.mayBeget {
                 var ticket = ticket(for: job)
-                (ticket.array, ticket.deadline, ticket.isPromised) = (nil, .infinity, false)
+                ticket.array = nil
+                ticket.deadline = .infinity
+                ticket.isPromised = false
                 let count = job.specification.array.map { min($0.indices.count, $0.atOnce ?? .max, Self.turnLimit) }
                 for index in 0..<(count ?? 1) {
                     ticket.id = JobID(rawValue: "\(job.id)+\(index)")
@@ -33,7 +36,8 @@ extension Scheduler {
             pools: [],
             upcoming: upcoming
         )
-        (demand.line.packs, demand.rests) = (true, rests)
+        demand.line.packs = true
+        demand.rests = rests
         var groups: [[Int]: Int] = [:]
         demand.seats = machines.map { name in
             let node = roster.part(of: name) ?? 0

@@ -40,7 +40,9 @@ extension Scheduler {
         var after = state
         for command in starts { _ = after.apply(command) }
         return waiting.prefix(judgedLimit).map { record in
-            let (job, suspects, before) = (PlacementCandidate(record, now: now), roster.suspects, after)
+            let job = PlacementCandidate(record, now: now)
+            let suspects = roster.suspects
+            let before = after
             if let plan = Placement.admission(
                 withMachineFor: job,
                 without: nil,

@@ -84,12 +84,15 @@ struct Roster: Sendable {
         line: inout Line,
         now: Timestamp
     ) {
-        (records, self.suspects, self.shares) = (nodes, suspects, shares)
+        records = nodes
+        self.suspects = suspects
+        self.shares = shares
         self.shares.prune(at: now)
         owners = Self.owners(among: nodes)
         faultyMounts = Self.faultyMounts(among: nodes)
         mostGPUMemory = Self.mostGPUMemory(among: nodes)
-        (present, line.capacity) = ([], Room())
+        present = []
+        line.capacity = Room()
         mostVCPUs = max(0.01, nodes.map(\.vcpus.rawValue).max() ?? 1)
         // A line that packs fills its nodes in the order of their numbers.
         let machines = nodes.filter { $0.machineRank != nil }.sorted { $0.machineRank ?? 0 < $1.machineRank ?? 0 }
@@ -163,7 +166,8 @@ struct Roster: Sendable {
     // MARK: Pools
 
     mutating func pool(of record: JobRecord, avoiding nodes: [NodeID], line: inout Line, now: Timestamp) -> Int {
-        let (terms, resources) = (record.specification.terms, record.specification.resources)
+        let terms = record.specification.terms
+        let resources = record.specification.resources
         // For a job that runs it tells only whom it competes with.
         let waits = record.state == .queued
         let entry = waits ? record.resumption.flatMap { record.checkpoint($0.generation) } : nil

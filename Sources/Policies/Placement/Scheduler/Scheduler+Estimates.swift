@@ -28,7 +28,11 @@ package struct DryRun: Sendable {
     /// A job that no node will ever take keeps its reason.
     package mutating func hold(because obstacle: WaitReason) {
         guard let node = start?.node ?? later else { return }
-        (start, later, reason, estimate, end) = (nil, node, obstacle, nil, nil)
+        start = nil
+        later = node
+        reason = obstacle
+        estimate = nil
+        end = nil
     }
 }
 
@@ -97,7 +101,8 @@ extension Scheduler {
             Submission(id: id, specification: specification, submitter: user, time: now, admission: admission)
         )
         // On the original, where the next question finds them.
-        let (ticket, job) = (ticket(for: record), PlacementCandidate(record, now: now))
+        let ticket = ticket(for: record)
+        let job = PlacementCandidate(record, now: now)
         roster.refresh(roster.present, for: job, state, now: now)
         var copy = self
         copy.probe = record

@@ -65,7 +65,9 @@ extension Scheduler {
         limit: Int,
         accepts: (JobRecord) -> Bool = { _ in true }
     ) -> (starts: [Start], booked: [Pass.Booked]) {
-        var (pass, starts, budget) = (line.beginPass(now: now.seconds), [Start](), Self.exactBudget)
+        var pass = line.beginPass(now: now.seconds)
+        var starts = [Start]()
+        var budget = Self.exactBudget
         var upcoming: [JobID: ArraySlice<JobID>] = [:]
         var unjudged = 0
         while starts.count < limit, unjudged < judgedLimit, let offer = line.next(in: &pass) {
@@ -97,7 +99,8 @@ extension Scheduler {
                 upcoming[array] = state.upcomingTasks(of: array, limit: 2 * taken + 1).dropFirst(taken)
             }
             guard let next = upcoming[array]?.popFirst() else { continue }
-            (ticket.id, ticket.rank.index) = (next, .max)
+            ticket.id = next
+            ticket.rank.index = .max
             line.add(ticket)
             unsettled.append(next)
         }
@@ -228,7 +231,8 @@ extension Scheduler {
         if let node = state.exhaustedNodes(for: record).first {
             return .vcpus(needed: state.guarantee(of: record) ?? .zero, free: .zero, on: node)
         }
-        let (ticket, job) = (ticket(for: record), PlacementCandidate(representative(of: record), now: now))
+        let ticket = ticket(for: record)
+        let job = PlacementCandidate(representative(of: record), now: now)
         let hindrance = line.hindrance(to: ticket, now: now.seconds)
         switch hindrance {
         case .quota(let room):

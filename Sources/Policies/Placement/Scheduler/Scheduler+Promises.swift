@@ -67,7 +67,8 @@ extension Scheduler {
     ) -> (JobRecord, NodeID)? {
         let waiting = promises.filter { !$0.isTask && line.waiting($0.id)?.isPromised == true }
         guard let weight = waiting.map(\.specification.weight).min() else { return nil }
-        var (before, after) = (self, self)
+        var before = self
+        var after = self
         after.look(at: new, suspects: roster.suspects, now: now)
         for record in changed where line.isRunning(record.id) {
             guard let old = state.job(record.id) else { continue }
@@ -77,7 +78,8 @@ extension Scheduler {
                 after.standStill(record)
             }
         }
-        let (kept, stillKept) = (before.places(keeping: waiting), after.places(keeping: waiting))
+        let kept = before.places(keeping: waiting)
+        let stillKept = after.places(keeping: waiting)
         return waiting.lazy.compactMap { job in stillKept[job.id] == nil ? kept[job.id].map { (job, $0) } : nil }.first
     }
 
@@ -96,7 +98,8 @@ extension Scheduler {
     mutating func standStill(_ record: JobRecord) {
         var ticket = holdingPromisedCPUs(ticket(for: record), of: record)
         // Long, and yet no length that a rehearsal would replace by a guess.
-        (ticket.length, ticket.expected) = (Ticket.unknownLength / 2, Ticket.unknownLength / 2)
+        ticket.length = Ticket.unknownLength / 2
+        ticket.expected = Ticket.unknownLength / 2
         line.remove(record.id)
         roster.remove(record.id)
         let parts = roster.add(record, to: occupiedNodes(record), in: state, now: now)
@@ -107,7 +110,9 @@ extension Scheduler {
     private mutating func places(keeping promises: [JobRecord]) -> [JobID: NodeID] {
         var open = Dictionary(promises.map { ($0.id, PlacementCandidate($0, now: now)) }) { first, _ in first }
         let pinned = state.activeJobs.filter { $0.pinnedAllocation != nil }
-        var (rehearsal, places, count) = (rehearsal(), [JobID: NodeID](), 0)
+        var rehearsal = rehearsal()
+        var places = [JobID: NodeID]()
+        var count = 0
         while !open.isEmpty, count < Forecast.rehearsalLimit, let starts = rehearsal.step() {
             count += starts.count
             for start in starts {

@@ -74,7 +74,8 @@ package struct Scheduler: Sendable {
             validUntil = moments.filter { $0 > moment }.min() ?? Timestamp(rawValue: .max)
         }
         let old = state
-        (state, now) = (new, moment)
+        state = new
+        now = moment
         var changed = new.changedJobs(since: old) + unsettled
         unsettled = []
         // Instances take their guarantee from their service.
@@ -218,7 +219,8 @@ package struct Scheduler: Sendable {
             now: now
         )
         ticket.priority = state.shares.priority(of: record.specification)
-        (ticket.rank.weight, ticket.rank.submitted) = (record.specification.weight, record.submitted.rawValue)
+        ticket.rank.weight = record.specification.weight
+        ticket.rank.submitted = record.submitted.rawValue
         ticket.rank.index = record.index ?? 0
         ticket.holdsCPU = record.holdsCPU
         ticket.isExclusive = record.specification.isExclusive
@@ -257,7 +259,8 @@ package struct Scheduler: Sendable {
         held.guaranteedMillis = isCounted(record) ? max(ticket.size.millis, millis) : millis
         guard promisesHoldCPUs else { return held }
         held.size.millis = held.guaranteedMillis
-        (held.holdsCPU, held.expected) = (true, ticket.length)
+        held.holdsCPU = true
+        held.expected = ticket.length
         return held
     }
 

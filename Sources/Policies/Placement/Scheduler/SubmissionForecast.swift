@@ -25,8 +25,10 @@ package struct SubmissionForecast: Sendable {
 
     /// `admission` is the answer of the node that the job gets, now or when others have ended.
     package init(_ admission: AdmissionSummary, _ prospect: DryRun) {
-        (self.admission, self.prospect) = (admission, prospect)
-        (isLate, node) = (admission.verdict == .infeasible, prospect.start?.node)
+        self.admission = admission
+        self.prospect = prospect
+        isLate = admission.verdict == .infeasible
+        node = prospect.start?.node
     }
 
     /// Adds what a cluster knows beyond that node: the job's wait, machines that could come for it, and arrays that
@@ -70,14 +72,19 @@ package struct SubmissionForecast: Sendable {
         var after = state
         _ = after.apply(.job(.submit(submission)))
         guard let array = Placement.array(lateIn: after, since: state, suspects: suspects, now: now) else { return }
-        (admission.verdict, admission.predictedEnd, isLate, obstacle) = (.infeasible, nil, true, nil)
+        admission.verdict = .infeasible
+        admission.predictedEnd = nil
+        isLate = true
+        obstacle = nil
         let name = state.mayName(array, to: JobRecord(submission)) ? "'\(array.specification.name)'" : "another job"
         admission.reason = "The admitted deadline of \(name) needs the vCPUs that it would take."
     }
 
     /// Replaces the node's verdict; the obstacle still comes first in the reason.
     private mutating func take(_ verdict: AdmissionSummary) {
-        (admission, isLate, addendum) = (verdict, verdict.verdict == .infeasible, " \(verdict.reason)")
+        admission = verdict
+        isLate = verdict.verdict == .infeasible
+        addendum = " \(verdict.reason)"
         if let obstacle { admission.reason = obstacle.message + addendum }
     }
 
@@ -107,7 +114,8 @@ package struct SubmissionForecast: Sendable {
         guard let (node, preemption) = GangPreemption.cheapest(for: job, among: nodes, in: state) else { return }
         let reason =
             "On time on node \(node), after up to \(preemption.pause.text) for preempting a job on several nodes."
-        let (needed, all) = (VCPUCount(job.rate), state.node(node)?.vcpus ?? .zero)
+        let needed = VCPUCount(job.rate)
+        let all = state.node(node)?.vcpus ?? .zero
         take(
             AdmissionSummary(
                 verdict: .feasible,
@@ -140,8 +148,12 @@ package struct SubmissionForecast: Sendable {
                 now: now
             )
         else { return }
-        (admission, isLate, node, obstacle) = (better, false, nil, nil)
-        (prospect.start, prospect.estimate) = (nil, nil)
+        admission = better
+        isLate = false
+        node = nil
+        obstacle = nil
+        prospect.start = nil
+        prospect.estimate = nil
     }
 
     /// Lets the job wait; `mayPass` says whether the obstacle ends without anybody's help.
@@ -165,7 +177,8 @@ package struct SubmissionForecast: Sendable {
         // Other jobs may make way, and then nobody knows when it ends.
         if end <= deadline || prospect.isBound { admission.predictedEnd = end }
         guard end > deadline, prospect.isBound else { return }
-        (admission.verdict, isLate) = (.infeasible, true)
+        admission.verdict = .infeasible
+        isLate = true
         addendum = " It would be done \((end - deadline).text) after its deadline."
     }
 }

@@ -43,7 +43,8 @@ struct AccessImageAdd: GodwitCommand {
 
     func run(in context: CommandContext) async throws -> ExitStatus {
         var request = WireAccessImageRequest()
-        (request.rule.scope, request.rule.signatures) = (scope, signatures ?? "")
+        request.rule.scope = scope
+        request.rule.signatures = signatures ?? ""
         if let key {
             request.rule.key = String(decoding: try File.read(key), as: UTF8.self)
             // An empty file must not become a rule without a signature, and a private key must not leave this machine.

@@ -128,7 +128,8 @@ struct AccessLoginSet: GodwitCommand {
             guard let range = unixUsers == "none" ? 0...0 : parseRange(unixUsers) else {
                 throw CommandFailure(.usage, "--unix-users: write a range such as 20000-29999, or none")
             }
-            (request.firstUid, request.lastUid) = (range.lowerBound, range.upperBound)
+            request.firstUid = range.lowerBound
+            request.lastUid = range.upperBound
         }
         return try await options.ask(.accessLogin, request, in: context) { $0.providers($1) }
     }
@@ -180,7 +181,9 @@ struct AccessLoginMap: GodwitCommand {
 
     func run(in context: CommandContext) async throws -> ExitStatus {
         var request = WireAccessLoginRequest.with { $0.name = name }
-        (request.map.group, request.map.role, request.map.account) = (group, role, account ?? "")
+        request.map.group = group
+        request.map.role = role
+        request.map.account = account ?? ""
         if let unixGroup { request.map.unixGroup = unixGroup }
         if let cpus { request.map.vcpus = cpus }
         if let memory { request.map.memoryBytes = memory.rawValue }

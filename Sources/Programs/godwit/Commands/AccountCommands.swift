@@ -107,7 +107,9 @@ struct AccountSet: GodwitCommand {
 
     func run(in context: CommandContext) async throws -> ExitStatus {
         var request = WireAccountSetRequest()
-        (request.account.name, request.account.members, request.removeMembers) = (name, addMember, removeMember)
+        request.account.name = name
+        request.account.members = addMember
+        request.removeMembers = removeMember
         if let shareWork { request.account.sharesWork = shareWork }
         if let weight { request.account.weight = weight }
         if let cpus { request.account.quota.vcpus = cpus }

@@ -44,11 +44,14 @@ struct AuditFilter: ParsableArguments {
         _ take: (WireAuditSearchReply) throws -> Void
     ) async throws {
         var request = WireAuditSearchRequest()
-        (request.user, request.object, request.kinds) = (user ?? "", object ?? "", kind)
+        request.user = user ?? ""
+        request.object = object ?? ""
+        request.kinds = kind
         request.sinceUnixSeconds = since?.seconds(in: context) ?? 0
         request.untilUnixSeconds = until.map { max(1, $0.seconds(in: context)) } ?? 0
         request.oldestFirst = oldestFirst
-        var (left, warning) = (limit, "")
+        var left = limit
+        var warning = ""
         repeat {
             request.pageSize = UInt32(min(left, 1000))
             let reply = try await connection.call(.auditSearch, request)

@@ -47,7 +47,8 @@ struct CheckpointExport: GodwitCommand {
             )
         }
         var request = WireCheckpointExportRequest()
-        (request.job, request.generation) = (job.reference, which.generation ?? 0)
+        request.job = job.reference
+        request.generation = which.generation ?? 0
         let question = request
         var result = WireCheckpointExportReply()
         var target: ArchiveFile?
@@ -55,7 +56,8 @@ struct CheckpointExport: GodwitCommand {
         try await options.withConnection(in: context) { connection in
             try await connection.stream(.checkpointExport, question) { reply in
                 if received == 0 {
-                    (result.generation, result.totalBytes) = (reply.generation, reply.totalBytes)
+                    result.generation = reply.generation
+                    result.totalBytes = reply.totalBytes
                     if file != "-" {
                         let name = job.job.split(separator: "/").last.map(String.init) ?? job.job
                         target = try ArchiveFile(file ?? "\(name)-\(reply.generation).tar", replaces: force)
@@ -180,7 +182,9 @@ struct CheckpointImport: GodwitCommand {
                 while true {
                     let next = try Self.read(descriptor, name: file)
                     var request = WireCheckpointImportRequest()
-                    (request.upload, request.offset, request.data) = (upload, offset, Data(piece))
+                    request.upload = upload
+                    request.offset = offset
+                    request.data = Data(piece)
                     if next.isEmpty {
                         request.isLast = true
                         request.name = name ?? ""

@@ -75,7 +75,8 @@ struct CheckpointShow: GodwitCommand {
 
     func run(in context: CommandContext) async throws -> ExitStatus {
         var request = WireCheckpointShowRequest()
-        (request.job, request.generation) = (job.reference, which.generation ?? 0)
+        request.job = job.reference
+        request.generation = which.generation ?? 0
         let question = request
         let reply = try await options.withConnection(in: context) { try await $0.call(.checkpointShow, question) }
         try options.print(reply, in: context) { $0.checkpointDetails(reply) }
@@ -100,7 +101,8 @@ struct CheckpointVerify: GodwitCommand {
 
     func run(in context: CommandContext) async throws -> ExitStatus {
         var request = WireCheckpointVerifyRequest()
-        (request.job, request.generation) = (job.reference, which.generation ?? 0)
+        request.job = job.reference
+        request.generation = which.generation ?? 0
         let question = request
         let isLive = context.output.isTerminal && options.outputOptions.output == .table
         let style = options.outputOptions.presentation(on: context.output, in: context)
@@ -158,7 +160,9 @@ struct CheckpointRemove: GodwitCommand {
 
     func run(in context: CommandContext) async throws -> ExitStatus {
         var request = WireCheckpointRemoveRequest()
-        (request.job, request.generation, request.force) = (job.reference, generation, force)
+        request.job = job.reference
+        request.generation = generation
+        request.force = force
         let question = request
         let reply = try await options.withConnection(in: context) {
             try await $0.call(.checkpointRemove, question)

@@ -67,7 +67,8 @@ struct ClusterBackup: GodwitCommand {
             throw CommandFailure(.failure, "\(error)")
         }
         var summary = backup.content
-        (summary.state, summary.recordPages) = (Data(), [])
+        summary.state = Data()
+        summary.recordPages = []
         if !summary.warning.isEmpty { context.diagnostics.write("godwit: \(oneLine(summary.warning))\n") }
         try options.print(summary, in: context) { style in
             [

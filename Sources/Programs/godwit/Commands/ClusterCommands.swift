@@ -149,8 +149,11 @@ struct ClusterEvents: GodwitCommand {
 
     func run(in context: CommandContext) async throws -> ExitStatus {
         var request = WireClusterEventsRequest()
-        (request.limit, request.follow, request.node) = (max(1, limit), watch, node ?? "")
-        (request.user, request.job) = (user ?? "", job ?? "")
+        request.limit = max(1, limit)
+        request.follow = watch
+        request.node = node ?? ""
+        request.user = user ?? ""
+        request.job = job ?? ""
         if let job, JobNumber(job) != nil {
             request.job = try await options.withConnection(in: context) {
                 // It may be the name of a job that is forgotten.
@@ -170,7 +173,8 @@ struct ClusterEvents: GodwitCommand {
                 let question = request
                 try await options.withConnection(in: context) { connection in
                     try await connection.stream(.clusterEvents, question) { reply in
-                        (attempts, wasAnswered) = (0, true)
+                        attempts = 0
+                        wasAnswered = true
                         for event in reply.events where question.matches(event) && event.index > last {
                             last = event.index
                             if options.outputOptions.output == .json {

@@ -76,7 +76,8 @@ struct JoinCommand: GodwitCommand {
         guard case .user(let user, let role) = token.holder else {
             throw CommandFailure(.usage, "this token is for a machine: run 'godwitd join' with it, as root")
         }
-        let (contexts, name) = (try context.contexts(), contextName ?? token.cluster.rawValue)
+        let contexts = try context.contexts()
+        let name = contextName ?? token.cluster.rawValue
         try explaining { try Contexts.check(name: name) }
         guard replace || !contexts.contains(name) else {
             throw CommandFailure(.failure, "the context \(name) exists; add --replace, or name another with --context")

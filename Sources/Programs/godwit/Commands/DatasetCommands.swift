@@ -109,7 +109,9 @@ struct DatasetGrant: GodwitCommand {
 
     func run(in context: CommandContext) async throws -> ExitStatus {
         var request = WireDatasetGrantRequest()
-        (request.name, request.user, request.account) = (grant.name, grant.user ?? "", grant.account ?? "")
+        request.name = grant.name
+        request.user = grant.user ?? ""
+        request.account = grant.account ?? ""
         request.write = write
         if case .ago(let duration) = until {
             request.untilUnixSeconds = context.now() + duration.inSeconds
@@ -141,7 +143,9 @@ struct DatasetRevoke: GodwitCommand {
 
     func run(in context: CommandContext) async throws -> ExitStatus {
         var request = WireDatasetRevokeRequest()
-        (request.name, request.user, request.account) = (grant.name, grant.user ?? "", grant.account ?? "")
+        request.name = grant.name
+        request.user = grant.user ?? ""
+        request.account = grant.account ?? ""
         return try await options.ask(.datasetRevoke, request, in: context) {
             [$0.outcome("the grant of \(grant.name) to \(grant.grantee) is revoked", $1)]
         }
@@ -224,7 +228,9 @@ struct DatasetWithdraw: GodwitCommand {
             }
         }
         var request = WireDatasetWithdrawRequest()
-        (request.name, request.allVersions, request.dryRun) = (name, allVersions, dryRun)
+        request.name = name
+        request.allVersions = allVersions
+        request.dryRun = dryRun
         return try await options.ask(.datasetWithdraw, request, in: context) { $0.withdrawal($1, isDryRun: dryRun) }
     }
 }

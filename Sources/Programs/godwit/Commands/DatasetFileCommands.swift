@@ -48,7 +48,8 @@ struct DatasetSourceOptions: ParsableArguments {
             (reply, verb) = (try await transfer.upload(source), "sent")
         } else if let source {
             var referred = WireDatasetSource()
-            (referred.place, referred.login) = (shared ? absolute(source, from: "/") : source, login ?? "")
+            referred.place = shared ? absolute(source, from: "/") : source
+            referred.login = login ?? ""
             (reply, verb) = (try await transfer.scan(referred), "read")
         } else {
             (reply, verb) = (try await request.create ? transfer.create() : transfer.scan(nil), "read")
@@ -62,9 +63,8 @@ struct DatasetSourceOptions: ParsableArguments {
 
 extension WireDatasetTransferReply {
     fileprivate func line(_ outcome: String, _ verb: String) -> String {
-        let (size, moved) = (
-            ByteCount.bytes(Int64(clamping: sizeBytes)), ByteCount.bytes(Int64(clamping: transferredBytes))
-        )
+        let size = ByteCount.bytes(Int64(clamping: sizeBytes))
+        let moved = ByteCount.bytes(Int64(clamping: transferredBytes))
         let files = fileCount == 1 ? "1 file" : "\(fileCount) files"
         return printable("data set \(name)@\(version) \(outcome): \(files), \(size) (\(moved) \(verb))")
     }
@@ -103,7 +103,9 @@ struct DatasetCreate: GodwitCommand {
 
     func run(in context: CommandContext) async throws -> ExitStatus {
         var request = WireDatasetOpenRequest()
-        (request.name, request.create, request.sites) = (version.name, true, sites)
+        request.name = version.name
+        request.create = true
+        request.sites = sites
         request.replicas = UInt32(replicas ?? 0)
         try await version.add(request, with: options, in: context)
         return .success
@@ -178,7 +180,9 @@ extension DatasetWithdraw {
         let found = try await options.withConnection(in: context) { agent in
             var search = WireDatasetSearchRequest()
             search.node = try await agent.call(.datasetOpen, .with { ($0.name, $0.purpose) = (name, .search) }).node
-            (search.name, search.paths, search.dryRun) = (name, files, dryRun)
+            search.name = name
+            search.paths = files
+            search.dryRun = dryRun
             return try await agent.call(.datasetSearch, search)
         }
         if !found.unsearched.isEmpty {

@@ -52,7 +52,8 @@ struct DatasetLineage: GodwitCommand {
 
     func run(in context: CommandContext) async throws -> ExitStatus {
         var request = WireLineageRequest()
-        (request.name, request.job) = (name ?? "", job ?? "")
+        request.name = name ?? ""
+        request.job = job ?? ""
         if up != down { request.direction = up ? "up" : "down" }
         let format = options.outputOptions.output
         let limit = limit ?? (format == .table ? 200 : .max)

@@ -40,7 +40,8 @@ struct JobRestart: GodwitCommand {
     func run(in context: CommandContext) async throws -> ExitStatus {
         let reply = try await options.ask(about: envFrom, outcome: "nothing was restarted", in: context) { file in
             let request = WireJobRestartRequest.with {
-                ($0.job, $0.onlyFailed) = (job.reference, failed)
+                $0.job = job.reference
+                $0.onlyFailed = failed
                 if let file { $0.document = file }
             }
             return try await options.withConnection(in: context) { try await $0.call(.jobRestart, request) }

@@ -64,7 +64,8 @@ struct ForwardCommand: GodwitCommand {
         if isForJob { request.job = target.name } else { request.address = target.name }
         let pass = try await options.withConnection(in: context) { try await $0.call(.portOpen, request) }
         // Later the name may be another job's, and the agent that answers one in another network.
-        (request.job, request.node) = (pass.jobID, pass.node)
+        request.job = pass.jobID
+        request.node = pass.node
         let agents = ConnectionRequest(agents: options.agents, identity: options.identity, timeout: options.timeout)
         let forwarder = Forwarder(request, pass) { try await context.connect(agents) }
         let listener = try await listen(on: forwarder.loop)
@@ -153,7 +154,8 @@ private final class Forwarder: Sendable {
         _ pass: WirePortOpenReply,
         connect: @escaping @Sendable () async throws -> any AgentConnection
     ) {
-        (self.request, self.connect) = (request, connect)
+        self.request = request
+        self.connect = connect
         state = Mutex((pass, 0))
     }
 

@@ -138,7 +138,8 @@ struct ResultOptions: ParsableArguments {
         let reply = try await options.withProgress("waiting for \(printable(first.call.name))", in: context) {
             try await ended(first, later: later, options: options, in: context)
         }
-        let (call, isTable) = (reply.call, options.outputOptions.output == .table)
+        let call = reply.call
+        let isTable = options.outputOptions.output == .table
         var lines = call.output.isEmpty ? [] : ["the results of \(call.name) are in \(call.output)"]
         if call.state == "completed", call.output.isEmpty, isTable || to != nil {
             do {
@@ -162,7 +163,8 @@ struct ResultOptions: ParsableArguments {
         in context: CommandContext
     ) async throws -> WireFunctionCallReply {
         let end = options.timeout.map { context.now() + $0.inSeconds } ?? .infinity
-        var (reply, attempts) = (first, 0)
+        var reply = first
+        var attempts = 0
         while ["queued", "running"].contains(reply.call.state) {
             let left = end - context.now()
             guard left > 0 else { throw CommandFailure(.timedOut, "call \(first.call.name) has not ended; \(later)") }

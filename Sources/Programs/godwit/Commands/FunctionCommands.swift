@@ -123,7 +123,9 @@ struct FunctionShow: GodwitCommand {
 
     func run(in context: CommandContext) async throws -> ExitStatus {
         let request = WireFunctionCallListRequest.with {
-            ($0.function, $0.onlyFailed, $0.limit) = (name.function, failed, calls ?? (failed ? 1000 : 10))
+            $0.function = name.function
+            $0.onlyFailed = failed
+            $0.limit = calls ?? (failed ? 1000 : 10)
         }
         try await options.withConnection(in: context) { agent in
             let list = try await agent.call(.functionCallList, request)
@@ -167,15 +169,16 @@ struct FunctionLogs: GodwitCommand {
         let started = try await options.withConnection(in: context) { agent in
             let function = try await agent.managedFunction(name.function)
             let request = WireFunctionCallListRequest.with {
-                ($0.function, $0.onlyFailed, $0.limit) = (function.id, failed, 1000)
+                $0.function = function.id
+                $0.onlyFailed = failed
+                $0.limit = 1000
             }
             let list = try await agent.call(.functionCallList, request).calls
             let owner = function.user == agent.user ? "" : "\(function.user)/"
             return list.filter { $0.attempts > 0 }.prefix(Int(calls)).reversed().map { owner + $0.name }
         }
-        var (reader, status) = (
-            LogReader(request: .init(), options: options, showsTimes: timestamps), ExitStatus.success
-        )
+        var reader = LogReader(request: .init(), options: options, showsTimes: timestamps)
+        var status = ExitStatus.success
         reader.nameWidth = started.map { printable($0).count }.max()
         for call in started {
             do { try await reader.print(call, in: context) } catch let failure as CommandFailure {

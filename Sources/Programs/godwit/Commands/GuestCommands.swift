@@ -63,7 +63,9 @@ struct GuestAdd: GodwitCommand {
         // What can fail does so before there is a guest whose key nobody has.
         let secret = try SecureRandom.bytes(SealingKey.byteCount)
         var request = WireGuest.with {
-            ($0.name, $0.gateway, $0.untilUnixSeconds) = (name, gateway ?? "", end(in: context))
+            $0.name = name
+            $0.gateway = gateway ?? ""
+            $0.untilUnixSeconds = end(in: context)
         }
         request.publicKey = Data(try SealingKey(secret: secret).publicKey)
         if qr { _ = try Self.code(of: "trial") }

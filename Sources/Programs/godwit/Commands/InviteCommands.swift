@@ -109,7 +109,9 @@ struct NodeInvite: GodwitCommand {
 
     func run(in context: CommandContext) async throws -> ExitStatus {
         let request = WireInviteRequest.with {
-            ($0.site, $0.role, $0.useLimit) = (site ?? "", owned ? PeerIdentity.ownedUnit : role, uses)
+            $0.site = site ?? ""
+            $0.role = owned ? PeerIdentity.ownedUnit : role
+            $0.useLimit = uses
             $0.lifetimeSeconds = lifetime?.inSeconds ?? 3600
         }
         return try await common.invite(request, program: "godwitd", options: options, in: context)
@@ -156,7 +158,10 @@ struct UserInvite: GodwitCommand {
 
     func run(in context: CommandContext) async throws -> ExitStatus {
         let request = WireInviteRequest.with {
-            ($0.user, $0.role, $0.useLimit, $0.isExistingUser) = (name, role, 1, existing)
+            $0.user = name
+            $0.role = role
+            $0.useLimit = 1
+            $0.isExistingUser = existing
             $0.lifetimeSeconds = lifetime?.inSeconds ?? 86_400
         }
         return try await common.invite(request, program: "godwit", options: options, in: context)

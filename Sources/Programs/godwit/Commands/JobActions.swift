@@ -199,7 +199,9 @@ struct JobMigrate: GodwitCommand {
 
     func run(in context: CommandContext) async throws -> ExitStatus {
         var request = WireJobMigrateRequest()
-        (request.job, request.to, request.noWait) = (job.reference, to, noWait)
+        request.job = job.reference
+        request.to = to
+        request.noWait = noWait
         let question = request
         try await options.withConnection(in: context) { connection in
             let reply = try await options.withProgress("moving", job, on: connection, in: context) {

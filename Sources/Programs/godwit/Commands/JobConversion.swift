@@ -75,6 +75,7 @@ struct NamedVolume {
         guard parts.count == 2, !parts.contains("") else {
             throw ValidationError("give the volume's name in the file and its folder, as in --volume data=/srv/data")
         }
-        (name, folder) = (parts[0], parts[1])
+        name = parts[0]
+        folder = parts[1]
     }
 }

@@ -96,7 +96,8 @@ struct JobCopy: GodwitCommand {
             }
             here.closeInput()
             if status != 0, isInward { here.kill() }
-            let (ownStatus, ownWords) = (await here.status(), await complaint)
+            let ownStatus = await here.status()
+            let ownWords = await complaint
             guard status != 0 || ownStatus != 0 else { return .success }
             let words = status == 0 ? "here: \(ownWords)" : "in the container: \(String(decoding: said, as: UTF8.self))"
             throw CommandFailure(

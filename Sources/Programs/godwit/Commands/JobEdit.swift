@@ -106,7 +106,8 @@ struct JobEdit: GodwitCommand {
     /// Whether `update` and `resize` can make the one of the other.
     private static func canChange(_ old: JobSpecification, to new: JobSpecification, isParent: Bool) -> Bool {
         var changed = old
-        (changed.terms, changed.terms.warning) = (new.terms, old.terms.warning)
+        changed.terms = new.terms
+        changed.terms.warning = old.terms.warning
         changed.array?.atOnce = new.array?.atOnce
         if !isParent {
             changed.resources.cpuLimit = new.resources.cpuLimit
@@ -123,7 +124,8 @@ struct JobEdit: GodwitCommand {
         in context: CommandContext
     ) async throws {
         if new.terms != old.terms || new.array != old.array {
-            let (was, terms) = (old.terms, new.terms)
+            let was = old.terms
+            let terms = new.terms
             var request = WireJobSteerRequest.with { ($0.verb, $0.jobs) = ("update", [id]) }
             if terms.priority != was.priority { request.priority = Int32(terms.priority) }
             if new.array != old.array { request.atOnce = UInt32(new.array?.atOnce ?? 0) }
@@ -177,7 +179,8 @@ struct JobEdit: GodwitCommand {
         guard job.hasEnded || new?.name ?? old.name == old.name else {
             throw CommandFailure(.failure, "a job keeps its name; submit the file for another one")
         }
-        let (was, now) = (Self.uploads(of: old), new.map(Self.uploads) ?? [])
+        let was = Self.uploads(of: old)
+        let now = new.map(Self.uploads) ?? []
         if let moved = now.first(where: { one in !was.contains { $0 == one } && was.contains { $0.digest == one.digest }
         }) {
             throw CommandFailure(
@@ -185,7 +188,8 @@ struct JobEdit: GodwitCommand {
                 "\(moved.path) has the `sha256` of the file that was named before; remove that"
             )
         }
-        let (file, outcome) = (DocumentArgument.only(document.name), "the job stays as it is")
+        let file = DocumentArgument.only(document.name)
+        let outcome = "the job stays as it is"
         let plan = try await file.ask(
             about: document,
             outcome: outcome,

@@ -91,12 +91,14 @@ struct JobList: GodwitCommand {
         var request = WireJobListRequest()
         // Who asks for a state that only ended jobs have wants to see those.
         request.includeEnded = all || since != nil || state.contains { JobState(rawValue: $0)?.isFinal == true }
-        (request.states, request.tasksOf) = (state, tasksOf ?? "")
+        request.states = state
+        request.tasksOf = tasksOf ?? ""
         let none = [request.includeEnded ? "no jobs" : "no jobs; --all shows those that have ended"]
         let start = since?.seconds(in: context)
         let isSorted = sort != nil || reverse
         guard watching.watch || format == .json || isSorted else {
-            var (layout, hasJobs) = (Table.Layout(), false)
+            var layout = Table.Layout()
+            var hasJobs = false
             try await options.withConnection(in: context) { connection in
                 try await request.forEachPage {
                     try await filter.page($0, since: start, on: connection)

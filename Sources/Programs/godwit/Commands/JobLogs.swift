@@ -121,7 +121,8 @@ struct LogReader {
         var isOpen = (output: false, error: false)
         var places = LogPlaces()
         var attempts = 0
-        var (wasConnected, hadEnded) = (isJobKnown, false)
+        var wasConnected = isJobKnown
+        var hadEnded = false
         var begun: [Int: WireLogLine] = [:]
         defer { try? show(begun.keys.sorted().compactMap { begun[$0] }, of: job, &isOpen, style, context) }
         while true {

@@ -183,7 +183,9 @@ private struct WatchPicture {
     private(set) var hasShown = false
 
     init(options: OutputOptions, context: CommandContext, isLive: Bool) {
-        (self.options, self.context, self.isLive) = (options, context, isLive)
+        self.options = options
+        self.context = context
+        self.isLive = isLive
         height = context.output.height ?? 24
         screen = LiveScreen(height: height)
     }

@@ -59,7 +59,8 @@ struct LogPlace {
     /// Those of these lines that were not read before.
     mutating func new(_ lines: [WireLogLine]) -> [WireLogLine] {
         if isBeginning, let first = lines.first {
-            (hasGap, isBeginning) = (first.timeUnixSeconds > latest && isKnown, false)
+            hasGap = first.timeUnixSeconds > latest && isKnown
+            isBeginning = false
         }
         firstTime = firstTime ?? lines.first?.timeUnixSeconds
         return lines.filter { line in

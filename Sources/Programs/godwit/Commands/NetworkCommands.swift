@@ -57,7 +57,9 @@ struct NetworkEnable: GodwitCommand {
 
     func run(in context: CommandContext) async throws -> ExitStatus {
         try await options.setNetwork(in: context) {
-            ($0.enabled, $0.range, $0.range6) = (true, range ?? "", range6 ?? "")
+            $0.enabled = true
+            $0.range = range ?? ""
+            $0.range6 = range6 ?? ""
             if let mtu { $0.mtu = mtu }
         }
     }
@@ -100,8 +102,10 @@ struct NetworkSet: GodwitCommand {
 
     func run(in context: CommandContext) async throws -> ExitStatus {
         try await options.setNetwork(in: context) {
-            ($0.site, $0.subnet) = (site, subnet ?? "")
-            ($0.setsLans, $0.lans) = (!lan.isEmpty, lan == ["none"] ? [] : lan)
+            $0.site = site
+            $0.subnet = subnet ?? ""
+            $0.setsLans = !lan.isEmpty
+            $0.lans = lan == ["none"] ? [] : lan
             $0.setsGatewayAddresses = !gatewayAddress.isEmpty
             $0.gatewayAddresses = gatewayAddress == ["none"] ? [] : gatewayAddress
         }

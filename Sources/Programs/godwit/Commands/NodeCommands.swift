@@ -189,7 +189,8 @@ struct NodeLeave: GodwitCommand {
 
     func run(in context: CommandContext) async throws -> ExitStatus {
         var request = WireNodeLeaveRequest()
-        (request.node, request.abandonCheckpoints) = (node.node, force)
+        request.node = node.node
+        request.abandonCheckpoints = force
         let question = request
         let reply = try await options.withConnection(in: context) { try await $0.call(.nodeLeave, question) }
         try options.print(reply, in: context) { _ in ["\(node.node) has left the cluster, and its agent ends"] }
@@ -221,7 +222,9 @@ struct NodeRemove: GodwitCommand {
 
     func run(in context: CommandContext) async throws -> ExitStatus {
         var request = WireNodeRemoveRequest()
-        (request.node, request.abandonCheckpoints, request.revoke) = (node.node, force, revoke)
+        request.node = node.node
+        request.abandonCheckpoints = force
+        request.revoke = revoke
         let question = request
         let reply = try await options.withConnection(in: context) { try await $0.call(.nodeRemove, question) }
         try options.print(reply, in: context) { _ in

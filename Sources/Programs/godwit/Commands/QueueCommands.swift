@@ -79,8 +79,11 @@ struct QueueSet: GodwitCommand {
 
     func run(in context: CommandContext) async throws -> ExitStatus {
         var request = WireQueueSetRequest()
-        (request.queue.name, request.queue.labels, request.queue.accounts) = (name, label.byKey, addAccount)
-        (request.removeLabels, request.removeAccounts) = (removeLabel, removeAccount)
+        request.queue.name = name
+        request.queue.labels = label.byKey
+        request.queue.accounts = addAccount
+        request.removeLabels = removeLabel
+        request.removeAccounts = removeAccount
         if let priority { request.queue.priority = priority }
         if let timeLimit { request.queue.longestRunSeconds = timeLimit }
         if let isDefault { request.queue.isDefault = isDefault }
@@ -183,19 +186,24 @@ struct QueueReserve: GodwitCommand {
 
     func run(in context: CommandContext) async throws -> ExitStatus {
         var wanted = WireReservation()
-        (wanted.name, wanted.nodes, wanted.accounts) = (name, node, account)
+        wanted.name = name
+        wanted.nodes = node
+        wanted.accounts = account
         // A length of time counts forwards here.
         let start =
             if case .ago(let wait) = from { context.now() + wait.inSeconds } else {
                 from?.seconds(in: context) ?? context.now()
             }
-        (wanted.startUnixSeconds, wanted.endUnixSeconds) = (start, start + length.inSeconds)
+        wanted.startUnixSeconds = start
+        wanted.endUnixSeconds = start + length.inSeconds
         if let cpus { wanted.each.vcpus = cpus }
         if let memory { wanted.each.memoryBytes = Double(memory.rawValue) }
         if let gpus { wanted.each.gpus = Double(gpus) }
         var request = WireQueueReserveRequest()
-        (request.reservation, request.force) = (wanted, force)
-        (request.labels, request.allNodes) = (label.byKey, all || !label.isEmpty)
+        request.reservation = wanted
+        request.force = force
+        request.labels = label.byKey
+        request.allNodes = all || !label.isEmpty
         return try await options.ask(.queueReserve, request, in: context, warnings: \.warnings) {
             $0.reservationTable($1.reservations)
         }

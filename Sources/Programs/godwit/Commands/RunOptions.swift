@@ -173,7 +173,8 @@ struct RunOptions: ParsableArguments {
         if let deadline, let runTime { job.objective = ["deadline": deadline, "runTime": runTime] }
         let encoder = JSONEncoder()
         encoder.outputFormatting = [.sortedKeys, .withoutEscapingSlashes]
-        let (content, folder) = (try encoder.encode(job), try File.workingDirectory())
+        let content = try encoder.encode(job)
+        let folder = try File.workingDirectory()
         return .with { ($0.name, $0.content, $0.workingDirectory) = ("<run>", content, folder) }
     }
 }

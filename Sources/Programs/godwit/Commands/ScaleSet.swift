@@ -193,7 +193,8 @@ struct ScaleSet: GodwitCommand {
 
     func run(in context: CommandContext) async throws -> ExitStatus {
         var request = WireScaleSetRequest()
-        (request.removeLabels, request.removeOptions) = (machines.removeLabel, machines.removeOption)
+        request.removeLabels = machines.removeLabel
+        request.removeOptions = machines.removeOption
         request.settings = settings
         return try await options.ask(.scaleSet, request, in: context) { $0.machineClass(name, $1) }
     }

@@ -44,7 +44,9 @@ struct ServiceWait: ParsableArguments {
         in context: CommandContext
     ) async throws -> WireService {
         context.onInterrupt("godwit: the change continues; see 'godwit service show \(first.name)'\n")
-        var (service, attempts, told) = (first, 0, Set<String>())
+        var service = first
+        var attempts = 0
+        var told = Set<String>()
         func isOver() -> Bool {
             first.state != "removing"
                 && (service.isSettled && service.targetVersion == first.targetVersion
@@ -63,7 +65,8 @@ struct ServiceWait: ParsableArguments {
                 }
                 try await context.sleep(attempts > 0 ? .seconds(1) : .milliseconds(waited < 10 ? 100 : 500))
                 do {
-                    (service, attempts) = (try await options.service(first.id, in: context).service, 0)
+                    service = try await options.service(first.id, in: context).service
+                    attempts = 0
                 } catch let failure as CommandFailure where failure.status == .notFound && first.state == "removing" {
                     return .with { ($0.id, $0.name, $0.state) = (first.id, first.name, "removed") }
                 } catch let failure as CommandFailure

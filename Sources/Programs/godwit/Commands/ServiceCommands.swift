@@ -230,7 +230,8 @@ struct ServiceLogs: GodwitCommand {
         }
         context.onInterrupt("")
         try await withThrowingTaskGroup(of: Bool.self) { group in
-            var (followed, isRemoved) = (Set<String>(), false)
+            var followed = Set<String>()
+            var isRemoved = false
             while !isRemoved {
                 followed.formIntersection(service.instances.map(\.name))
                 for job in Self.started(service)

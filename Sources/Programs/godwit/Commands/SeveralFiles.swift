@@ -19,10 +19,12 @@ extension DocumentArgument {
     /// One file without arguments, and with the options of `other`.
     static func only(_ file: String, like other: Self? = nil) -> Self {
         var document = Self()
-        (document.file, document.image, document.arguments) = (file, other?.image, [])
-        (document.volumes, document.sbatch, document.qsub) = (
-            other?.volumes ?? [], other?.sbatch ?? [], other?.qsub ?? []
-        )
+        document.file = file
+        document.image = other?.image
+        document.arguments = []
+        document.volumes = other?.volumes ?? []
+        document.sbatch = other?.sbatch ?? []
+        document.qsub = other?.qsub ?? []
         return document
     }
 

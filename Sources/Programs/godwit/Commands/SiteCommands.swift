@@ -90,7 +90,8 @@ struct SiteTrace: GodwitCommand {
             var reply = try await $0.call(.siteTrace, request)
             // Refused by older agents, and while the network is off.
             if let packet = try? await $0.call(.packetTrace, request) {
-                (reply.packetHops, reply.packetWhy) = (packet.packetHops, packet.packetWhy)
+                reply.packetHops = packet.packetHops
+                reply.packetWhy = packet.packetWhy
             }
             return reply
         } table: {

@@ -42,7 +42,10 @@ struct SiteRuleAdd: GodwitCommand {
 
     func run(in context: CommandContext) async throws -> ExitStatus {
         let request = WireSiteRule.with {
-            ($0.from, $0.to, $0.ports, $0.denies) = (RuleEnd.stored(from), RuleEnd.stored(to), port, deny)
+            $0.from = RuleEnd.stored(from)
+            $0.to = RuleEnd.stored(to)
+            $0.ports = port
+            $0.denies = deny
         }
         let rule = try await options.withConnection(in: context) { try await $0.call(.siteRuleAdd, request) }
         try options.print(rule, in: context) { $0.ruleTable([rule]) }

@@ -66,7 +66,9 @@ struct SiteSet: GodwitCommand {
 
     func run(in context: CommandContext) async throws -> ExitStatus {
         let request = WireSiteSetRequest.with {
-            ($0.site, $0.link, $0.limitMegabits) = (site, link ?? "", limit.flatMap(UInt32.init) ?? 0)
+            $0.site = site
+            $0.link = link ?? ""
+            $0.limitMegabits = limit.flatMap(UInt32.init) ?? 0
             if let preference { $0.preference = preference }
             if let price { $0.price = price }
             if let storageNetworks { $0.storageNetworks = storageNetworks == "none" ? "" : storageNetworks }

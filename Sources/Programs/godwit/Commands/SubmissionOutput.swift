@@ -103,8 +103,11 @@ extension DocumentArgument {
 
     private var conversion: Conversion {
         var conversion = Conversion()
-        (conversion.file, conversion.image, conversion.arguments) = (file == "-" ? nil : file, image, arguments)
-        (conversion.sbatchOptions, conversion.qsubOptions) = (sbatch, qsub)
+        conversion.file = file == "-" ? nil : file
+        conversion.image = image
+        conversion.arguments = arguments
+        conversion.sbatchOptions = sbatch
+        conversion.qsubOptions = qsub
         for volume in volumes { conversion.volumes[volume.name] = volume.folder }
         return conversion
     }

@@ -52,7 +52,9 @@ struct TokenCreate: GodwitCommand {
 
     func run(in context: CommandContext) async throws -> ExitStatus {
         let request = WireTokenCreateRequest.with {
-            ($0.name, $0.role, $0.lifetimeSeconds) = (name ?? "", role ?? "", lifetime?.inSeconds ?? 0)
+            $0.name = name ?? ""
+            $0.role = role ?? ""
+            $0.lifetimeSeconds = lifetime?.inSeconds ?? 0
         }
         let reply = try await options.withConnection(in: context) { agent in
             try await AccessToken.create(request) { try await agent.call(.tokenCreate, $0) }

@@ -44,7 +44,8 @@ struct TrustAdd: GodwitCommand {
         // Only the certificate travels, whatever else the file holds.
         let pem = try reporting { try loadCertificates(file).filter(\.isAuthority).map { try $0.pem }.joined() }
         var request = WireAuthorityAddRequest()
-        (request.pem, request.site) = (pem, site ?? "")
+        request.pem = pem
+        request.site = site ?? ""
         let question = request
         let reply = try await options.withConnection(in: context) { try await $0.call(.authorityAdd, question) }
         try options.print(reply, in: context) { _ in
@@ -100,7 +101,8 @@ struct TrustRemove: GodwitCommand {
 
     func run(in context: CommandContext) async throws -> ExitStatus {
         var request = WireAuthorityRemoveRequest()
-        (request.fingerprint, request.force) = (fingerprint, force)
+        request.fingerprint = fingerprint
+        request.force = force
         let question = request
         let reply = try await options.withConnection(in: context) { try await $0.call(.authorityRemove, question) }
         try options.print(reply, in: context) { _ in

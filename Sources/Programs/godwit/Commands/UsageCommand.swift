@@ -55,7 +55,9 @@ struct UsageCommand: GodwitCommand {
     func run(in context: CommandContext) async throws -> ExitStatus {
         var request = WireUsageRequest()
         request.by = by.split(separator: ",").map { trimmed(String($0)) }
-        (request.user, request.account, request.site) = (user ?? "", account ?? "", site ?? "")
+        request.user = user ?? ""
+        request.account = account ?? ""
+        request.site = site ?? ""
         request.sinceUnixSeconds = since.map { max(1, $0.seconds(in: context)) } ?? 0
         request.untilUnixSeconds = until.map { max(1, $0.seconds(in: context)) } ?? 0
         let reply = try await options.withConnection(in: context) { [request] in try await $0.call(.usage, request) }

@@ -230,8 +230,11 @@ struct VolumeStorageSet: GodwitCommand {
 
     func run(in context: CommandContext) async throws -> ExitStatus {
         var request = WireVolumeStorageSetRequest()
-        (request.name, request.path, request.labels) = (name, path ?? "", label.byKey)
-        (request.site, request.node) = (site ?? "", node ?? "")
+        request.name = name
+        request.path = path ?? ""
+        request.labels = label.byKey
+        request.site = site ?? ""
+        request.node = node ?? ""
         request.repoint = repoint
         if let userLimit { request.userLimitBytes = userLimit }
         if let home { request.homeQuotaBytes = home }

@@ -53,8 +53,10 @@ struct WorkspaceOpen: GodwitCommand {
 
     func run(in context: CommandContext) async throws -> ExitStatus {
         var request = WireWorkspaceOpenRequest()
-        (request.workspace, request.datasets) = (name, dataset)
-        (request.template, request.account) = (template ?? "", account ?? "")
+        request.workspace = name
+        request.datasets = dataset
+        request.template = template ?? ""
+        request.account = account ?? ""
         let workspace = try await options.withConnection(in: context) { agent in
             try await agent.call(.workspaceOpen, request).reaching("running", agent, options, in: context)
         }
@@ -172,7 +174,8 @@ extension WireWorkspace {
         _ options: ClusterOptions,
         in context: CommandContext
     ) async throws -> WireWorkspace {
-        var (current, told) = (self, "")
+        var current = self
+        var told = ""
         let end = ContinuousClock.now + (options.timeout ?? .seconds(3600))
         while current.state != wanted {
             let problem = "work space '\(name)' is \(current.state). \(current.message)"

@@ -36,7 +36,8 @@ extension Presentation {
 
     /// One checkpoint, everything that is known of it.
     func checkpointDetails(_ reply: WireCheckpointShowReply) -> [String] {
-        let (job, checkpoint) = (reply.checkpoint, reply.checkpoint.checkpoint)
+        let job = reply.checkpoint
+        let checkpoint = reply.checkpoint.checkpoint
         let isDamaged = checkpoint.state == "damaged"
         var fields = FieldList()
         fields.add("state", checkpoint.state, isDamaged ? .bad : .good)

@@ -55,7 +55,8 @@ extension Presentation {
     /// The versions that a withdrawal has reached.
     func withdrawal(_ reply: WireDatasetReply, isDryRun: Bool) -> [String] {
         guard reply.affectedCount > 0 else { return ["nothing is left to withdraw"] }
-        let (versions, jobs) = (count(reply.affectedCount, "version"), count(reply.stoppedJobs, "job"))
+        let versions = count(reply.affectedCount, "version")
+        let jobs = count(reply.stoppedJobs, "job")
         let summary =
             isDryRun
             ? "dry run: \(versions) would be affected, and \(jobs) stopped" : "\(versions) affected, \(jobs) stopped"

@@ -91,7 +91,9 @@ extension Presentation {
 
     /// The present state, and why files wait, for the end of `function explain`.
     func functionDiagnosis(_ function: WireFunction) -> [String] {
-        let (name, trigger, counts) = (function.name, function.trigger, function.counts)
+        let name = function.name
+        let trigger = function.trigger
+        let counts = function.counts
         let notes: [(Bool, String)] = [
             (!function.message.isEmpty, function.message),
             (!function.warning.isEmpty, "The latest warning is from \(function.warning)"),

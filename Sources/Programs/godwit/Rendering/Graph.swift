@@ -32,7 +32,8 @@ extension Presentation {
         // Not right below a line that has just ended, or it would seem to go on.
         let own = ending.first ?? lanes.firstIndex(of: nil) ?? lanes.count
         if own == lanes.count { lanes.append(nil) }
-        let (left, right) = (min(own, joined.first ?? own), max(own, joined.last ?? own))
+        let left = min(own, joined.first ?? own)
+        let right = max(own, joined.last ?? own)
         var text = ""
         for lane in lanes.indices {
             let isOpen = lanes[lane].flatMap { lastUse[$0] } ?? -1 >= row

@@ -4,7 +4,8 @@ import ControlMessages
 extension Presentation {
     /// A job's history, wrapped, with the steps in a column beside their times.
     func story(_ reply: WireJobExplainReply, tellsAll: Bool = false) -> [String] {
-        let (job, history) = (reply.job, JobHistory(reply, includesAll: tellsAll, style: self))
+        let job = reply.job
+        let history = JobHistory(reply, includesAll: tellsAll, style: self)
         let steps = history.steps
         var lines = [jobTitle(job), ""] + wrapped(history.opening, to: width)
         if !steps.isEmpty {

@@ -27,7 +27,8 @@ extension Presentation {
             if !topic.summary.isEmpty { lines += indented(topic.summary, 2) }
             for key in topic.keys {
                 let standard = key.standard.isEmpty ? "" : "; default: \(key.standard)"
-                let (name, rest) = ("  \(key.path)  ", indented("\(key.value)\(standard)", key.path.count + 4))
+                let name = "  \(key.path)  "
+                let rest = indented("\(key.value)\(standard)", key.path.count + 4)
                 lines.append(paint(name, .strong) + (rest.first ?? "").drop { $0 == " " })
                 lines +=
                     rest.dropFirst() + indented(key.effect.prefix(1).uppercased() + key.effect.dropFirst() + ".", 6)

@@ -192,7 +192,8 @@ extension Presentation {
         }
         fields.add("throttled", reply.throttledSeconds > 0 ? length(reply.throttledSeconds) : "")
         if reply.hasSpeed, reply.speed.iterationsSeen > 0 {
-            let (fixed, divisible) = (reply.speed.fixedSeconds, reply.speed.divisibleCpuSeconds)
+            let fixed = reply.speed.fixedSeconds
+            let divisible = reply.speed.divisibleCpuSeconds
             fields.add(
                 "speed",
                 "an iteration takes \(length(fixed)) + \(length(divisible)) / vCPUs, learned from "
@@ -254,7 +255,8 @@ extension Presentation {
                 + (reply.estimate.startUnixSeconds > 0 ? "; \(estimateText(reply.estimate))" : "")
         }
         guard reply.missing.isEmpty else {
-            let (node, path) = (printable(reply.node), printable(reply.missing))
+            let node = printable(reply.node)
+            let path = printable(reply.missing)
             return "\(name) was submitted, but cannot start: node \(node) has no \(path)"
         }
         let place = reply.node.isEmpty ? "was submitted" : "starts on \(printable(reply.node))"
@@ -288,7 +290,8 @@ extension Presentation {
         fields.add("node", node)
         if estimate.startUnixSeconds > 0 { fields.add("queue position", estimateText(estimate)) }
         if admission.deadlineUnixSeconds > 0 {
-            let (time, zone) = (clock(admission.deadlineUnixSeconds), calendar.date(admission.deadlineUnixSeconds).zone)
+            let time = clock(admission.deadlineUnixSeconds)
+            let zone = calendar.date(admission.deadlineUnixSeconds).zone
             fields.add("deadline", "\(time) \(zone) (\(distance(to: admission.deadlineUnixSeconds)))")
         }
         if admission.predictedEndUnixSeconds > 0 {
@@ -299,7 +302,8 @@ extension Presentation {
             }
         }
         if admission.requiredVcpus > 0 {
-            let (needed, free) = (vcpus(admission.requiredVcpus), vcpus(admission.availableVcpus))
+            let needed = vcpus(admission.requiredVcpus)
+            let free = vcpus(admission.availableVcpus)
             fields.add("vCPUs", "\(needed) needed, \(free) available")
         }
         // Nobody knows when it would begin, so nobody can say that it would be on time.

@@ -113,7 +113,8 @@ extension Presentation {
         func padded(_ text: String, _ width: Int) -> String {
             text + String(repeating: " ", count: max(0, width - columns(of: text)))
         }
-        let (source, kind) = (printable(event.source), printable(event.kind))
+        let source = printable(event.source)
+        let kind = printable(event.kind)
         var sentence = message(event.sentence)
         if sentence.isEmpty { sentence = printable(event.node) }
         let by = printable(event.by)

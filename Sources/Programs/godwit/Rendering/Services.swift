@@ -10,7 +10,8 @@ extension WireService {
 extension Presentation {
     /// What `service apply` has done, or would do.
     func serviceApplied(_ reply: WireServiceApplyReply, isPlan: Bool) -> [String] {
-        let (name, keys) = (reply.service.name, reply.changedKeys.joined(separator: ", "))
+        let name = reply.service.name
+        let keys = reply.changedKeys.joined(separator: ", ")
         let text =
             switch reply.change {
             case "unchanged": "service \(name) is unchanged, at version \(reply.version)"

@@ -49,7 +49,8 @@ extension Presentation {
 
     /// What an account holds, each as `3 of 4` where it has a quota.
     private func holdings(_ account: WireShareAccount) -> KeyValuePairs<String, String> {
-        let (held, quota) = (account.held, account.quota)
+        let held = account.held
+        let quota = account.quota
         func gpus(_ amount: Double) -> String { ((amount * 1000).rounded() / 1000).documentText }
         func text(_ part: (WireAmounts) -> Double, _ isLimited: Bool, _ show: (Double) -> String) -> String {
             show(part(held)) + (isLimited ? " of \(show(part(quota)))" : "")

@@ -42,7 +42,8 @@ extension Presentation {
         var lines = siteTable(.with { $0.sites = [reply.summary] })
         lines += paragraph("Nodes: " + reply.nodes.joined(separator: ", "))
         if reply.summary.hasAvailability {
-            let (site, percent) = (reply.summary, (reply.summary.availability * 100).text(decimals: 2))
+            let site = reply.summary
+            let percent = (reply.summary.availability * 100).text(decimals: 2)
             lines += paragraph(
                 "Available \(percent) % of the last 7 days; preference \(site.preference); price \(site.price)."
             )

@@ -51,7 +51,8 @@ struct Table {
 
     /// The same for one page; only the first has the header.
     func lines(_ style: Presentation, _ layout: inout Layout) -> [String] {
-        let (isFirst, keepsEmpty) = (layout.shown == nil, layout.isContinued && style.width == nil)
+        let isFirst = layout.shown == nil
+        let keepsEmpty = layout.isContinued && style.width == nil
         var shown =
             layout.shown
             ?? columns.indices.filter { column in

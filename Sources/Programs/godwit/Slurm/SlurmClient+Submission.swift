@@ -47,7 +47,8 @@ extension SlurmClient {
             script.call.defaultName = "wrap"
         } else if let file = rest.first {
             guard File.exists(file) else { throw SlurmError("Unable to open file \(file)") }
-            (script.bytes, script.arguments) = (try File.read(file), Array(rest.dropFirst()))
+            script.bytes = try File.read(file)
+            script.arguments = Array(rest.dropFirst())
             script.call.path = absolute(file, from: try File.workingDirectory())
             script.call.defaultName = String(file.split(separator: "/").last ?? "")
         } else {
@@ -112,7 +113,8 @@ extension SlurmClient {
 
     private func submit(_ script: Script, willSubmit: () -> Void = {}) async throws -> WireJobSubmitReply {
         var script = script
-        let (credentials, key) = (try credentials.get(), try TokenKey.random())
+        let credentials = try credentials.get()
+        let key = try TokenKey.random()
         let hasToken = context.environment("GODWIT_JOB_TOKEN") != "no"
         if hasToken {
             script.call.identity = try key.bundle(
@@ -155,12 +157,15 @@ extension SlurmClient {
 
     private func submission(of script: Script) async throws -> Submission {
         try caller.requireCluster(among: script.options["clusters"])
-        var (call, generator) = (script.call, SystemRandomNumberGenerator())
-        (call.suffix, call.program) = (String(JobID.random(using: &generator).rawValue.prefix(8)), SlurmProgram.path)
+        var call = script.call
+        var generator = SystemRandomNumberGenerator()
+        call.suffix = String(JobID.random(using: &generator).rawValue.prefix(8))
+        call.program = SlurmProgram.path
         call.isImplicitPartition = try await isImplicit(String(script.options["partition"]?.prefix { $0 != "," } ?? ""))
         if script.isSingleton {
             var selection = try SlurmSelection()
-            (selection.users, selection.names) = ([caller.user], [script.options["job-name"] ?? call.defaultName])
+            selection.users = [caller.user]
+            selection.names = [script.options["job-name"] ?? call.defaultName]
             call.namesakes = Set(selection.select(try await jobs(selection)).map(\.wholeReference)).sorted()
         }
         var source = WireDocument()
@@ -170,7 +175,8 @@ extension SlurmClient {
         var submission = Submission(source, by: context.submitter, now: context.now, sleep: context.sleep) {
             try await context.connect(Self.request)
         }
-        (submission.conversion.sbatch, submission.conversion.arguments) = (call, script.arguments)
+        submission.conversion.sbatch = call
+        submission.conversion.arguments = script.arguments
         submission.conversion.image = script.options["container-image"]
         // Options have been refused by now. What is left are guesses from the script's text.
         submission.conversion.accepted = Difference.allCases
@@ -214,7 +220,8 @@ extension SlurmClient {
     ///
     /// It holds no connection meanwhile, so a job that waits for another can be checkpointed.
     private func wait(for id: String) async throws -> ExitStatus {
-        var (selection, pause) = (try SlurmSelection(jobs: id), Duration.milliseconds(100))
+        var selection = try SlurmSelection(jobs: id)
+        var pause = Duration.milliseconds(100)
         while try await !jobs(selection).isEmpty {
             try await context.sleep(pause)
             pause = min(pause * 1.3, .seconds(10))

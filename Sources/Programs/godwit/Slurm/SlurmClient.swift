@@ -22,9 +22,11 @@ struct SlurmClient: Sendable {
     let credentials: Result<Credentials, any Error>
 
     init(_ command: String, in context: CommandContext) {
-        (self.command, self.context) = (command, context)
+        self.command = command
+        self.context = context
         credentials = Result { try ControlConnection.credentials(for: Self.request) }
-        let (known, submitter) = (try? credentials.get(), context.submitter)
+        let known = try? credentials.get()
+        let submitter = context.submitter
         caller = SlurmCaller(
             user: known?.userName ?? submitter.userName,
             aliases: [submitter.userName, String(submitter.user.prefix { $0 != ":" })],
@@ -59,7 +61,8 @@ struct SlurmClient: Sendable {
     /// At least the jobs that a selection selects.
     func jobs(_ selection: SlurmSelection) async throws -> [SlurmJob] {
         var request = WireJobRowsRequest()
-        (request.jobs, request.users) = (selection.references, selection.users)
+        request.jobs = selection.references
+        request.users = selection.users
         if let since = selection.endedSince { request.endedSinceUnixSeconds = Double(since) }
         // The names of workflows' jobs and of runs have dots and brackets.
         if selection.names.count == 1, let name = selection.names.first, !name.contains(where: ".[".contains) {

@@ -37,7 +37,8 @@ struct SlurmInstall: GodwitCommand {
     }
 
     func run(in context: CommandContext) async throws -> ExitStatus {
-        let (program, links) = (SlurmProgram.path, SbatchCall.commands.map { "\(folder)/\($0)" })
+        let program = SlurmProgram.path
+        let links = SbatchCall.commands.map { "\(folder)/\($0)" }
         func isOurs(_ path: String) -> Bool {
             FileSystem.linkTarget(path).map { $0 == program || $0.split(separator: "/").last == "godwit" } ?? false
         }

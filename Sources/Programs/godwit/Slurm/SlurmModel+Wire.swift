@@ -91,9 +91,9 @@ extension SlurmCluster {
         let queues = shares.queues.map { queue in
             let members = workers.filter { node in queue.labels.allSatisfy { node.labels[$0.key] == $0.value } }
             var partition = Partition(queue.name, nodes: members.map { Node($0) })
-            (partition.isDefault, partition.isUp, partition.accounts) = (
-                queue.isDefault, !queue.isStopped, queue.accounts
-            )
+            partition.isDefault = queue.isDefault
+            partition.isUp = !queue.isStopped
+            partition.accounts = queue.accounts
             if queue.longestRunSeconds > 0 { partition.timeLimit = Int(whole: queue.longestRunSeconds) }
             return partition
         }

@@ -14,7 +14,8 @@ struct SlurmProgram {
         guard arguments.count >= 2, arguments[0] == "slurm", SbatchCall.commands.contains(arguments[1]) else {
             return nil
         }
-        (name, words) = (arguments[1], Array(arguments.dropFirst(2)))
+        name = arguments[1]
+        words = Array(arguments.dropFirst(2))
     }
 
     /// The file of this program.

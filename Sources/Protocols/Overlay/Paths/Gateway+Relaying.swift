@@ -28,7 +28,9 @@ extension Gateway {
             guard hasReturned(message, along: claim.path, from: sender), var tunnel = tunnels[claim.tunnel],
                 tunnel.version == claim.version
             else { return }
-            (tunnel.handshake, tunnel.claimCount, tunnel.claimAt) = (nil, 0, now + Self.grantLife / 4)
+            tunnel.handshake = nil
+            tunnel.claimCount = 0
+            tunnel.claimAt = now + Self.grantLife / 4
             tunnels[claim.tunnel] = tunnel
         case .trace(let id, let number, let path):
             guard path.last == sender, !path.contains(node) else { return }
@@ -47,7 +49,9 @@ extension Gateway {
     }
 
     private mutating func grant(_ claim: PathMessage.Claim, from sender: NodeID, now: Duration) {
-        let (id, path, old) = (claim.tunnel, claim.path, grants[claim.tunnel])
+        let id = claim.tunnel
+        let path = claim.path
+        let old = grants[claim.tunnel]
         guard let place = path.dropFirst().firstIndex(of: node), path[place - 1] == sender, let hop = hop(to: sender),
             path.first == id.near.node, path.last == id.far.node, path.allSatisfy({ $0 == node || places[$0] != nil }),
             old != nil || grants.count < Self.grantLimit, claim.indices.allSatisfy({ owners[$0] ?? id == id })

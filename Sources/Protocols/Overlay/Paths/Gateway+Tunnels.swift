@@ -42,7 +42,10 @@ extension Gateway {
     /// Notes the answer to an echo.
     package mutating func echoed(_ id: TunnelID, isLarge: Bool, now: Duration) {
         guard var tunnel = tunnels[id] else { return }
-        if tunnel.readySince == nil { (tunnel.readySince, chooseAt) = (now, .zero) }
+        if tunnel.readySince == nil {
+            tunnel.readySince = now
+            chooseAt = .zero
+        }
         tunnel.unanswered = (0, isLarge ? 0 : tunnel.unanswered.large)
         tunnel.echoAt = now + .milliseconds(250)
         tunnel.echoCount += 1
@@ -80,7 +83,9 @@ extension Gateway {
     private mutating func renewClaim(_ id: TunnelID) {
         guard var tunnel = tunnels[id] else { return }
         version += 1
-        (tunnel.version, tunnel.claimAt, tunnel.claimCount) = (version, .zero, 0)
+        tunnel.version = version
+        tunnel.claimAt = .zero
+        tunnel.claimCount = 0
         let old = exchange(&tunnel.claimed, with: tunnel.indices)
         if old != tunnel.claimed { steer(tunnel.claimed, of: id, .here(id), for: old) }
         tunnels[id] = tunnel
@@ -114,7 +119,10 @@ extension Gateway {
             tunnel.echoAt = now + time / 2 + .milliseconds(count > Tunnel.muteCount ? 250 : 50)
             // A relay may have started anew.
             if count == 4 { tunnel.claimAt = now }
-            if count == Tunnel.muteCount { (tunnel.readySince, chooseAt) = (nil, .zero) }
+            if count == Tunnel.muteCount {
+                tunnel.readySince = nil
+                chooseAt = .zero
+            }
         }
         tunnels[id] = tunnel
     }

@@ -24,7 +24,8 @@ extension Gateway {
 
     /// The path in use, and the reason for it.
     package func route(to site: SiteID) -> SiteRoute {
-        let (exit, path) = (exits[site], exits[site]?.path ?? [])
+        let exit = exits[site]
+        let path = exits[site]?.path ?? []
         return SiteRoute(
             path: path,
             roundTrip: map.measure(path).roundTrip,
@@ -87,7 +88,8 @@ extension Gateway {
     /// What is wrong with links and tunnels; `date` writes a moment for people.
     package func problems(now: Duration, date: (Duration) -> String) -> [String] {
         peers.flatMap { peer in
-            let (link, age) = (peer.link, now - peer.link.since)
+            let link = peer.link
+            let age = now - peer.link.since
             var lines: [String] = []
             // Without any path, that is told with its cause.
             if exits[peer.site]?.tunnel != nil || peer.site == site {

@@ -64,11 +64,15 @@ package struct Gateway: Sendable {
     /// The places of the peers that are heard or have tunnels; the others need no look at each tick.
     var watched: [Int] = []
     private var tickedAt: Duration?
-    private var (probeAt, searchAt, reviewAt) = (Duration.zero, Duration.zero, Duration.zero)
+    private var probeAt = Duration.zero
+    private var searchAt = Duration.zero
+    private var reviewAt = Duration.zero
     private var isAdvertDue = true
 
     package init(_ node: NodeID, site: SiteID, advert: GatewayAdvert) {
-        (self.node, self.site, self.advert) = (node, site, advert)
+        self.node = node
+        self.site = site
+        self.advert = advert
     }
 
     /// What is to be done since the last call.
@@ -77,7 +81,9 @@ package struct Gateway: Sendable {
     /// Changes what it tells of itself.
     package mutating func set(keys: [[UInt8]], isDraining: Bool) {
         guard keys != advert.keys || isDraining != advert.isDraining else { return }
-        (advert.keys, advert.isDraining, isAdvertDue) = (keys, isDraining, true)
+        advert.keys = keys
+        advert.isDraining = isDraining
+        isAdvertDue = true
     }
 
     /// Takes in what another gateway has signed.
@@ -85,7 +91,9 @@ package struct Gateway: Sendable {
         guard other != node else { return }
         if let place = places[other], peers[place].site == site {
             if peers[place].advert.probeKey != advert.probeKey {
-                (peers[place].link, isAdvertDue, searchAt) = (ProbedLink(now: now), true, .zero)
+                peers[place].link = ProbedLink(now: now)
+                isAdvertDue = true
+                searchAt = .zero
             }
             if !advert.keys.contains(where: peers[place].advert.keys.contains) { peers[place].shunned.links = [] }
             peers[place].advert = advert
@@ -104,28 +112,32 @@ package struct Gateway: Sendable {
         for id in peers[place].tunnels { close(id) }
         withdraw { $0.next == other || $0.claim.tunnel.near.node == other || $0.claim.tunnel.far.node == other }
         peers.remove(at: place)
-        (places[other], isAdvertDue) = (nil, true)
+        places[other] = nil
+        isAdvertDue = true
         renumber(from: place)
         chart(nil, of: other)
     }
 
     private mutating func renumber(from first: Int) {
         for place in first..<peers.count { places[peers[place].node] = place }
-        (watched, searchAt) = ([], .zero)
+        watched = []
+        searchAt = .zero
     }
 
     mutating func watch(_ place: Int) { if !watched.contains(place) { watched.append(place) } }
 
     private mutating func chart(_ advert: GatewayAdvert?, of node: NodeID) {
         map.take(advert, of: node)
-        (shortest, chooseAt) = (nil, .zero)
+        shortest = nil
+        chooseAt = .zero
     }
 
     /// Takes a message that `sender` has sealed, later than all that came from it before.
     package mutating func receive(_ message: PathMessage, from sender: NodeID, over hop: Hop, now: Duration) {
         guard let place = places[sender] else { return }
         guard case .probe(let probe) = message else { return pass(message, from: sender, now: now) }
-        let (state, before) = (peers[place].link.state, peers[place].link.hop)
+        let state = peers[place].link.state
+        let before = peers[place].link.hop
         peers[place].link.receive(probe, over: hop, leads: node < sender, now: now)
         if state == .silent { watch(place) }
         if (state == .up) != (peers[place].link.state == .up) { isAdvertDue = true }
@@ -177,7 +189,8 @@ package struct Gateway: Sendable {
     ///
     /// They do the same, which opens most NATs.
     private mutating func search(now: Duration) {
-        (searchAt, watched) = (now + .milliseconds(200), [])
+        searchAt = now + .milliseconds(200)
+        watched = []
         for place in peers.indices {
             let link = peers[place].link
             if link.hop != nil || !peers[place].tunnels.isEmpty { watched.append(place) }

@@ -40,7 +40,8 @@ struct PathMap: Sendable {
     func measure(_ path: [NodeID]) -> (roundTrip: Duration, lostPerMille: Int) {
         zip(path, path.dropFirst()).reduce((.zero, 0)) { sum, ends in
             let both = [links[ends.0]?[ends.1], links[ends.1]?[ends.0]].compactMap(\.self)
-            let (time, loss) = (both.map(\.microseconds).max() ?? 0, both.map(\.lostPerMille).max() ?? 0)
+            let time = both.map(\.microseconds).max() ?? 0
+            let loss = both.map(\.lostPerMille).max() ?? 0
             return (sum.0 + .microseconds(time), max(sum.1, Int(loss)))
         }
     }
@@ -67,7 +68,8 @@ struct PathMap: Sendable {
         var open = [origin: (cost: 0, before: origin)]
         while let (node, best) = open.min(by: { ($0.value.cost, $0.key) < ($1.value.cost, $1.key) }) {
             let path = (done[best.before] ?? []) + [node]
-            (open[node], done[node]) = (nil, path)
+            open[node] = nil
+            done[node] = path
             guard path.count < Way.nodeLimit else { continue }
             for (next, cost) in costs[node] ?? [:] where done[next] == nil {
                 let sum = best.cost + cost + toll(node, next, shunned)

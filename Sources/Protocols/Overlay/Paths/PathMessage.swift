@@ -12,7 +12,10 @@ package struct TunnelID: Sendable, Hashable {
     package let near: End
     package let far: End
 
-    package init(near: End, far: End) { (self.near, self.far) = (near, far) }
+    package init(near: End, far: End) {
+        self.near = near
+        self.far = far
+    }
 
     /// As the other end sees it.
     package var reversed: Self { Self(near: far, far: near) }
@@ -50,7 +53,10 @@ package struct GatewayAdvert: Sendable, Equatable {
     package var isDraining = false
     package var links: [Link] = []
 
-    package init(probeKey: [UInt8], port: UInt16) { (self.probeKey, self.port) = (probeKey, port) }
+    package init(probeKey: [UInt8], port: UInt16) {
+        self.probeKey = probeKey
+        self.port = port
+    }
 }
 
 /// What the two ends of a link tell each other.

@@ -50,7 +50,10 @@ package struct ProbedLink: Sendable {
     /// Of several addresses that work, the end that `leads` stays with one, and the other answers there.
     mutating func receive(_ probe: PathMessage.Probe, over way: Hop, leads: Bool, now: Duration) {
         let period = Duration.milliseconds(Int(probe.periodMilliseconds))
-        if hop == way || !leads || state == .silent || now - hopHeardAt > period * 3 { (hop, hopHeardAt) = (way, now) }
+        if hop == way || !leads || state == .silent || now - hopHeardAt > period * 3 {
+            hop = way
+            hopHeardAt = now
+        }
         if let last, last.probe.echo != 0, probe.number != last.probe.number {
             if state == .up {
                 for _ in 1..<min(32, probe.number &- last.probe.number) { loss += (1 - loss) / Self.memory }

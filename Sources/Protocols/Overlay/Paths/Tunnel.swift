@@ -56,7 +56,8 @@ struct Tunnel: Sendable {
     }
 
     private mutating func begin(_ index: UInt32) {
-        (sessions, initiation) = (sessions.suffix(Self.indexLimit - 2) + [index], nil)
+        sessions = sessions.suffix(Self.indexLimit - 2) + [index]
+        initiation = nil
         echoAt = .zero
     }
 }

@@ -6,7 +6,10 @@ package struct UDPEndpoint: Sendable, Hashable, CustomStringConvertible {
     /// In the machine's byte order.
     package var port: UInt16
 
-    package init(_ address: IPv4Address, port: UInt16) { (self.address, self.port) = (address, port) }
+    package init(_ address: IPv4Address, port: UInt16) {
+        self.address = address
+        self.port = port
+    }
 
     /// Reads `ADDRESS:PORT`.
     package init?(_ text: some StringProtocol) {
@@ -28,6 +31,7 @@ package struct Hop: Sendable, Hashable {
     package var endpoint: UDPEndpoint
 
     package init(from source: IPv4Address = IPv4Address(rawValue: 0), to endpoint: UDPEndpoint) {
-        (self.source, self.endpoint) = (source, endpoint)
+        self.source = source
+        self.endpoint = endpoint
     }
 }

@@ -25,7 +25,9 @@ struct Inbox: Sendable {
     private let queue: LoopQueue<ServerEvent>
 
     init(stream: UInt32, window: Int, queue: LoopQueue<ServerEvent>) {
-        (self.stream, self.window, self.queue) = (stream, window, queue)
+        self.stream = stream
+        self.window = window
+        self.queue = queue
         state = Watched(State(owed: window))
     }
 
@@ -69,7 +71,8 @@ struct Inbox: Sendable {
             // Half a window at a time, so that credit frames stay rare.
             if state.owed > window / 2 {
                 queue.push(.credit(stream: stream, bytes: state.owed))
-                (state.credit, state.owed) = (state.credit + state.owed, 0)
+                state.credit = state.credit + state.owed
+                state.owed = 0
             }
             guard let message else { return .none }
             return .some(message)

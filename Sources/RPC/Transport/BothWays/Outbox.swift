@@ -17,7 +17,9 @@ struct Outbox: Sendable {
     private let queue: LoopQueue<ClientEvent>
 
     init(stream: UInt32, frameLimit: Int, queue: LoopQueue<ClientEvent>) {
-        (self.stream, self.frameLimit, self.queue) = (stream, frameLimit, queue)
+        self.stream = stream
+        self.frameLimit = frameLimit
+        self.queue = queue
     }
 
     var hasEnded: Bool { state.value.end != nil }

@@ -11,7 +11,9 @@ package struct RPCByteExchange: Sendable {
     private let outbox: Outbox
 
     init(_ storage: RPCStreamStorage, _ outbox: Outbox) {
-        (replies, self.storage, self.outbox) = (RPCByteStream(storage), storage, outbox)
+        replies = RPCByteStream(storage)
+        self.storage = storage
+        self.outbox = outbox
     }
 
     /// Sends a message as soon as the handler has room for it; false when it has ended well and takes no more.

@@ -10,7 +10,11 @@ package struct DatagramAddress: Hashable, Sendable, CustomStringConvertible {
     /// 0 only where any free port is meant.
     package let port: UInt16
 
-    package init(high: UInt64, low: UInt64, port: UInt16) { (self.high, self.low, self.port) = (high, low, port) }
+    package init(high: UInt64, low: UInt64, port: UInt16) {
+        self.high = high
+        self.low = low
+        self.port = port
+    }
 
     /// The address that a text names, `10.0.0.1` or `fd00::1`; nil when it is not a numeric address.
     package init?(numeric text: String, port: UInt16) {

@@ -24,7 +24,8 @@ package struct GossipKeyring: Sendable, Equatable {
     private var keys: [UInt16: [UInt8]]
 
     private init(sendingNumber: UInt16, keys: [UInt16: [UInt8]]) {
-        (self.sendingNumber, self.keys) = (sendingNumber, keys)
+        self.sendingNumber = sendingNumber
+        self.keys = keys
     }
 
     /// A keyring of one key that the caller drew; only for keys that are as random as `SecureRandom`'s.

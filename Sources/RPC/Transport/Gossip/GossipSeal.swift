@@ -41,7 +41,10 @@ package final class GossipSeal {
         package var firstCounter: UInt64
 
         /// Puts it together.
-        package init(salt: UInt32, firstCounter: UInt64) { (self.salt, self.firstCounter) = (salt, firstCounter) }
+        package init(salt: UInt32, firstCounter: UInt64) {
+            self.salt = salt
+            self.firstCounter = firstCounter
+        }
 
         /// A new life that begins now, with microseconds of wall time as its first counter.
         ///
@@ -62,7 +65,9 @@ package final class GossipSeal {
         var heardAt: ContinuousClock.Instant
 
         init(salt: UInt32, window: ReplayWindow, heardAt: ContinuousClock.Instant) {
-            (self.salt, self.window, self.heardAt) = (salt, window, heardAt)
+            self.salt = salt
+            self.window = window
+            self.heardAt = heardAt
         }
     }
 
@@ -105,7 +110,8 @@ package final class GossipSeal {
         headerByteCount = keyOffset + 2 + 4 + 8
         scope = Array((pool.isEmpty ? cluster.rawValue : "\(cluster)/\(pool)").utf8)
         own = sender
-        (salt, counter) = (life.salt, life.firstCounter)
+        salt = life.salt
+        counter = life.firstCounter
         self.senderLimit = senderLimit
         self.keyring = keyring
         sending = try Self.cipher(keyring, keyring.sendingNumber, sender, scope)
@@ -144,7 +150,8 @@ package final class GossipSeal {
         bytes.appendInteger(salt)
         bytes.appendInteger(counter)
         counter += 1
-        let (nonce, additional) = (nonce(bytes), additional(bytes))
+        let nonce = nonce(bytes)
+        let additional = additional(bytes)
         bytes += datagram[Self.clearByteCount...]
         do {
             try sending.seal(&bytes, from: headerByteCount, nonce: nonce, additional: additional)
@@ -228,12 +235,16 @@ package final class GossipSeal {
         if sender.salt == salt {
             sender.window.note(counter)
         } else {
-            (sender.salt, sender.window) = (salt, ReplayWindow(first: counter))
+            sender.salt = salt
+            sender.window = ReplayWindow(first: counter)
         }
         sender.heardAt = now
         sender.ciphers[number] = cipher
         guard recent[name] == nil else { return }
-        if recent.count >= senderLimit / 2 { (older, recent) = (recent, [:]) }
+        if recent.count >= senderLimit / 2 {
+            older = recent
+            recent = [:]
+        }
         older[name] = nil
         recent[name] = sender
     }

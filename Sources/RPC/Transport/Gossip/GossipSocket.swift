@@ -40,7 +40,9 @@ package final class GossipSocket: Sendable {
 
     private init(descriptor: DatagramDescriptor, channel: any Channel, counters: DatagramCounters) throws {
         address = try descriptor.boundAddress()
-        (self.descriptor, self.channel, self.counters) = (descriptor, channel, counters)
+        self.descriptor = descriptor
+        self.channel = channel
+        self.counters = counters
     }
 
     /// Opens the port and begins to receive.
@@ -149,7 +151,8 @@ private final class DatagramInput: ChannelInboundHandler, Sendable {
     private let receive: GossipSocket.Receive
 
     init(counters: DatagramCounters, receive: @escaping GossipSocket.Receive) {
-        (self.counters, self.receive) = (counters, receive)
+        self.counters = counters
+        self.receive = receive
     }
 
     func channelRead(context: ChannelHandlerContext, data: NIOAny) {

@@ -96,10 +96,20 @@ package struct ClusterProfile: Sendable {
 
     /// Nothing goes wrong, a round trip takes a millisecond, and so does a sync of a disk.
     init(quiet count: Int, voters: Int) {
-        (name, agentCount, voterCount) = (.calm, count, voters)
-        (lossPermille, repeatPermille, latePermille, stallPermille) = (0, 0, 0, 0)
-        (delay, diskLatency, blocksOnDisk) = (400_000...600_000, 500_000...1_500_000, false)
-        (faultInterval, compactionThreshold, driftPPM, faults) = (0, 2000, 500, [])
+        name = .calm
+        agentCount = count
+        voterCount = voters
+        lossPermille = 0
+        repeatPermille = 0
+        latePermille = 0
+        stallPermille = 0
+        delay = 400_000...600_000
+        diskLatency = 500_000...1_500_000
+        blocksOnDisk = false
+        faultInterval = 0
+        compactionThreshold = 2000
+        driftPPM = 500
+        faults = []
     }
 
     init(using generator: inout SeededGenerator, name wanted: Name, agents: Int?) {

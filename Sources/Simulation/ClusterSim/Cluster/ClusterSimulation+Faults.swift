@@ -241,7 +241,8 @@ extension ClusterSimulation {
     // MARK: After the faults
 
     func heal() {
-        (cut, trap) = ([], nil)
+        cut = []
+        trap = nil
         for agent in agents {
             agent.busyUntil = min(agent.busyUntil, now + millisecond)
             agent.starvation = nil

@@ -165,9 +165,16 @@ package final class ClusterSimulation {
         _ generator: SeededGenerator,
         origin: ContinuousClock.Instant
     ) {
-        (self.seed, self.options, self.profile, self.generator) = (seed, options, profile, generator)
-        (raftConfiguration, fencing, voterPlan) = (times.raft, times.fencing, times.voterPlan)
-        (beatInterval, freshness, rests) = (times.beatInterval, times.freshness, times.rests)
+        self.seed = seed
+        self.options = options
+        self.profile = profile
+        self.generator = generator
+        raftConfiguration = times.raft
+        fencing = times.fencing
+        voterPlan = times.voterPlan
+        beatInterval = times.beatInterval
+        freshness = times.freshness
+        rests = times.rests
         if profile.hasStreams { streamEnds = [Int64](repeating: 0, count: profile.agentCount * profile.agentCount) }
         // A time has to be raised before its lowering can do harm.
         faultsEnd = options.faultTime.nanoseconds * (profile.name == .sites ? 2 : profile.slowness)

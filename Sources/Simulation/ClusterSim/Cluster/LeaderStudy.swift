@@ -59,7 +59,9 @@ package struct LeaderStudy: Sendable, Encodable {
         minutes: Int = 60,
         origin: ContinuousClock.Instant
     ) {
-        (self.measure, self.agents, self.voters) = (measure, agents, voters)
+        self.measure = measure
+        self.agents = agents
+        self.voters = voters
         for seed in seeds { run(seed, minutes, origin) }
     }
 
@@ -69,11 +71,14 @@ package struct LeaderStudy: Sendable, Encodable {
         var profile = ClusterProfile(quiet: agents, voters: hasSites ? 1 : voters)
         var times = ClusterSimulation.Times.shipped
         if hasSites {
-            (profile.siteCount, profile.lineDelay) = (3, measure == .siteLoss ? 20_000_000 : 150_000_000)
+            profile.siteCount = 3
+            profile.lineDelay = measure == .siteLoss ? 20_000_000 : 150_000_000
             times.voterPlan.settle = .seconds(3)
         }
         if measure == .spurious || measure == .spuriousOnStreams {
-            (profile.lossPermille, profile.stallPermille, profile.stallTime) = (50, 50, 200_000_000...200_000_000)
+            profile.lossPermille = 50
+            profile.stallPermille = 50
+            profile.stallTime = 200_000_000...200_000_000
             profile.hasStreams = measure == .spuriousOnStreams
         }
         var options = ClusterSimulation.Options()
@@ -97,7 +102,8 @@ extension ClusterSimulation {
         guard let leader = agents.first(where: { $0.raft?.isLeader == true }), let term = leader.raft?.term else {
             return nil
         }
-        let (start, limit) = (now, now + 60 * second)
+        let start = now
+        let limit = now + 60 * second
         switch measure {
         case .kill:
             leader.crash(losesPower: false)

@@ -70,7 +70,8 @@ struct LinearizabilityChecker<Operation: RecordedOperation> {
             return false
         }
         guard visited.insert(Place(done: done, state: state)).inserted else { return false }
-        var (number, firstEnd) = (first, Int64.max)
+        var number = first
+        var firstEnd = Int64.max
         // What begins after something has ended cannot come before it; the operations are in the order of their starts.
         while number < operations.count, operations[number].start <= firstEnd {
             if !isDone(number), let end = operations[number].end { firstEnd = min(firstEnd, end) }

@@ -21,7 +21,10 @@ struct SimulatedCalm {
     mutating func stir(at now: ContinuousClock.Instant) { stirred = now }
 
     mutating func leaderIs(_ member: RaftMemberID?, at now: @autoclosure () -> ContinuousClock.Instant) {
-        if member != leader { (leader, stirred) = (member, now()) }
+        if member != leader {
+            leader = member
+            stirred = now()
+        }
     }
 }
 
@@ -52,7 +55,8 @@ extension SimulatedAgent {
 
     func grant(_ renewal: Renewal, to other: Int, revision: UInt64) {
         guard raft?.isLeader == true, liveness?.term == raft?.term else { return }
-        let (asker, pause) = (world.agents[other], bugs.contains(.takesPauseForSilence) ? .zero : renewal.pause)
+        let asker = world.agents[other]
+        let pause = bugs.contains(.takesPauseForSilence) ? .zero : renewal.pause
         raft?.wasAsked(by: asker.member, pause: pause, now: now)
         noteAnswering(asker.node)
         liveness?.heard(from: asker.node, keeping: revision, pause: pause, at: now)

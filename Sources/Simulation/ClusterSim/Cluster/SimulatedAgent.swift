@@ -132,7 +132,13 @@ final class SimulatedAgent {
         life += 1
         world.statistics.tornWrites += disk.crash(using: &world.generator)
         starvation = nil
-        (work, waiting, reads, readers, forwarded, cooldowns, unmade) = ([], [:], [:], [], [:], [:], [])
+        work = []
+        waiting = [:]
+        reads = [:]
+        readers = []
+        forwarded = [:]
+        cooldowns = [:]
+        unmade = []
         if losesPower {
             loseContainers()
         } else if world.rests {
@@ -179,7 +185,8 @@ final class SimulatedAgent {
         if saidTerm >= raft.term { world.checkers.noteLeader(member, term: raft.term, log: disk.log) }
         guard liveness?.term != raft.term else { return }
         world.statistics.reigns += 1
-        (answeringSince, excluded) = ([:], nil)
+        answeringSince = [:]
+        excluded = nil
         if bugs.contains(.keepsLivenessOverReigns), let old = liveness {
             liveness = NodeLiveness(
                 configuration: world.fencing,

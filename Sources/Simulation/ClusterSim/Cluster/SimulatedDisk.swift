@@ -49,9 +49,13 @@ struct SimulatedDisk {
 
     /// The log as it will be when everything is synced, and the entry before its first.
     var log: (base: LogIndex, entries: [Entry]) {
-        var (base, entries) = (durable.snapshot.metadata.index, durable.entries)
+        var base = durable.snapshot.metadata.index
+        var entries = durable.entries
         for write in unsynced {
-            if let snapshot = write.snapshot { (base, entries) = (snapshot.metadata.index, []) }
+            if let snapshot = write.snapshot {
+                base = snapshot.metadata.index
+                entries = []
+            }
             guard let first = write.entries.first else { continue }
             entries.removeAll { $0.index >= first.index }
             entries += write.entries

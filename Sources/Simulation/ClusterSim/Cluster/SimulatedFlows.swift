@@ -6,7 +6,9 @@ extension ClusterSimulation {
     func workflow(_ submission: Submission) -> Command {
         func job(_ name: String, _ change: (inout Submission) -> Void) -> Submission {
             var job = submission
-            (job.id, job.idempotencyKey, job.flow) = (.random(using: &generator), nil, Flow())
+            job.id = .random(using: &generator)
+            job.idempotencyKey = nil
+            job.flow = Flow()
             job.specification.name += ".\(name)"
             job.specification.retries.limit = draw(0..<2)
             job.flow?.parent = submission.id
@@ -16,7 +18,8 @@ extension ClusterSimulation {
         let array = job("array") { $0.specification.array = .init(indices: .init(count: 8), atOnce: draw(2..<7)) }
         let schedule = job("schedule") {
             var schedule = JobSpecification.Schedule(when: "R\(FlowChecker.turnCount)//PT1S")
-            (schedule.missed, schedule.overlap) = (.all, draw(0..<2) == 0 ? .wait : .allow)
+            schedule.missed = .all
+            schedule.overlap = draw(0..<2) == 0 ? .wait : .allow
             $0.specification.schedule = schedule
             $0.flow?.turns = Turns(due: Timestamp(seconds: submission.time.seconds.rounded(.down)), zone: nil)
         }
@@ -27,7 +30,8 @@ extension ClusterSimulation {
                 $0.flow?.awaited = [awaited]
             }
         }
-        var (first, others) = (submission, [array, schedule])
+        var first = submission
+        var others = [array, schedule]
         others += dependents
         first.flow = Flow()
         first.flow?.steps = others.map { WorkflowStep(job: $0.id, name: $0.specification.name) }

@@ -61,7 +61,9 @@ package struct ElasticReplay {
     ) throws(TableProblem) {
         let classes = policy.applied(to: classes)
         let prepared = try ReplayJobs(trace, classes: classes.map(\.settings), knowsLengths: knowsLengths)
-        (self.policy, setup, jobs) = (policy, trace.setup, prepared.jobs)
+        self.policy = policy
+        setup = trace.setup
+        jobs = prepared.jobs
         longestRun = trace.setup + prepared.jobs.reduce(0) { max($0, $1.length) }
         poolsOfClass = classes.indices.map { kind in prepared.pools.indices.filter { prepared.pools[$0].contains(kind) }
         }
@@ -184,7 +186,8 @@ package struct ElasticReplay {
         }
         var pass = line.beginPass(now: now)
         while let offer = line.next(in: &pass) {
-            let (job, machines) = (offer.ticket.rank.index, line.preferredNodes(of: offer))
+            let job = offer.ticket.rank.index
+            let machines = line.preferredNodes(of: offer)
             line.run(offer.ticket, on: machines, since: now)
             (runCount, runningCount) = (runCount + 1, runningCount + 1)
             runs[job] = (runCount, machines, now)
@@ -221,9 +224,11 @@ package struct ElasticReplay {
     }
 
     private mutating func look() {
-        (times.looked, times.nextLook) = (now, .infinity)
+        times.looked = now
+        times.nextLook = .infinity
         while let next = scheduled.last, next < submitted { scheduled.removeLast() }
-        var (upcoming, later) = ([(ticket: Ticket, time: Double)](), Double.infinity)
+        var upcoming = [(ticket: Ticket, time: Double)]()
+        var later = Double.infinity
         for job in scheduled.reversed() {
             let time = jobs[job].submitted ?? 0
             guard time <= now + fleet.foresight else {
@@ -270,7 +275,8 @@ package struct ElasticReplay {
     }
 
     private mutating func hear(_ answer: SimulatedProvider.Answer) -> Bool {
-        let (number, machine) = (answer.machine, fleet.machines[answer.machine])
+        let number = answer.machine
+        let machine = fleet.machines[answer.machine]
         let since = provider.paidSince[number]
         guard provider.deliver(answer, kind: machine.kind, now: now) else { return false }
         let order = fleet.receive(answer.news, of: number, now: now)

@@ -15,7 +15,8 @@ struct ReplayedMachines {
     private(set) var kinds: [Int] = []
     private(set) var numbers: [NodeID: Int] = [:]
     var provider: SimulatedProvider
-    var (plan, observation) = (ScalingPlan(), MachineObservation())
+    var plan = ScalingPlan()
+    var observation = MachineObservation()
     /// By machine: the step for which the provider has its order.
     var ordered: [Int: MachineStep] = [:]
     /// Machines of classes that suspend, which have lost their disks.
@@ -23,7 +24,8 @@ struct ReplayedMachines {
     /// Machines that were asked for, and have not joined.
     var unjoined: Set<Int> = []
     var tokenCount = 0
-    var (lastLook, nextLook) = (-Double.infinity, 0.0)
+    var lastLook = -Double.infinity
+    var nextLook = 0.0
 
     /// `pools` are the sets of classes that jobs may use.
     init(_ simulated: [SimulatedClass], pools: [[Int]], seed: UInt64) {
@@ -78,9 +80,11 @@ extension LeaderReplay {
     mutating func found() throws(Refusal) {
         let labels = [NodeRecord.issuerLabel, NodeRecord.label(provider: "simulated")]
         try register(ReplayedMachines.leader, vcpus: 1, memory: .gibibytes(1)) {
-            ($0.takesJobs, $0.labels) = (false, labels)
+            $0.takesJobs = false
+            $0.labels = labels
         }
-        let (cluster, user) = (ClusterID(rawValue: "replay"), UserID(rawValue: "root"))
+        let cluster = ClusterID(rawValue: "replay")
+        let user = UserID(rawValue: "root")
         for settings in machines.classes {
             try apply(.machine(.setClass(settings, cluster: cluster, draw: "0", by: user, time: now)))
         }
@@ -89,10 +93,12 @@ extension LeaderReplay {
         }
         var decision = MachineDecision(revision: state.machines.revision, time: now)
         for (kind, simulated) in machines.provider.classes.enumerated() {
-            let (settings, wanted) = (machines.classes[kind], max(simulated.initial, simulated.settings.minimum))
+            let settings = machines.classes[kind]
+            let wanted = max(simulated.initial, simulated.settings.minimum)
             for name in (0..<min(wanted, simulated.quota, settings.maximum)).map(settings.machine) {
                 var record = state.machines.record(name, of: settings, at: now)
-                (record.power, record.token) = (.on, "first")
+                record.power = .on
+                record.token = "first"
                 decision.machines.append(record)
             }
         }
@@ -125,7 +131,8 @@ extension LeaderReplay {
 
     private mutating func provide(_ record: MachineRecord) throws(Refusal) {
         guard let number = machines.numbers[record.name] else { return }
-        let (step, kind) = (MachineStep(record), machines.kinds[number])
+        let step = MachineStep(record)
+        let kind = machines.kinds[number]
         if let old = machines.ordered[number], old != step { machines.observation.reports[old] = nil }
         if record.power == .draining, machines.observation.reports[step] == nil, state.jobsLeft(on: record.name).isEmpty
         {
@@ -154,7 +161,8 @@ extension LeaderReplay {
     }
 
     mutating func hear(_ answer: SimulatedProvider.Answer) throws(Refusal) {
-        let (number, kind) = (answer.machine, machines.kinds[answer.machine])
+        let number = answer.machine
+        let kind = machines.kinds[answer.machine]
         let since = machines.provider.paidSince[number]
         // What stays on for good would vanish and come back for ever.
         guard !(isDone && answer.news == .lost), let record = state.machines[machines.names[number]],
@@ -178,7 +186,8 @@ extension LeaderReplay {
     }
 
     private mutating func join(_ number: Int) throws(Refusal) {
-        let (name, kind) = (machines.names[number], machines.kinds[number])
+        let name = machines.names[number]
+        let kind = machines.kinds[number]
         let settings = machines.classes[kind]
         if let record = state.machines[name], record.power == .booting, !record.suspends {
             try apply(.machine(.enrol(name, token: record.token, key: record.token, time: now)))

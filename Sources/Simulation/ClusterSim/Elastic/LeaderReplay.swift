@@ -37,7 +37,8 @@ package struct LeaderReplay {
     var tell: ((Double, String) -> Void)?
     private(set) var seconds = 0.0
 
-    private var (scheduler, rescue) = (Scheduler(), RescuePlan())
+    private var scheduler = Scheduler()
+    private var rescue = RescuePlan()
     private let jobs: [ReplayJobs.Job]
     private var submitted = 0
     private var runs: [JobID: Run] = [:]
@@ -150,7 +151,8 @@ package struct LeaderReplay {
         let step = moment - seconds
         for number in nodes.keys { nodes[number]?.advance(step) }
         seconds = moment
-        var (readings, ended) = ([LedgerReading](), [(machine: Int, job: JobID)]())
+        var readings = [LedgerReading]()
+        var ended = [(machine: Int, job: JobID)]()
         for (number, node) in nodes.sorted(by: { $0.key < $1.key }) {
             for resident in node.residents {
                 let id = resident.job.declared.id
@@ -177,12 +179,15 @@ package struct LeaderReplay {
     private func traced(_ id: JobID) -> ReplayJobs.Job { jobs[Int(id.rawValue) ?? 0] }
 
     private mutating func submit(_ traced: ReplayJobs.Job, as id: JobID) throws(Refusal) {
-        let (ticket, cpus) = (traced.ticket, Double(traced.ticket.size.millis) / 1000)
+        let ticket = traced.ticket
+        let cpus = Double(traced.ticket.size.millis) / 1000
         var job = JobSpecification(name: ticket.id.rawValue, kind: .batch, image: .rootFolder(path: "/"))
-        (job.resources.cpus, job.resources.gpus) = (VCPUCount(cpus), ticket.size.wholeGPUs)
+        job.resources.cpus = VCPUCount(cpus)
+        job.resources.gpus = ticket.size.wholeGPUs
         if let share = traced.gpuShare { job.resources.shareGPU(share) }
         job.resources.memory = ticket.size.bytes > 0 ? ByteCount(rawValue: ticket.size.bytes) : nil
-        (job.constraints.labels, job.checkpoint.recovery) = ([ReplayedMachines.label(pool: ticket.pool)], .restart)
+        job.constraints.labels = [ReplayedMachines.label(pool: ticket.pool)]
+        job.checkpoint.recovery = .restart
         let user = UserID(rawValue: "u\(ticket.account)")
         job.terms.account = AccountID(rawValue: user.rawValue)
         var admission: AdmissionSummary?
@@ -217,7 +222,8 @@ package struct LeaderReplay {
 
     private func view(_ record: JobRecord) -> JobView {
         var view = JobView(id: record.id, specification: record.specification, submitted: record.submitted)
-        (view.started, view.hasNoPromise) = (record.firstStarted, record.admission.map { !$0.verdict.isPromise })
+        view.started = record.firstStarted
+        view.hasNoPromise = record.admission.map { !$0.verdict.isPromise }
         return view
     }
 
@@ -249,7 +255,8 @@ package struct LeaderReplay {
 
     private mutating func end(_ id: JobID, on machine: Int) throws(Refusal) {
         guard let record = state.job(id), let resident = take(id, from: machine), let run = runs[id] else { return }
-        let (incarnation, consumed) = (record.incarnation, counter(of: resident))
+        let incarnation = record.incarnation
+        let consumed = counter(of: resident)
         try apply(
             .job(.exited(job: id, incarnation: incarnation, exit: .exited(code: 0), consumed: consumed, time: now))
         )

@@ -48,7 +48,8 @@ package struct PublishedRun: Sendable {
     /// waits; nil for other traces.
     package static func earliestEnd(of trace: JobTrace, on classes: [SimulatedClass]) -> Double? {
         guard trace.jobs.allSatisfy({ $0.submitted == nil }) else { return nil }
-        var (seconds, count) = (trace.jobs.reduce(0) { $0 + $1.length }, 0.0)
+        var seconds = trace.jobs.reduce(0) { $0 + $1.length }
+        var count = 0.0
         for simulated in classes {
             let settings = simulated.settings
             let booted = settings.maximum - max(simulated.initial, settings.minimum)

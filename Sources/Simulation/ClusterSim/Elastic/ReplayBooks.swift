@@ -14,8 +14,10 @@ struct ReplayBooks {
     private var usedCount = 0
 
     init(_ jobs: ReplayJobs, of trace: JobTrace, classes: [SimulatedClass], machineCount: Int) {
-        (jobCount, uses) = (jobs.jobs.count, Array(repeating: (0, 0), count: machineCount))
-        (report.notes, report.classes) = (trace.notes + jobs.notes, classes.map { .init(name: $0.settings.name) })
+        jobCount = jobs.jobs.count
+        uses = Array(repeating: (0, 0), count: machineCount)
+        report.notes = trace.notes + jobs.notes
+        report.classes = classes.map { .init(name: $0.settings.name) }
         report.deadlines = jobs.jobs.count { $0.deadline != nil }
     }
 
@@ -72,7 +74,8 @@ struct ReplayBooks {
         for (kind, simulated) in provider.classes.enumerated() {
             let staying = provider.staying(of: kind)
             let seconds = staying.reduce(provider.paidSeconds[kind]) { $0 + max(0, report.end - $1) }
-            (report.classes[kind].paidSeconds, report.classes[kind].left) = (seconds, staying.count)
+            report.classes[kind].paidSeconds = seconds
+            report.classes[kind].left = staying.count
             report.classes[kind].cost = seconds * simulated.settings.price / 3600
         }
         return report

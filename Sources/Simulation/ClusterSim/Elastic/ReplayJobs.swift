@@ -26,9 +26,13 @@ struct ReplayJobs {
 
     /// Without `knowsLengths` no job says how long it runs.
     init(_ trace: JobTrace, classes: [MachineClass], knowsLengths: Bool) throws(TableProblem) {
-        var (accounts, unfit, tooWide, changed) = ([String: Int](), [String](), [String](), 0)
+        var accounts = [String: Int]()
+        var unfit = [String]()
+        var tooWide = [String]()
+        var changed = 0
         var pause: Double?
-        let (usable, names) = (classes.indices.filter { classes[$0].maximum > 0 }, classes.map(\.name))
+        let usable = classes.indices.filter { classes[$0].maximum > 0 }
+        let names = classes.map(\.name)
         jobs.reserveCapacity(trace.jobs.count)
         let hasShares = trace.jobs.contains { $0.gpuShare != nil }
         let mostGPUMemory = classes.compactMap(\.gpuMemory).max() ?? .zero

@@ -79,8 +79,11 @@ package struct ReplayReport: Sendable, Codable, Equatable {
     mutating func take(waits: [Double]) {
         let sorted = waits.sorted()
         guard let longest = sorted.last else { return }
-        (done, longestWait, meanWait) = (sorted.count, longest, sorted.reduce(0, +) / Double(sorted.count))
-        (medianWait, wait95) = (sorted[sorted.count / 2], sorted[sorted.count * 95 / 100])
+        done = sorted.count
+        longestWait = longest
+        meanWait = sorted.reduce(0, +) / Double(sorted.count)
+        medianWait = sorted[sorted.count / 2]
+        wait95 = sorted[sorted.count * 95 / 100]
     }
 }
 
@@ -99,13 +102,15 @@ struct SampleLog {
             return
         }
         var joined = sample
-        (joined.time, joined.waiting) = (last.time, grain > 0 ? max(last.waiting, sample.waiting) : sample.waiting)
+        joined.time = last.time
+        joined.waiting = grain > 0 ? max(last.waiting, sample.waiting) : sample.waiting
         samples[samples.count - 1] = joined
     }
 
     private mutating func coarsen(to seconds: Double) {
         let all = samples
-        (samples, grain) = ([], seconds)
+        samples = []
+        grain = seconds
         for sample in all { add(sample) }
     }
 }

@@ -73,7 +73,8 @@ struct ReactivePolicy {
 
     /// The machines that the minimum lacks, and those on which a job would start if they and all that boot were on.
     private func wanted(_ demand: Demand, _ fleet: Fleet, booting: [Int], now: Double) -> [Int] {
-        var (free, found) = ([Int](), Set<Int>())
+        var free = [Int]()
+        var found = Set<Int>()
         for (kind, settings) in fleet.classes.enumerated() where !fleet.isPaused(kind, now: now) {
             let unpaid = fleet.machines(of: kind).filter { !fleet.machines[$0].power.isPaid }
             found.formUnion(unpaid.prefix(max(0, settings.minimum - (settings.maximum - unpaid.count))))

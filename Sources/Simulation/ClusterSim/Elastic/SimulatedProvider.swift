@@ -23,21 +23,25 @@ struct SimulatedProvider {
     private(set) var paidSeconds: [Double]
 
     init(_ classes: [SimulatedClass], machineCount: Int, seed: UInt64) {
-        (self.classes, random) = (classes, SeededGenerator(seed: seed))
-        (lives, paidSince) = (Array(repeating: 0, count: machineCount), Array(repeating: nil, count: machineCount))
+        self.classes = classes
+        random = SeededGenerator(seed: seed)
+        lives = Array(repeating: 0, count: machineCount)
+        paidSince = Array(repeating: nil, count: machineCount)
         (counts, paidSeconds) = (classes.map { _ in 0 }, classes.map { _ in 0 })
     }
 
     /// Begins to charge for a machine.
     mutating func make(_ machine: Int, kind: Int, now: Double) {
         precondition(paidSince[machine] == nil, "machine \(machine) is started twice")
-        (paidSince[machine], kinds[machine]) = (now, kind)
+        paidSince[machine] = now
+        kinds[machine] = kind
         counts[kind] += 1
     }
 
     /// What will come of an order, and when; nil when nothing does.
     mutating func carryOut(_ order: Order, kind: Int, now: Double) -> (answer: Answer, time: Double)? {
-        let (machine, simulated) = (order.machine, classes[kind])
+        let machine = order.machine
+        let simulated = classes[kind]
         func answer(_ news: Machine.News) -> Answer { Answer(machine: machine, life: lives[machine], news: news) }
         switch order.action {
         case .start, .wake:

@@ -147,7 +147,9 @@ extension JobRecord {
     /// What its node's policy knows of it.
     var view: JobView {
         var view = JobView(id: id, specification: specification, submitted: submitted)
-        (view.started, view.consumed, view.pinnedAllocation) = (firstStarted, ledger.total, heldAllocation)
+        view.started = firstStarted
+        view.consumed = ledger.total
+        view.pinnedAllocation = heldAllocation
         return view
     }
 }

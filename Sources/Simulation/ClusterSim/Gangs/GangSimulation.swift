@@ -48,14 +48,17 @@ package struct GangSimulation {
     /// By job: its running time, or the CPU time for a single job with a deadline.
     private(set) var lengths: [JobID: Double] = [:]
     private var random: SeededGenerator
-    private var (scheduler, rescue) = (Scheduler(), RescuePlan())
+    private var scheduler = Scheduler()
+    private var rescue = RescuePlan()
     private var second = 0
 
     var now: Timestamp { Timestamp(seconds: Double(1_700_000_000 + second)) }
 
     package init(seed: UInt64, profile: Profile, arrivalTime: Int = 150, mistake: Mistake? = nil) {
         self.arrivalTime = arrivalTime
-        (random, self.profile, self.mistake) = (SeededGenerator(seed: seed), profile, mistake)
+        random = SeededGenerator(seed: seed)
+        self.profile = profile
+        self.mistake = mistake
     }
 
     /// Runs until all gangs and deadlines have ended, or a check fails.
@@ -123,17 +126,18 @@ package struct GangSimulation {
 
     private mutating func newJob(_ kind: String, cpus: ClosedRange<Int>) -> JobSpecification {
         var job = JobSpecification(name: "\(kind)\(lengths.count)", kind: .batch, image: .rootFolder(path: "/"))
-        (job.resources.cpus, job.resources.memory) = (VCPUCount(Double(draw(cpus))), .mebibytes(100))
-        (job.retries.limit, job.retries.maximumBackoff) = (100, .seconds(2))
+        job.resources.cpus = VCPUCount(Double(draw(cpus)))
+        job.resources.memory = .mebibytes(100)
+        job.retries.limit = 100
+        job.retries.maximumBackoff = .seconds(2)
         return job
     }
 
     private mutating func submitSmallJob() {
         var job = newJob("small", cpus: 1...3)
         let length = draw(20...60)
-        (job.terms.longestRun, job.terms.priority) = (
-            .seconds(length + draw(5...20)), mistake == .favoursSmallJobs ? 1 : 0
-        )
+        job.terms.longestRun = .seconds(length + draw(5...20))
+        job.terms.priority = mistake == .favoursSmallJobs ? 1 : 0
         job.checkpoint.recovery = .restart
         submit(job, length: Double(length))
     }
@@ -142,7 +146,8 @@ package struct GangSimulation {
         if second == 0 {
             // It fills the cluster, so that the first deadline needs a preemption.
             var job = newJob("gang", cpus: 4...4)
-            (job.gang, job.network) = (GangSettings(count: nodes.count), JobSpecification.Network())
+            job.gang = GangSettings(count: nodes.count)
+            job.network = JobSpecification.Network()
             job.gang?.spansSites = true
             submit(job, length: 50)
         } else if second % 25 == 1 {
@@ -156,11 +161,13 @@ package struct GangSimulation {
             } else if draw(0...3) > 0 {
                 job.terms.longestRun = .seconds(length + 20)
             }
-            (job.gang, job.network) = (gang, JobSpecification.Network())
+            job.gang = gang
+            job.network = JobSpecification.Network()
             job.container.isExclusive = draw(0...4) == 0 ? true : nil
             submit(job, length: Double(length))
         } else if profile == .deadlines, second == 2 || draw(0...9) == 0 {
-            var (job, length) = (newJob("urgent", cpus: 2...4), draw(10...40))
+            var job = newJob("urgent", cpus: 2...4)
+            var length = draw(10...40)
             let work = Double(length) * job.resources.cpus.rawValue
             job.objective = .cpuTime(
                 amount: .seconds(work),
@@ -171,7 +178,8 @@ package struct GangSimulation {
     }
 
     private mutating func submit(_ job: JobSpecification, length: Double) {
-        let (id, user) = (JobID(rawValue: job.name), UserID(rawValue: "u\(draw(0...1))"))
+        let id = JobID(rawValue: job.name)
+        let user = UserID(rawValue: "u\(draw(0...1))")
         var submission = Submission(id: id, specification: job, submitter: user, time: now)
         lengths[id] = length
         guard job.objective != nil else { return apply(.job(.submit(submission))) }
@@ -194,7 +202,8 @@ package struct GangSimulation {
     // MARK: Faults
 
     private mutating func injectFault() {
-        let (name, user) = (NodeID(rawValue: "n\(draw(1...5))"), UserID(rawValue: "root"))
+        let name = NodeID(rawValue: "n\(draw(1...5))")
+        let user = UserID(rawValue: "root")
         guard let node = nodes[name] else { return }
         let member = node.containers.keys.sorted().compactMap(state.job).first(where: \.isMember)
         switch draw(0...40) {
@@ -204,7 +213,9 @@ package struct GangSimulation {
         case 1: apply(.node(.drain(node: name, restartsJobs: true, by: user, time: now)))
         case 2...3: if let member { end(member, on: name, .exited(code: 1)) }
         case 4...5: if let member { end(member, on: name, .signalled(number: 9, isOutOfMemory: false)) }
-        case 6...7: (scheduler, rescue) = (Scheduler(), RescuePlan())
+        case 6...7:
+            scheduler = Scheduler()
+            rescue = RescuePlan()
         case 8:
             let end = now + .seconds(15)
             nodes[name]?.hangsUntil = end

@@ -72,7 +72,8 @@ package struct GossipStudy: Sendable, Encodable {
     private mutating func add(_ seed: UInt64, _ shape: Shape, _ origin: ContinuousClock.Instant) throws {
         let configuration: MembershipConfiguration = shape.isWide ? .wan : .lan
         var pool = try SimulatedPool(seed: seed, settled: shape.members, configuration: configuration, origin: origin)
-        (pool.network.loss, pool.network.delay) = (shape.loss, shape.delay)
+        pool.network.loss = shape.loss
+        pool.network.delay = shape.delay
         pool.run(for: .seconds(3))
         for index in 0..<min(shape.starved, shape.members) {
             pool.starve(index, period: .seconds(2), share: .milliseconds(100))

@@ -168,7 +168,8 @@ package struct SimulatedPool {
             seed: generator.next(),
             now: instant
         )
-        (nodes[index].running, nodes[index].tickAt) = (.always, .max)
+        nodes[index].running = .always
+        nodes[index].tickAt = .max
         let endpoints = seeds.map { nodes[$0].endpoint }
         act(on: index) { $0.join(seeds: endpoints, now: $1) }
     }

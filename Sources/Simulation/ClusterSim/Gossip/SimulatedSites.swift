@@ -63,7 +63,8 @@ package struct SimulatedSites {
         far: MembershipConfiguration = .wan,
         origin: ContinuousClock.Instant
     ) throws {
-        (self.seed, self.origin) = (seed, origin)
+        self.seed = seed
+        self.origin = origin
         generator = SeededGenerator(seed: seed)
         for (site, count) in sites.enumerated() {
             for number in 0..<count {

@@ -112,7 +112,8 @@ package struct MigrationSimulation {
         hasFaults: Bool = true,
         origin: ContinuousClock.Instant
     ) {
-        (self.hasAddress, self.hasFaults) = (hasAddress, hasFaults)
+        self.hasAddress = hasAddress
+        self.hasFaults = hasFaults
         generator = SeededGenerator(seed: seed)
         self.mistake = mistake
         self.origin = origin

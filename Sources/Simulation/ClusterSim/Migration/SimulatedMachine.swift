@@ -52,7 +52,8 @@ struct SimulatedMachine: Sendable {
     /// Gives a container what was held for it, in order, and opens the way to it.
     mutating func unlock(_ index: Int) {
         containers[index].received += containers[index].hold ?? []
-        (containers[index].hold, containers[index].isOpen) = (nil, true)
+        containers[index].hold = nil
+        containers[index].isOpen = true
     }
 
     /// Ends this machine's part in a container's address; returns what was held.
@@ -91,7 +92,10 @@ struct SimulatedMachine: Sendable {
 
     /// Power off: nothing in memory is left.
     mutating func crash() {
-        (isUp, containers, mark, dumps) = (false, [], nil, [])
+        isUp = false
+        containers = []
+        mark = nil
+        dumps = []
     }
 }
 
@@ -123,7 +127,10 @@ struct SimulatedMigrationAgent: Sendable {
     /// Whether a proposal of its ordinary work is under way.
     var isReporting = false
 
-    init(state: ClusterState, applied: Int) { (self.state, self.applied) = (state, applied) }
+    init(state: ClusterState, applied: Int) {
+        self.state = state
+        self.applied = applied
+    }
 
     var isIdle: Bool { source == nil && destination == nil && ended.isEmpty && !isReporting }
 

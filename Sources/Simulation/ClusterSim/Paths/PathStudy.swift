@@ -19,7 +19,8 @@ package struct PathStudy: Sendable, Encodable {
     /// Watches `pairs` of a gateway and a site; `pause` is the milliseconds between healing and the next failure.
     package init(gateways count: Int, pairs pairCount: Int, failures: Int, pause: Int, seed: UInt64) {
         self.seed = seed
-        var (world, generator) = (SimulatedGateways(count: count, seed: seed), SeededGenerator(seed: ~seed))
+        var world = SimulatedGateways(count: count, seed: seed)
+        var generator = SeededGenerator(seed: ~seed)
         func draw(_ bound: Int) -> Int { Int(generator.next() % UInt64(bound)) }
         for one in 1..<count {
             for _ in 0...draw(3) { world.connect(one, draw(one), milliseconds: 1 + draw(20), loss: 0.01) }
@@ -30,7 +31,10 @@ package struct PathStudy: Sendable, Encodable {
         _ = Self.heal(&world, pairs)
         let whole = world.lines
         for turn in 0..<failures {
-            if turn % 4 == 0 { (world.lines, world.dead) = (whole, []) }
+            if turn % 4 == 0 {
+                world.lines = whole
+                world.dead = []
+            }
             world.run(milliseconds: pause)
             let paths = pairs.compactMap { world.path(from: $0.from, toSiteOf: $0.to) }
             for path in paths {
@@ -48,7 +52,8 @@ package struct PathStudy: Sendable, Encodable {
     }
 
     private static func heal(_ world: inout SimulatedGateways, _ pairs: [(from: Int, to: Int)]) -> Int {
-        let (start, possible) = (world.milliseconds, pairs.filter { world.distance($0.from, $0.to) != nil })
+        let start = world.milliseconds
+        let possible = pairs.filter { world.distance($0.from, $0.to) != nil }
         while world.milliseconds - start < patience,
             possible.contains(where: { world.path(from: $0.from, toSiteOf: $0.to) == nil })
         {
@@ -68,7 +73,8 @@ extension SimulatedGateways {
 
     /// To the site of `other`: from the lines themselves, and by another algorithm than the gateways'.
     fileprivate func distance(_ one: Int, _ other: Int) -> Int? {
-        var (best, waiting) = ([one: 0], [one][...])
+        var best = [one: 0]
+        var waiting = [one][...]
         while let from = waiting.popFirst(), let reached = best[from] {
             for to in lines.indices {
                 guard let step = length(from, to), reached + step < best[to] ?? .max else { continue }

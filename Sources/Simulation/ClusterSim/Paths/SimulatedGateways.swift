@@ -49,7 +49,8 @@ package struct SimulatedGateways {
         generator = SeededGenerator(seed: seed)
         cores = (0..<count).map { number in
             var advert = GatewayAdvert(probeKey: [], port: 7421)
-            (advert.keys, advert.endpoints) = ([[1]], [Self.hop(number).endpoint])
+            advert.keys = [[1]]
+            advert.endpoints = [Self.hop(number).endpoint]
             return Gateway(NodeID(rawValue: "g\(number)"), site: SiteID(rawValue: "s\(number / 2)"), advert: advert)
         }
         numbers = Dictionary(uniqueKeysWithValues: zip(cores.map(\.node), 0...))

@@ -66,8 +66,11 @@ package struct GPUSimulation: Sendable {
 
     /// Runs jobs that are sorted by submission; without `shares` each takes a whole device.
     package consuming func run(_ jobs: [Job], shares: Bool) throws(Refusal) -> Report {
-        var (report, submitted, ended) = (Report(), 0, 0)
-        let (count, largeCount) = (Double(jobs.count), Double(jobs.count { $0.share == nil }))
+        var report = Report()
+        var submitted = 0
+        var ended = 0
+        let count = Double(jobs.count)
+        let largeCount = Double(jobs.count { $0.share == nil })
         while ended < jobs.count {
             while submitted < jobs.count, jobs[submitted].submitted <= cluster.seconds {
                 try submit(jobs[submitted], number: submitted, shares: shares)
@@ -125,7 +128,8 @@ package struct GPUSimulation: Sendable {
         let ended = runs.filter { $0.left < 1e-6 }
         runs.removeAll { $0.left < 1e-6 }
         for run in ended {
-            let (id, first) = (JobID(rawValue: "\(run.number)"), Incarnation(rawValue: 1))
+            let id = JobID(rawValue: "\(run.number)")
+            let first = Incarnation(rawValue: 1)
             try cluster.apply(
                 .job(.exited(job: id, incarnation: first, exit: .exited(code: 0), consumed: nil, time: cluster.now))
             )
@@ -152,14 +156,16 @@ extension GPUSimulation {
     ///
     /// Four in five are small: 2.5 to 20 % of the memory for 1 to 9 min. The others need a device for 5 to 25 min.
     package static func mix(count: Int, gpus: Int, memory: ByteCount, busy: Double, seed: UInt64) -> [Job] {
-        var (random, time) = (SeededGenerator(seed: seed), 0.0)
+        var random = SeededGenerator(seed: seed)
+        var time = 0.0
         func below(_ bound: UInt64) -> Int64 { Int64(random.next() % bound) }
         let meanGap = 420 / (0.9 * Double(gpus))
         return (0..<count).map { _ in
             time += meanGap * Double(below(2001)) / 1000
             var job = Job(submitted: time, length: Double(300 + below(1201)), busy: 1, account: "u\(below(2))")
             guard below(5) > 0 else { return job }
-            (job.length, job.busy) = (Double(60 + below(481)), busy)
+            job.length = Double(60 + below(481))
+            job.busy = busy
             job.share = ByteCount(rawValue: (memory.rawValue / 40) << below(4))
             return job
         }

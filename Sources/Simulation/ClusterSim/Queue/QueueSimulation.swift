@@ -135,11 +135,12 @@ extension QueueSimulation {
     ) -> (job: JobSpecification, user: UserID, length: Double) {
         func below(_ bound: Int) -> Int { Int(random.next() % UInt64(bound)) }
         var job = JobSpecification(name: "j\(lengths.count)", kind: .batch, image: .rootFolder(path: "/r"))
-        let (cpus, length) = (
-            [1, 1, 1, 2, 2, 4, 4, 8, 16][below(9)], Double((60_000 + below(60_000)) << below(8)) / 1000
-        )
-        (job.resources.cpus, job.resources.memory) = (VCPUCount(Double(cpus)), .gibibytes(Int64(cpus * (1 + below(4)))))
-        (job.terms.longestRun, job.terms.priority) = (.seconds(length), below(10) == 0 ? 2 * below(2) - 1 : 0)
+        let cpus = [1, 1, 1, 2, 2, 4, 4, 8, 16][below(9)]
+        let length = Double((60_000 + below(60_000)) << below(8)) / 1000
+        job.resources.cpus = VCPUCount(Double(cpus))
+        job.resources.memory = .gibibytes(Int64(cpus * (1 + below(4))))
+        job.terms.longestRun = .seconds(length)
+        job.terms.priority = below(10) == 0 ? 2 * below(2) - 1 : 0
         return (job, UserID(rawValue: "u\(below(accounts))"), length)
     }
 }

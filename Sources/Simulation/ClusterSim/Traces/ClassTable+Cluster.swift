@@ -5,7 +5,8 @@ extension ClassTable {
     /// Takes its classes, and makes `own`, `own-2` and so on of the nodes that stay; notes say which those are.
     package static func of(_ cluster: some ClusterSource) throws -> (table: ClassTable, notes: [String]) {
         let scale: Listed.Scale = try cluster.ask("scale", "status")
-        let (classes, machines) = (scale.classes ?? [], Set((scale.machines ?? []).map(\.name)))
+        let classes = scale.classes ?? []
+        let machines = Set((scale.machines ?? []).map(\.name))
         let staying = try cluster.nodes().filter {
             $0.role != "gateway" && !["draining", "lost", "left"].contains($0.state) && $0.capacityVcpus ?? 0 > 0
                 && !machines.contains($0.name)
@@ -14,14 +15,17 @@ extension ClassTable {
         let alike = Dictionary(grouping: staying.sorted { $0.name < $1.name }) {
             [$0.capacityVcpus, (($0.memoryBytes?.value ?? 0) / 0x1p30).rounded(), Double($0.gpus?.count ?? 0)]
         }
-        var (rows, notes, number) = ([TextTable.Row](), [String](), 0)
+        var rows = [TextTable.Row]()
+        var notes = [String]()
+        var number = 0
         for nodes in alike.values.sorted(by: { $0[0].name < $1[0].name }) {
             var name: String
             repeat {
                 number += 1
                 name = number == 1 ? "own" : "own-\(number)"
             } while classes.contains { $0.name == name }
-            let (count, cpus) = (Double(nodes.count), nodes[0].capacityVcpus ?? 0)
+            let count = Double(nodes.count)
+            let cpus = nodes[0].capacityVcpus ?? 0
             var cells: [String: Double?] = [
                 "cpus": cpus, "memory": nodes.compactMap { $0.memoryBytes?.value }.min(),
                 "gpus": Double(nodes[0].gpus?.count ?? 0), "minimum": count, "maximum": count, "boot": 0,
@@ -38,13 +42,15 @@ extension ClassTable {
     }
 
     private static func row(_ real: Listed.Class) -> TextTable.Row {
-        let (boot, maximum) = (real.timedBootSeconds ?? real.bootSeconds ?? 0, real.maximum ?? 0)
+        let boot = real.timedBootSeconds ?? real.bootSeconds ?? 0
+        let maximum = real.maximum ?? 0
         var cells: [String: Double?] = [
             "cpus": real.vcpus, "memory": real.memoryBytes, "gpus": real.gpus, "maximum": maximum, "boot": boot,
             "spare_cpus": real.spareVcpus, "idle": real.idleSeconds, "pause": real.pauseSeconds, "price": real.price,
             "shutdown_limit": real.shutdownLimitSeconds, "budget_day": real.dayBudget, "budget_month": real.monthBudget,
         ]
-        (cells["minimum"], cells["spare"]) = (min(real.minimum ?? 0, maximum), min(real.spare ?? 0, maximum))
+        cells["minimum"] = min(real.minimum ?? 0, maximum)
+        cells["spare"] = min(real.spare ?? 0, maximum)
         if let bytes = real.gpuMemoryBytes, bytes >= 0x1p20 { cells["gpu_memory"] = bytes }
         if real.suspends == true { cells["wake"] = real.timedWakeSeconds ?? boot }
         // A limit that is only the default is to follow a change of the boot time.

@@ -34,7 +34,8 @@ extension JobTrace {
             job.nodes = max(1, Int(nodes))
             job.megabytes =
                 try row.number("reqmem", in: 0...1e12) { try Self.slurmMebibytes($0, cpus: cpus, nodes: nodes) } ?? 0
-            (job.nodeClass, job.account) = (row["partition"] ?? "any", row["account", "user"] ?? "")
+            job.nodeClass = row["partition"] ?? "any"
+            job.account = row["account", "user"] ?? ""
             try add(job, at: row.place)
         }
         finishBatchSystem(leftOut: idle)
@@ -68,7 +69,8 @@ extension JobTrace {
 
     /// Reads the Standard Workload Format: 18 numbers for each job, -1 for what is not known.
     mutating func readStandardWorkload(_ text: String) throws(TableProblem) {
-        var (line, idle) = (WorkloadLine(text), 0)
+        var line = WorkloadLine(text)
+        var idle = 0
         func number(_ field: Int, limit: Double) throws(TableProblem) -> Double? {
             guard line.fieldCount >= 12, let value = line.value(field), value <= limit else {
                 throw TableProblem(
@@ -83,7 +85,8 @@ extension JobTrace {
         while line.advance() {
             // The states 2 to 4 mark parts of a job, which has a line of its own as well.
             if let state = try number(11, limit: 1e9), (2...4).contains(state) { continue }
-            let (given, wanted) = (try number(5, limit: 1e7), try number(8, limit: 1e7))
+            let given = try number(5, limit: 1e7)
+            let wanted = try number(8, limit: 1e7)
             guard let length = try number(4, limit: 3.2e8), let cpus = given ?? wanted else {
                 idle += 1
                 continue
@@ -91,8 +94,10 @@ extension JobTrace {
             var job = Job(name: line.text(1), cpus: cpus, length: length)
             (job.submitted, job.declared) = (try number(2, limit: 1e10) ?? 0, try number(9, limit: 1e10))
             // KiB for each processor.
-            let (asked, used) = (try number(10, limit: 1e12), try number(7, limit: 1e12))
-            (job.megabytes, job.account) = ((asked ?? used ?? 0) * cpus / 1024, line.text(12))
+            let asked = try number(10, limit: 1e12)
+            let used = try number(7, limit: 1e12)
+            job.megabytes = (asked ?? used ?? 0) * cpus / 1024
+            job.account = line.text(12)
             try add(job, at: "line \(line.number)")
         }
         finishBatchSystem(leftOut: idle)

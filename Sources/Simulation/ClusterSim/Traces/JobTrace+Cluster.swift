@@ -15,11 +15,14 @@ extension JobTrace {
         jobs = []
         let listed = try withTasks(of: cluster, since: now - seconds, limit: questionLimit)
         let ran = listed.filter { $0.length != nil }
-        let (needs, nodes) = (try Needs(of: ran, in: cluster, limit: questionLimit), try cluster.nodes())
+        let needs = try Needs(of: ran, in: cluster, limit: questionLimit)
+        let nodes = try cluster.nodes()
         let widths = Dictionary(nodes.map { ($0.name, $0.capacityVcpus) }) { first, _ in first }
-        var (borrowed, guessed) = (0, 0)
+        var borrowed = 0
+        var guessed = 0
         for entry in ran {
-            let (submitted, length) = (entry.submittedUnixSeconds, entry.length ?? 0)
+            let submitted = entry.submittedUnixSeconds
+            let length = entry.length ?? 0
             guard (0...1e10).contains(submitted), length <= 3.2e8 else {
                 throw TableProblem("job \(entry.name) has impossible times; see `godwit job show \(entry.id)`.")
             }
@@ -36,8 +39,10 @@ extension JobTrace {
             job.nodes = max(1, Int(entry.memberCount ?? 1))
             if need != nil { job.cpus? *= Double(job.nodes) }
             (job.megabytes, job.gpus) = (job.megabytes * Double(job.nodes), job.gpus * job.nodes)
-            (job.declared, job.deadline) = (entry.longestRunSeconds, entry.deadlineUnixSeconds.map { $0 - submitted })
-            (job.account, job.isScheduled) = (entry.account ?? entry.user ?? "", need?.schedule != nil)
+            job.declared = entry.longestRunSeconds
+            job.deadline = entry.deadlineUnixSeconds.map { $0 - submitted }
+            job.account = entry.account ?? entry.user ?? ""
+            job.isScheduled = need?.schedule != nil
             try add(job, at: "job \(entry.name)")
         }
         guard let first = ran.map(\.submittedUnixSeconds).min() else {
@@ -66,7 +71,8 @@ extension JobTrace {
     ) throws -> [Listed.Job] {
         let reply: Listed.Jobs = try cluster.ask("job", "list", "--all")
         var all = (reply.jobs ?? []).filter { $0.submittedUnixSeconds >= since }
-        var (known, endedChildren) = (Set(all.map(\.id)), [String: Int]())
+        var known = Set(all.map(\.id))
+        var endedChildren = [String: Int]()
         func count(_ job: Listed.Job) {
             if let parent = job.parentId, job.endedUnixSeconds != nil { endedChildren[parent, default: 0] += 1 }
         }

@@ -35,7 +35,10 @@ package struct JobTrace: Sendable {
         package var isScheduled = false
 
         package init(name: String, submitted: Double? = nil, cpus: Double? = nil, length: Double) {
-            (self.name, self.submitted, self.cpus, self.length) = (name, submitted, cpus, length)
+            self.name = name
+            self.submitted = submitted
+            self.cpus = cpus
+            self.length = length
         }
     }
 
@@ -122,7 +125,8 @@ package struct JobTrace: Sendable {
                 throw row.problem("gpu_share_mb", "a share is part of one GPU on one node; leave it empty")
             }
             (job.declared, job.deadline) = (try row.seconds("limit_s"), try row.seconds("deadline_s"))
-            (job.nodeClass, job.account) = (row["class"] ?? "any", row["account"] ?? "")
+            job.nodeClass = row["class"] ?? "any"
+            job.account = row["account"] ?? ""
             switch row["scheduled"]?.lowercased() {
             case "yes", "true", "1": job.isScheduled = true
             case "no", "false", "0", nil: break
@@ -134,7 +138,8 @@ package struct JobTrace: Sendable {
 
     private mutating func readBlocks(_ table: TextTable, seed: UInt64) throws(TableProblem) {
         note(table, beside: "block jobs delay_after_block_s run_s_min run_s_max first_job_on_a_node_extra_s")
-        var (random, pause) = (SeededGenerator(seed: seed), 0.0)
+        var random = SeededGenerator(seed: seed)
+        var pause = 0.0
         try table.forEachRow { row throws(TableProblem) in
             guard let count = try row.count("jobs", limit: Self.jobLimit) else { throw row.missing("jobs") }
             guard let least = try row.seconds("run_s_min") else { throw row.missing("run_s_min") }
@@ -144,7 +149,10 @@ package struct JobTrace: Sendable {
                 let length = least + (most - least) * Double(random.next() % 1001) / 1000
                 var job = Job(name: "block\(row["block"] ?? "")-\(index + 1)", length: length)
                 job.declared = most
-                if index == 0 { (job.pause, pause) = (pause, 0) }
+                if index == 0 {
+                    job.pause = pause
+                    pause = 0
+                }
                 try add(job, at: row.place)
             }
             pause += try row.seconds("delay_after_block_s") ?? 0

@@ -47,7 +47,8 @@ struct TextTable {
                 guard
                     text[mark...].count != 4 || text.hasPrefix("0") || !text[mark...].dropFirst().allSatisfy(\.isNumber)
                 else {
-                    let (whole, part) = (text.filter(\.isNumber), text.replacing(",", with: ".") + "0")
+                    let whole = text.filter(\.isNumber)
+                    let part = text.replacing(",", with: ".") + "0"
                     throw problem(name, "'\(written)' can mean two things; write \(whole) or \(part)")
                 }
                 text = text.replacing(",", with: ".")
@@ -57,7 +58,8 @@ struct TextTable {
                 do { value = try unit(text) } catch { throw problem(name, "\(error)") }
             }
             guard let value, range.contains(value) else {
-                let (least, most) = (range.lowerBound.documentText, range.upperBound.documentText)
+                let least = range.lowerBound.documentText
+                let most = range.upperBound.documentText
                 throw problem(name, "it is '\(written)'; write a number from \(least) to \(most)")
             }
             return value
@@ -118,8 +120,12 @@ struct TextTable {
 
     /// Quotes as in RFC 4180, within one line; `sacct`, which writes bars, knows none.
     private static func cells(of line: Substring.UTF8View, _ separator: UInt8) -> [String] {
-        let (quote, space) = (UInt8(ascii: "\""), UInt8(ascii: " "))
-        var (cells, cell, isQuoted, before) = ([String](), [UInt8](), false, UInt8(0))
+        let quote = UInt8(ascii: "\"")
+        let space = UInt8(ascii: " ")
+        var cells = [String]()
+        var cell = [UInt8]()
+        var isQuoted = false
+        var before = UInt8(0)
         func finish() {
             while cell.last == space { cell.removeLast() }
             cells.append(String(decoding: cell, as: UTF8.self))

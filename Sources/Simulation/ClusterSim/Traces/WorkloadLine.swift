@@ -16,7 +16,8 @@ struct WorkloadLine {
         let utf8 = file.utf8
         let bytes = utf8.span
         while next < bytes.count {
-            (number, fieldCount) = (number + 1, 0)
+            number += 1
+            fieldCount = 0
             var start = next
             for end in next...bytes.count {
                 let byte = end < bytes.count ? bytes[end] : UInt8(ascii: "\n")

@@ -23,7 +23,8 @@ extension ClusterState {
         at time: Timestamp
     ) throws(Refusal) -> [Dataset] {
         guard jobs.contains(where: \.usesDatasets) else { return [] }
-        var (state, created) = (self, [Dataset]())
+        var state = self
+        var created = [Dataset]()
         for name in Set(jobs.compactMap(\.outputDataset)).sorted() {
             let known = datasets[name]
             if known == nil || known?.removed != nil {

@@ -123,7 +123,8 @@ extension Acceptance {
 extension ProvenanceRecord {
     /// What a job has done so far.
     package init(_ job: JobRecord) {
-        let (specification, pinned) = (job.specification, job.datasets)
+        let specification = job.specification
+        let pinned = job.datasets
         self.init(
             job: job.id,
             name: specification.name,
@@ -131,7 +132,9 @@ extension ProvenanceRecord {
             account: job.shareAccount,
             started: pinned?.firstUse ?? job.firstStarted ?? job.stateSince
         )
-        (node, state, ended) = (job.node, job.state, job.ended)
+        node = job.node
+        state = job.state
+        ended = job.ended
         inputs = Set(pinned?.inputs ?? []).sorted()
         (outputs, imageDigests) = (pinned?.outputs ?? [], pinned?.imageDigests ?? [])
         switch specification.image {

@@ -59,7 +59,8 @@ extension ClusterState {
     }
 
     mutating func accept(_ command: DatasetCommand) throws(Refusal) -> Acceptance {
-        var (table, acceptance) = (datasets, Acceptance())
+        var table = datasets
+        var acceptance = Acceptance()
         switch command {
         case .createDataset(let dataset, let first):
             try table.create(dataset)

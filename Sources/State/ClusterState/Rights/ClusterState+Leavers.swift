@@ -86,7 +86,9 @@ extension ClusterState {
     /// Cancels a user's work, and removes the rest once that has ended; until then the command must be repeated.
     mutating func remove(_ removal: UserRemoval, into acceptance: inout Acceptance) throws(Refusal) {
         try check(removal)
-        let (user, actor, time) = (removal.user, removal.by, removal.time)
+        let user = removal.user
+        let actor = removal.by
+        let time = removal.time
         for job in work(where: { $0.submitter == user }) {
             // It may have ended with a job that it depends on.
             guard self.job(job.id)?.state.isFinal == false else { continue }

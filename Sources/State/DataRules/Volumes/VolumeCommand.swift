@@ -58,6 +58,10 @@ package struct VolumeChange: Sendable, Codable, Equatable {
     package var time: Timestamp
 
     package init(_ id: VolumeID, quota: ByteCount, by: UserID, isAdministrator: Bool, time: Timestamp) {
-        (self.id, self.quota, self.by, self.isAdministrator, self.time) = (id, quota, by, isAdministrator, time)
+        self.id = id
+        self.quota = quota
+        self.by = by
+        self.isAdministrator = isAdministrator
+        self.time = time
     }
 }

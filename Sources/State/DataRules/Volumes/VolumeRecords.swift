@@ -13,7 +13,10 @@ package struct VolumeStorage: Sendable, Codable, Equatable {
     /// The quota of new homes; zero unless they are created here.
     package var homeQuota = ByteCount.zero
 
-    package init(name: String, path: String) { (self.name, self.path) = (name, path) }
+    package init(name: String, path: String) {
+        self.name = name
+        self.path = path
+    }
 
     /// The folder below ``path`` that holds the volumes, which only the agent may enter.
     package var root: String { absolute("godwit-volumes", from: path) }
@@ -25,7 +28,10 @@ package struct VolumeID: Sendable, Codable, Hashable, CustomStringConvertible {
     /// 1 to 63 of `[a-z0-9-]`.
     package var name: String
 
-    package init(_ name: String, of owner: UserID) { (self.name, self.owner) = (name, owner) }
+    package init(_ name: String, of owner: UserID) {
+        self.name = name
+        self.owner = owner
+    }
 
     package var description: String { "\(owner)/\(name)" }
 }
@@ -49,7 +55,9 @@ package struct Volume: Sendable, Codable, Equatable {
         package var time: Timestamp
 
         package init(used: ByteCount, node: NodeID, time: Timestamp) {
-            (self.used, self.node, self.time) = (used, node, time)
+            self.used = used
+            self.node = node
+            self.time = time
         }
     }
 

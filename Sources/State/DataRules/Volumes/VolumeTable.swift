@@ -99,7 +99,8 @@ package struct VolumeTable: Sendable, Codable, Equatable {
 
     private static func validate(_ storage: VolumeStorage) throws(Refusal) {
         guard isLabel(storage.name) else { throw Refusal(.invalid, "A storage's name has 1 to 63 of a-z, 0-9 and -.") }
-        let (path, nodes) = (storage.path, storage.nodes)
+        let path = storage.path
+        let nodes = storage.nodes
         guard path == absolute(path, from: "/"), path.utf8.count <= 1024, path.utf8.allSatisfy({ $0 >= 32 }) else {
             throw Refusal(
                 .invalid,

@@ -9,7 +9,10 @@ extension JobChange {
         guard record.state == .running else { throw refuse("only a running job can be checkpointed", "Try again.") }
         var stops = false
         var isRequested = false
-        if case .checkpoint(let wish, _, _, _) = record.request { (stops, isRequested) = (wish, true) }
+        if case .checkpoint(let wish, _, _, _) = record.request {
+            stops = wish
+            isRequested = true
+        }
         record.lastGeneration = record.lastGeneration.next
         record.openCheckpoint = OpenCheckpoint(
             generation: record.lastGeneration,
@@ -55,7 +58,8 @@ extension JobChange {
         var yieldsTo: JobID?
         if open.isRequested, case .checkpoint(let stops, _, let wish, let other) = record.request, !stops || open.stops
         {
-            (moves, yieldsTo) = (wish ?? false, other)
+            moves = wish ?? false
+            yieldsTo = other
             record.request = nil
         }
         guard open.stops else { return enter(.running, record.runningMessage) }
@@ -166,7 +170,8 @@ extension JobChange {
     ///
     /// The event is recorded once for each kind of obstacle; the job's message always has the latest.
     mutating func waitOut(_ reason: String, _ event: JobEvent) {
-        let (known, code) = (record.restoreObstacle, event.reason?.code)
+        let known = record.restoreObstacle
+        let code = event.reason?.code
         // Below version 10, replicas of 0.4.0 must count the same decisions.
         let isNews =
             known.map { known in

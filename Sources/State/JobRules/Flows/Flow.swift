@@ -66,7 +66,10 @@ package struct Awaited: Sendable, Codable, Equatable {
 
     /// Waits for a job that has not ended.
     package init(job: JobID, name: String, index: Int? = nil, on: JobSpecification.Dependency.Condition) {
-        (self.job, self.name, self.index, self.on) = (job, name, index, on)
+        self.job = job
+        self.name = name
+        self.index = index
+        self.on = on
     }
 
     /// Whether it has ended as it should, or has been ready.
@@ -90,7 +93,9 @@ package struct Awaited: Sendable, Codable, Equatable {
         } else {
             end = record.state.isFinal ? record.state : nil
         }
-        (job, owner, isSkipped) = (record.id, record.submitter, record.flow?.isSkipped)
+        job = record.id
+        owner = record.submitter
+        isSkipped = record.flow?.isSkipped
     }
 }
 
@@ -113,7 +118,10 @@ package struct WorkflowStep: Sendable, Codable, Equatable {
     var cause: String?
 
     /// One that has not ended.
-    package init(job: JobID, name: String) { (self.job, self.name) = (job, name) }
+    package init(job: JobID, name: String) {
+        self.job = job
+        self.name = name
+    }
 }
 
 /// How far the children of a parent have come.
@@ -207,17 +215,22 @@ extension JobRecord {
 
     /// A copy of a parent, so that it has the same owner, account, terms and sealed environment.
     func child(_ index: Int, id childID: JobID, variables: [(String, String)]) -> JobRecord {
-        var (child, ties) = (self, Flow())
-        (ties.parent, ties.index) = (id, index)
+        var child = self
+        var ties = Flow()
+        ties.parent = id
+        ties.index = index
         ties.variables = (flow?.variables ?? []) + variables.map { .init(name: $0, value: $1) }
         (child.id, child.flow, child.idempotencyKey, child.request) = (childID, ties, nil, nil)
         (child.state, child.firstStarted, child.ended, child.message) = (
             .queued, nil, nil, "Waits for its first start."
         )
-        (child.number, child.outputWarning) = (nil, nil)
+        child.number = nil
+        child.outputWarning = nil
         child.fileWarnings = nil
         child.specification.name += "[\(index)]"
-        (child.specification.schedule, child.specification.after, child.specification.ifNever) = (nil, nil, nil)
+        child.specification.schedule = nil
+        child.specification.after = nil
+        child.specification.ifNever = nil
         child.sealedEnvironment?.job = sealedEnvironment?.job ?? id
         return child
     }

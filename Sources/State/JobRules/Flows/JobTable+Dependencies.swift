@@ -5,7 +5,8 @@ import StateCore
 extension JobTable {
     /// Ties a job that is being submitted to those that it waits for, or refuses it.
     func link(_ change: inout JobChange) throws(Refusal) {
-        let (id, specification) = (change.record.id, change.record.specification)
+        let id = change.record.id
+        let specification = change.record.specification
         guard change.record.flow != nil || specification.hasFlow else { return }
         var flow = change.record.flow ?? Flow()
         guard flow.awaited?.count == specification.after?.count, (flow.turns == nil) == (specification.schedule == nil)
@@ -40,7 +41,8 @@ extension JobTable {
     private func requireNoCycle(through job: JobRecord) throws(Refusal) {
         let name = job.specification.name
         guard count(of: .after(name)) > 0 || job.parent.flatMap({ records[$0] })?.firstStarted != nil else { return }
-        var (open, seen) = ([job], Set<JobID>())
+        var open = [job]
+        var seen = Set<JobID>()
         while let next = open.popLast() {
             let unmet = (next.flow?.awaited ?? []).filter { !$0.isMet }
             guard next.id != job.parent, !unmet.contains(where: { next.means(job, by: $0) }) else {

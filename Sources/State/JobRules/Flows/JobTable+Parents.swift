@@ -13,7 +13,9 @@ extension JobTable {
         tendsGangs: Bool = true
     ) {
         let count = acceptance.changed.count
-        var (position, isTied, pending) = (0, false, PendingDependents())
+        var position = 0
+        var isTied = false
+        var pending = PendingDependents()
         // How many changes each gang has seen, so that it is not tended once for each member.
         var tended: [JobID: Int] = [:]
         // The list grows meanwhile: a chain of any length needs no stack.
@@ -207,7 +209,8 @@ extension JobRecord {
             flow?.steps?[position].cause = child.flow?.awaited?.first { $0.isBroken && $0.on == .success }?.name
             flow?.steps?[position].end = child.state
             // A failure within the workflow is counted where it happened, one outside here.
-            let (broken, own) = (child.flow?.awaited?.filter(\.isBroken) ?? [], flow?.steps?.map(\.name) ?? [])
+            let broken = child.flow?.awaited?.filter(\.isBroken) ?? []
+            let own = flow?.steps?.map(\.name) ?? []
             flow?.steps?[position].isSkipped =
                 child.isSkipped || !broken.isEmpty && !broken.contains { $0.on == .success && !own.contains($0.name) }
         }

@@ -29,7 +29,9 @@ extension JobRecord {
         task.specification.array = nil
         task.takeNumber(at: position, of: self)
         if let end = tasks[position].end {
-            (task.state, task.lastExit, task.ended) = (end, tasks[position].exit, ended ?? submitted)
+            task.state = end
+            task.lastExit = tasks[position].exit
+            task.ended = ended ?? submitted
             task.message = task.lastExit.map { ExitDiagnosis($0, of: task).sentence } ?? "It is \(end.rawValue)."
             if end == .completed { task.message = "Completed." }
         }

@@ -13,7 +13,8 @@ extension JobTable {
         guard let number = run.index else { return [] }
         return templates.map { template in
             var step = template.child(number, id: template.id.child(number), variables: [])
-            (step.submitted, step.stateSince) = (time, time)
+            step.submitted = time
+            step.stateSince = time
             step.admission?.reason = "It belongs to \(run.specification.name)."
             step.flow?.parent = run.id
             step.flow?.variables = run.flow?.variables
@@ -23,7 +24,8 @@ extension JobTable {
             }
             let awaited = template.flow?.awaited?.map { other in
                 var awaited = other
-                (awaited.job, awaited.name) = (other.job.child(number), "\(other.name)[\(number)]")
+                awaited.job = other.job.child(number)
+                awaited.name = "\(other.name)[\(number)]"
                 return awaited
             }
             step.flow?.awaited = awaited

@@ -22,7 +22,10 @@ package struct Turns: Sendable, Codable, Equatable {
     static let backlogLimit = 1000
 
     /// Before the first turn.
-    package init(due: Timestamp, zone: ZoneRules?) { (self.due, self.zone) = (due, zone) }
+    package init(due: Timestamp, zone: ZoneRules?) {
+        self.due = due
+        self.zone = zone
+    }
 
     /// Gives up the missed runs that have not begun.
     mutating func dropBacklog() {
@@ -67,7 +70,8 @@ extension JobTable {
         else { throw Refusal(.stale, "The run of \(due.secondsText) of job \(id) is not due.") }
         var acceptance = Acceptance()
         var change = JobChange(job, at: time, in: cluster)
-        let (isMissed, hasBacklog) = (time - due > schedule.missedAfter, job.hasBacklog(in: cluster))
+        let isMissed = time - due > schedule.missedAfter
+        let hasBacklog = job.hasBacklog(in: cluster)
         // Runs that are made up for come all at once, and would push each other aside.
         let isBehind =
             hasBacklog
@@ -111,7 +115,8 @@ extension JobTable {
         in cluster: JobContext
     ) throws(Refusal) -> Acceptance {
         guard let job = records[id] else { throw Refusal(.notFound, "Job \(id) has ended. Submit it again.") }
-        var (change, acceptance) = (JobChange(job, at: time, in: cluster), Acceptance())
+        var change = JobChange(job, at: time, in: cluster)
+        var acceptance = Acceptance()
         let name = job.specification.name
         guard let turns = job.flow?.turns, let overlap = job.specification.schedule?.overlap else {
             throw Refusal(.conflict, "'\(name)' is not a schedule. `godwit job restart` runs an ended job again.")
@@ -149,7 +154,8 @@ extension JobTable {
         else { return }
         change.record.flow?.turns?.backlog = backlog.count > 1 ? Array(backlog.dropFirst()) : nil
         change.record.flow?.turns?.counts.left -= 1
-        let (due, late) = (backlog[0], change.time - backlog[0])
+        let due = backlog[0]
+        let late = change.time - backlog[0]
         addRun(to: &change, due: due, because: .due(due, late: late), replaces: false, in: cluster, into: &acceptance)
     }
 
@@ -162,7 +168,8 @@ extension JobTable {
         in cluster: JobContext,
         into acceptance: inout Acceptance
     ) {
-        let (job, time) = (change.record, change.time)
+        let job = change.record
+        let time = change.time
         guard var turns = job.flow?.turns else { return }
         let isReplacing = replaces && !turns.live.isEmpty
         if replaces {
@@ -226,7 +233,8 @@ extension JobRecord {
     fileprivate func turn(_ number: Int, due: Timestamp, at time: Timestamp) -> JobRecord {
         let variables = [("GODWIT_TURN", "\(number)"), ("GODWIT_TURN_TIME", due.secondsText)]
         var turn = child(number, id: id.child(number), variables: variables)
-        (turn.submitted, turn.stateSince) = (time, time)
+        turn.submitted = time
+        turn.stateSince = time
         turn.flow?.tasks = specification.array.map { TaskTable(count: $0.indices.count, of: id.child(number)) }
         turn.throttle()
         return turn

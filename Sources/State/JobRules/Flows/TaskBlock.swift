@@ -26,7 +26,9 @@ package struct TaskRun: Sendable, Codable, Equatable {
         var consumed: Duration?
 
         package init(_ exit: ContainerExit, at time: Timestamp, consumed: Duration?) {
-            (self.exit, self.time, self.consumed) = (exit, time, consumed)
+            self.exit = exit
+            self.time = time
+            self.consumed = consumed
         }
     }
 
@@ -38,7 +40,10 @@ package struct TaskRun: Sendable, Codable, Equatable {
     package var end: End?
 
     package init(job: JobID, incarnation: Incarnation, started: Timestamp? = nil, end: End? = nil) {
-        (self.job, self.incarnation, self.started, self.end) = (job, incarnation, started, end)
+        self.job = job
+        self.incarnation = incarnation
+        self.started = started
+        self.end = end
     }
 }
 

@@ -46,9 +46,12 @@ package struct TaskMark: Sendable, Equatable {
         switch (task.state, task.lastExit) {
         case (.completed, _): kind = .completed
         case (.cancelled, _): kind = .cancelled
-        case (.failed, .exited(let number)): (kind, code) = (.exited, UInt8(clamping: number))
+        case (.failed, .exited(let number)):
+            kind = .exited
+            code = UInt8(clamping: number)
         case (.failed, .signalled(let number, let isOutOfMemory)):
-            (kind, code) = (isOutOfMemory ? .outOfMemory : .signalled, UInt8(clamping: number))
+            kind = isOutOfMemory ? .outOfMemory : .signalled
+            code = UInt8(clamping: number)
         case (.failed, _): kind = .failed
         default: kind = .born
         }
@@ -165,7 +168,8 @@ extension TaskTable: Codable {
     package func encode(to encoder: any Encoder) throws {
         var container = encoder.container(keyedBy: CodingKeys.self)
         let words = runs.map { positions, mark in
-            let (code, round) = (mark.code > 0 ? "\(mark.code)" : "", mark.round > 0 ? ".\(mark.round)" : "")
+            let code = mark.code > 0 ? "\(mark.code)" : ""
+            let round = mark.round > 0 ? ".\(mark.round)" : ""
             return "\(positions.count > 1 ? "\(positions.count)" : "")\(mark.kind.rawValue)\(code)\(round)"
         }
         try container.encode(rounds, forKey: .rounds)

@@ -117,7 +117,8 @@ extension HandledObjects: Codable {
     }
 
     package func encode(to encoder: any Encoder) throws {
-        var (container, text) = (encoder.container(keyedBy: CodingKeys.self), "")
+        var container = encoder.container(keyedBy: CodingKeys.self)
+        var text = ""
         for (fingerprint, arrived) in arrivals {
             text += "\(String(fingerprint, radix: 36)) \(String(arrived, radix: 36)) "
         }

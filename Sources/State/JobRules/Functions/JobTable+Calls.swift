@@ -16,7 +16,8 @@ extension JobTable {
     mutating func addDirectCall(_ call: Submission, of id: JobID, in cluster: JobContext) throws(Refusal) -> Acceptance
     {
         let function = try liveFunction(id).record
-        let (name, caller) = (function.specification.name, call.specification.files.call?.caller)
+        let name = function.specification.name
+        let caller = call.specification.files.call?.caller
         var acceptance = Acceptance()
         acceptance.submitted = call.idempotencyKey.flatMap { job(submittedBy: function.submitter, withKey: $0) }
         guard acceptance.submitted == nil else { return acceptance }
@@ -99,8 +100,11 @@ extension JobTable {
         let index = (function.function?.lastCall ?? 0) + 1
         var record = function.child(index, id: function.id.child(index), variables: [("GODWIT_CALL", "\(index)")])
         let name = record.specification.name
-        (record.specification, record.sealedEnvironment) = (call.specification, call.sealedEnvironment)
-        (record.specification.name, record.idempotencyKey, record.admission) = (name, call.idempotencyKey, nil)
+        record.specification = call.specification
+        record.sealedEnvironment = call.sealedEnvironment
+        record.specification.name = name
+        record.idempotencyKey = call.idempotencyKey
+        record.admission = nil
         record.sealedEnvironment?.job = call.id
         // The result of a warm call is made of its service's data.
         if let called = record.specification.function?.service.flatMap({
@@ -109,10 +113,12 @@ extension JobTable {
             record.specification.allowedSites = view(called)?.allowedSites
         }
         // The deadline counts from here.
-        (record.submitted, record.stateSince) = (call.time, time)
+        record.submitted = call.time
+        record.stateSince = time
         record.flow?.call = CallStatus(names: names)
         record.throttle()
-        var (parent, child) = (JobChange(function, at: time, in: cluster), JobChange(record, at: time, in: cluster))
+        var parent = JobChange(function, at: time, in: cluster)
+        var child = JobChange(record, at: time, in: cluster)
         parent.record.flow?.function?.lastCall = index
         let count = call.specification.files.call?.inputs.count ?? 0
         let files = count == 1 ? "one file" : "\(count) files"
@@ -147,7 +153,8 @@ extension JobTable {
         in cluster: JobContext
     ) throws(Refusal) -> Acceptance {
         let function = try liveFunction(id).record
-        let (name, wanted) = (function.specification.name, named.map(Set.init))
+        let name = function.specification.name
+        let wanted = named.map(Set.init)
         let calls = callsForRetry(of: id).filter { wanted?.contains($0.id) ?? true }
         if let other = wanted?.subtracting(calls.map(\.id)).min() {
             throw Refusal(
@@ -156,7 +163,8 @@ extension JobTable {
                     + "lists them."
             )
         }
-        var (change, acceptance) = (JobChange(function, at: time, in: cluster), Acceptance())
+        var change = JobChange(function, at: time, in: cluster)
+        var acceptance = Acceptance()
         guard !calls.isEmpty else { return acceptance }
         setPhase(retries ? .due : .closed, of: calls, at: time, in: cluster, into: &acceptance)
         let sentence = "\(user) \(retries ? "retried" : "discarded") \(calls.count) of its failed calls."

@@ -38,7 +38,8 @@ extension JobTable {
         replacing expected: Int?,
         in cluster: JobContext
     ) throws(Refusal) -> Acceptance {
-        let (new, time) = (submission.specification, submission.time)
+        let new = submission.specification
+        let time = submission.time
         guard let settings = new.function, FunctionSettings.atOnceRange.contains(settings.atOnce), !new.hasFlow else {
             throw Refusal(.invalid, "'\(new.name)' is not a function. Submit it with `godwit job submit`.")
         }
@@ -50,7 +51,8 @@ extension JobTable {
                 throw Refusal(.exhausted, "A cluster has at most \(FunctionStatus.countLimit) functions. Remove one.")
             }
             var first = submission
-            (first.idempotencyKey, first.flow) = (nil, Flow())
+            first.idempotencyKey = nil
+            first.flow = Flow()
             first.flow?.function = FunctionStatus(triggerSince: time)
             let acceptance = try submit(first, in: cluster)
             handled[submission.id] = skipped
@@ -58,8 +60,10 @@ extension JobTable {
             return acceptance
         }
         let version = try liveFunction(known.id).status.version + 1
-        var (change, acceptance) = (JobChange(known, at: time, in: cluster), Acceptance())
-        (change.record.specification, change.record.account) = (new, submission.account)
+        var change = JobChange(known, at: time, in: cluster)
+        var acceptance = Acceptance()
+        change.record.specification = new
+        change.record.account = submission.account
         change.record.sealedEnvironment = submission.sealedEnvironment
         change.record.sealedEnvironment?.job = submission.id
         change.record.flow?.function?.version = version

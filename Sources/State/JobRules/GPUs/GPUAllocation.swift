@@ -17,7 +17,8 @@ package struct GPUAllocation: Sendable, Codable, Equatable {
     var failure: String?
 
     init(_ devices: [GPUDevice], for request: GPURequest) {
-        (ids, indexes) = (devices.map(\.id), devices.map(\.index))
+        ids = devices.map(\.id)
+        indexes = devices.map(\.index)
         models = devices.map { $0.kind.model ?? "" }
         let total = devices.reduce(ByteCount.zero) { $0 + $1.memory }
         memory = request.share ?? total

@@ -25,7 +25,8 @@ extension GangChange {
     }
 
     private mutating func update(_ index: Int) {
-        let (entry, nodes) = (gang.record.catalog[index], gang.nodes)
+        let entry = gang.record.catalog[index]
+        let nodes = gang.nodes
         func strength(_ part: CatalogEntry) -> (Int, Int) { (nodes.liveHolders(of: part).count, part.holders.count) }
         guard let parts = parts(of: entry.generation), let weakest = parts.min(by: { strength($0) < strength($1) })
         else { return gang.retire(index) }

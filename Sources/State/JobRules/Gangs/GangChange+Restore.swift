@@ -33,7 +33,8 @@ extension GangChange {
 extension JobChange {
     /// Ends a member's attempt; its obstacle has a code only if the cause is outside the checkpoint.
     mutating func memberRestoreFailed(_ failure: RestoreFailure) {
-        let (exit, isCause) = (ContainerExit.notStarted(reason: failure.reason), record.state == .restoring)
+        let exit = ContainerExit.notStarted(reason: failure.reason)
+        let isCause = record.state == .restoring
         let end = record.member?.end ?? MemberEnd(exit: exit, time: time, wasStopped: true)
         record.flow?.member?.end = end
         ended(exit)
@@ -80,8 +81,10 @@ extension JobChange {
 
     /// Prepares a member for the next attempt, from its part of the gang's checkpoint or from the beginning.
     fileprivate mutating func awaitAttempt(of gang: JobRecord) {
-        (record.resumption, record.restoreObstacle) = (gang.resumption, nil)
-        (record.keptOutput, record.outputWarning) = (nil, nil)
+        record.resumption = gang.resumption
+        record.restoreObstacle = nil
+        record.keptOutput = nil
+        record.outputWarning = nil
         guard gang.state == .queued else { return enter(.suspended, "Stopped with the other members.") }
         fallBack(to: gang.resumption.flatMap { record.checkpoint($0.generation) }?.consumed ?? Duration.zero)
         requeue("Waits for the next attempt.")

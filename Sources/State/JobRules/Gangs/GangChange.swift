@@ -90,7 +90,8 @@ struct GangChange {
 
     /// Gives the gang the totals of its members.
     mutating func sumUp() {
-        let (records, time) = (members.map(\.record), time)
+        let records = members.map(\.record)
+        let time = time
         gang.record.ledger.rollBack(to: records.reduce(.zero) { $0 + $1.ledger.total })
         gang.record.flow = gang.record.flow ?? Flow()
         gang.record.flow?.memberNodes = Set(records.compactMap { $0.assignedNode ?? $0.node }).sorted()

@@ -19,7 +19,9 @@ extension JobChange {
         record.flow?.member?.end = end
         record.ledger.settle()
         record.lastExit = exit
-        (record.request, record.openCheckpoint, record.incarnationStarted) = (nil, nil, nil)
+        record.request = nil
+        record.openCheckpoint = nil
+        record.incarnationStarted = nil
         // The merged output says so where a lost node has a part of it.
         if let cause { decide(.reported(.restarted, cause)) }
         let plain = end.wasStopped ? "Stopped with the other members." : "Its command has completed."

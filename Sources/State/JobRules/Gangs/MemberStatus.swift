@@ -23,7 +23,10 @@ package struct MemberListener: Sendable, Codable, Equatable {
     /// A TCP port.
     package let port: UInt16
 
-    package init(address: IPv4Address, port: UInt16) { (self.address, self.port) = (address, port) }
+    package init(address: IPv4Address, port: UInt16) {
+        self.address = address
+        self.port = port
+    }
 }
 
 /// The end of a member's container; what follows is decided for the whole gang.
@@ -59,7 +62,8 @@ extension JobRecord {
 
     /// Refuses a number that the gang does not have, or not yet.
     package func id(ofMember number: Int) throws(Refusal) -> JobID {
-        let (name, count) = (specification.name, specification.memberCount)
+        let name = specification.name
+        let count = specification.memberCount
         guard number < count else { throw Refusal(.notFound, "'\(name)' has the members 0 to \(count - 1).") }
         guard incarnation.rawValue > 0 else {
             throw Refusal(.conflict, "'\(name)' has no members before it is placed. Name the whole job.")
@@ -114,7 +118,9 @@ extension JobRecord {
         var member = child(number, id: id.child(number), variables: [])
         member.flow?.member = MemberStatus(number: number, attempt: incarnation)
         // The deadline and the notifications are the gang's.
-        (member.specification.objective, member.specification.notify, member.admission) = (nil, nil, nil)
+        member.specification.objective = nil
+        member.specification.notify = nil
+        member.admission = nil
         member.specification.gang?.runTime = nil
         member.metDeadline = nil
         // Each URL takes one file.

@@ -60,7 +60,10 @@ package struct JobControl: Sendable, Codable, Equatable {
     package var atOnce: Int?
 
     package init(_ verb: Verb, by: UserID, isAdministrator: Bool = false, time: Timestamp) {
-        (self.verb, self.by, self.isAdministrator, self.time) = (verb, by, isAdministrator, time)
+        self.verb = verb
+        self.by = by
+        self.isAdministrator = isAdministrator
+        self.time = time
     }
 }
 
@@ -149,7 +152,8 @@ extension JobTable {
         into acceptance: inout Acceptance
     ) {
         for child in Array(jobs(in: .children(of: parent))) + jobs(in: .templates(of: parent)) {
-            var (change, own) = (JobChange(child, at: steering.time, in: cluster), steering)
+            var change = JobChange(child, at: steering.time, in: cluster)
+            var own = steering
             if child.specification.array == nil { own.atOnce = nil }
             guard (try? change.steer(own, shares: shares)) != nil else { continue }
             take(change, into: &acceptance)

@@ -60,7 +60,10 @@ extension JobChange {
         // Some commands have no time; they start and end nothing.
         guard countsUsage, time != .epoch else { return }
         if !record.state.mayHaveContainer || record.frozen != record.incarnation { record.frozen = nil }
-        if record.state.isFinal { (record.hold, record.pause) = (nil, nil) }
+        if record.state.isFinal {
+            record.hold = nil
+            record.pause = nil
+        }
         // Its members hold the resources, and give it their run time.
         guard !record.isGang else { return }
         setClock()

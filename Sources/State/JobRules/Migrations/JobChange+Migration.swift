@@ -83,7 +83,8 @@ extension JobChange {
     private mutating func noteFailedMigration(_ reason: String, declinedBy node: NodeID?) {
         var failed = record.failedMigrations ?? FailedMigrations(count: 0, last: time, nodes: [], reason: reason)
         failed.count += 1
-        (failed.last, failed.reason) = (time, reason)
+        failed.last = time
+        failed.reason = reason
         if let node { failed.nodes = Set(failed.nodes + [node]).sorted() }
         record.failedMigrations = failed
     }
@@ -98,7 +99,8 @@ extension JobChange {
             throw refuse("node \(migration.destination) is no longer available", "Abort the migration.")
         }
         if let consumed = handover.consumed { record.ledger.record(consumed) }
-        (migration.settled, migration.current) = (record.ledger.settled, record.ledger.current)
+        migration.settled = record.ledger.settled
+        migration.current = record.ledger.current
         record.ledger.settle()
         checkObjective()
         migration.phase = .handedOver
@@ -195,7 +197,8 @@ extension JobChange {
         if migration.releasesLocks == true { return rollBack(migration, because: reason) }
         record.lastIncarnation = record.incarnation
         record.incarnation = migration.incarnation
-        (record.ledger.settled, record.ledger.current) = (migration.settled, migration.current)
+        record.ledger.settled = migration.settled
+        record.ledger.current = migration.current
         record.migration = nil
         let stood = migration.handover.map { max($0.stoodStill, time - $0.frozen) } ?? .zero
         enter(.running, record.runningMessage)

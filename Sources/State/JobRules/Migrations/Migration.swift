@@ -78,8 +78,14 @@ package struct Migration: Sendable, Codable, Equatable {
 
     /// A move that has just begun.
     package init(_ order: MigrationOrder, number: UInt64, source: NodeID, incarnation: Incarnation) {
-        (self.number, self.source, self.incarnation) = (number, source, incarnation)
-        (destination, by, reason, began, phaseSince) = (order.to, order.by, order.reason, order.time, order.time)
+        self.number = number
+        self.source = source
+        self.incarnation = incarnation
+        destination = order.to
+        by = order.by
+        reason = order.reason
+        began = order.time
+        phaseSince = order.time
     }
 
     /// Whether only the destination may have a running container.
@@ -133,7 +139,11 @@ package struct MigrationOrder: Sendable, Codable, Equatable {
 
     /// Takes the values as they are; `apply(_:)` checks them.
     package init(job: JobID, to: NodeID, by: UserID?, reason: String, time: Timestamp) {
-        (self.job, self.to, self.by, self.reason, self.time) = (job, to, by, reason, time)
+        self.job = job
+        self.to = to
+        self.by = by
+        self.reason = reason
+        self.time = time
     }
 }
 

@@ -31,10 +31,13 @@ extension JobChange {
         case .notReady(let problem):
             let event = JobEvent.notReady(problem)
             if instance.readySince != nil || instance.lastFailure == nil { decide(event) }
-            (instance.readySince, instance.lastFailure) = (nil, event.sentence)
+            instance.readySince = nil
+            instance.lastFailure = event.sentence
         case .notAlive(let problem):
             let event = JobEvent.notAlive(problem)
-            (instance.readySince, instance.lastFailure, instance.isNotAlive) = (nil, event.sentence, true)
+            instance.readySince = nil
+            instance.lastFailure = event.sentence
+            instance.isNotAlive = true
             decide(event)
         }
         record.flow?.instance = instance
@@ -77,7 +80,9 @@ extension JobChange {
             warnOfDiscardedMemory(because: why)
             if record.instance?.retirement?.purpose == .stop { return finish(.instanceStopped) }
         }
-        (record.resumption, record.restoreObstacle, record.failedRestores) = (nil, nil, [])
+        record.resumption = nil
+        record.restoreObstacle = nil
+        record.failedRestores = []
         retireAll()
         requeueCold(.startsCold(because: why))
     }
@@ -207,7 +212,9 @@ extension JobChange {
         guard !record.isReplaceable, var instance = record.instance, instance.retirement?.purpose == .sleep else {
             return signalInstance()
         }
-        (instance.isStopping, instance.retirement, instance.sleepFailed) = (false, nil, time)
+        instance.isStopping = false
+        instance.retirement = nil
+        instance.sleepFailed = time
         record.flow?.instance = instance
         decide(.retired(to: nil))
     }

@@ -13,9 +13,11 @@ extension JobChange {
         guard var status = record.service else { return }
         let own = record.specification
         record.specification = template.specification
-        (record.specification.name, record.specification.after) = (own.name, own.after)
+        record.specification.name = own.name
+        record.specification.after = own.after
         record.specification.ifNever = own.ifNever
-        (record.sealedEnvironment, record.account) = (template.sealedEnvironment, template.account)
+        record.sealedEnvironment = template.sealedEnvironment
+        record.account = template.account
         record.sealedEnvironment?.job = template.sealedEnvironment?.job ?? template.id
 
         if record.specification.hasExclusiveVolume, status.scaledTo?.allowsSeveral == true { status.scaledTo = nil }

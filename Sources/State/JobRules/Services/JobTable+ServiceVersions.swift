@@ -9,12 +9,15 @@ extension JobTable {
         replacing expected: Int?,
         in cluster: JobContext
     ) throws(Refusal) -> Acceptance {
-        let (name, source) = (submission.specification.name, JobRecord(submission))
+        let name = submission.specification.name
+        let source = JobRecord(submission)
         guard let settings = submission.specification.service else {
             throw Refusal(.invalid, "'\(name)' is not a service. Submit it with `godwit job submit`.")
         }
         try settings.check()
-        var (table, acceptance, id) = (self, Acceptance(), submission.id)
+        var table = self
+        var acceptance = Acceptance()
+        var id = submission.id
         let known = holder(ofName: name, for: submission.submitter, in: cluster)
         if let expected, expected != known?.service?.target ?? 0 { throw .appliedMeanwhile(name) }
         if let known, known.service != nil {
@@ -90,7 +93,10 @@ extension JobTable {
         // The round keeps its ID apart from that of the instance with the same number.
         var template = source.child(number, id: id.child(number, round: 1), variables: [])
         template.specification.name = "\(service.specification.name)@\(number)"
-        (template.submitted, template.stateSince, template.admission, template.flow) = (time, time, nil, Flow())
+        template.submitted = time
+        template.stateSince = time
+        template.admission = nil
+        template.flow = Flow()
         template.flow?.parent = id
         template.flow?.isTemplate = true
         template.datasets = nil

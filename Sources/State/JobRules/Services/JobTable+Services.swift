@@ -118,7 +118,8 @@ extension JobTable {
         try requireCapacity()
         var instance = try template(version, of: status).child(index, id: id.child(index), variables: [])
         instance.specification.name = "\(service.specification.name)[\(index)]"
-        (instance.submitted, instance.stateSince) = (time, time)
+        instance.submitted = time
+        instance.stateSince = time
         instance.flow?.parent = id
         instance.flow?.instance = InstanceStatus(version: version)
         if let node { instance.specification.constraints.nodes = [node] }

@@ -49,7 +49,8 @@ struct AgentBase: Sendable {
         now: @escaping @Sendable () -> Timestamp
     ) async throws {
         (self.settings, self.store, self.registry, self.logger, self.now) = (settings, store, registry, logger, now)
-        (self.keys, self.recentLines) = (keys, recentLines)
+        self.keys = keys
+        self.recentLines = recentLines
         metrics = AgentMetrics(registry: registry)
         replica = try await Replica(
             store: store,

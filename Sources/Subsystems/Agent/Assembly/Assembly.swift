@@ -49,7 +49,8 @@ struct Assembly: Sendable {
     /// A single agent registers, adopts its containers and accepts users here. A member of a cluster must find the
     /// other agents first.
     init(_ base: AgentBase, _ dependencies: AgentDependencies) async throws {
-        let (parts, settings) = (Parts(base, dependencies), base.settings)
+        let parts = Parts(base, dependencies)
+        let settings = base.settings
         let follower = await parts.follower()
         func onMembers(_ subsystem: Subsystem) -> Subsystem { follower == nil ? subsystem : subsystem.idle }
         let endpoint = MigrationEndpoint(

@@ -25,7 +25,8 @@ extension NodeFactsSummary {
         summary.load.memoryTotal = reading.memoryTotal
         summary.load.memoryUsed = reading.memoryUsed
         let running = await controller.running
-        (summary.load.containerCount, summary.load.allocated) = (running.count, running.allocated)
+        summary.load.containerCount = running.count
+        summary.load.allocated = running.allocated
         summary.kernel = facts.kernel
         summary.startedAt = UInt32(clamping: Int64(startedAt.seconds))
         if let cgroup = facts.capabilities.first(where: { $0.name == "cgroup" }), cgroup.isPresent {

@@ -25,7 +25,8 @@ extension Parts {
             peers: dependencies.link
         )
         let configuration = dependencies.network.configuration
-        let (port, outside) = (configuration.listen.tunnelPort, configuration.cluster.tunnelAddress)
+        let port = configuration.listen.tunnelPort
+        let outside = configuration.cluster.tunnelAddress
         let guests = GuestPart(
             context,
             wireGuard: dependencies.relay == nil ? InMemoryWireGuard(context.kernel) : SystemWireGuard(context.kernel),

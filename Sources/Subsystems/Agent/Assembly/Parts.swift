@@ -32,7 +32,8 @@ struct Parts: Sendable {
     var secrets: SecretKeeper { base.secrets(over: dependencies.link) }
 
     init(_ base: AgentBase, _ dependencies: AgentDependencies) {
-        (self.base, self.dependencies) = (base, dependencies)
+        self.base = base
+        self.dependencies = dependencies
         copyMetrics = CopyMetrics(registry: base.registry)
     }
 
@@ -216,7 +217,8 @@ struct Parts: Sendable {
             logger: base.logger,
             now: base.now
         )
-        (certifier.tls, certifier.issuerFolder) = (dependencies.tls?.context, settings.issuerFolder)
+        certifier.tls = dependencies.tls?.context
+        certifier.issuerFolder = settings.issuerFolder
         return certifier
     }
 
@@ -233,7 +235,8 @@ struct Parts: Sendable {
             logger: base.logger,
             now: base.now
         )
-        (means.providers, means.output) = (dependencies.providers, dependencies.outputFolders)
+        means.providers = dependencies.providers
+        means.output = dependencies.outputFolders
         means.addresses = dependencies.addresses
         means.roomCheck = { await files.roomCheck(for: $0) }
         means.chargeLogs = { [host = dependencies.systemHost] in try await host?.chargeLogs(of: $0, to: $1) }
@@ -384,7 +387,9 @@ struct Parts: Sendable {
         _ services: ServiceSources,
         _ functions: FunctionSources
     ) -> [Subsystem] {
-        let (node, replica, now) = (settings.facts, base.replica, base.now)
+        let node = settings.facts
+        let replica = base.replica
+        let now = base.now
         let lookup = JobLookup(replica: replica, hub: base.hub)
         let secrets = JobSecrets(replica: replica, keeper: secrets)
         let checks = AdmissionChain(

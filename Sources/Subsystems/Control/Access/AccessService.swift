@@ -18,7 +18,8 @@ struct AccessService: Sendable {
 
     func show() async -> WireAccessReply {
         let state = await replica.state
-        let (policy, viewer) = (state.access, state.visibility(for: .present))
+        let policy = state.access
+        let viewer = state.visibility(for: .present)
         // What is allowed to another user tells of that user's work.
         func isShown(_ user: UserID?) -> Bool { !viewer.isRestricted || user == nil || user == viewer.user }
         var reply = WireAccessReply()
@@ -26,7 +27,9 @@ struct AccessService: Sendable {
         reply.openGates = AccessGate.allCases.filter { !policy.isClosed($0) }.map(\.name)
         reply.paths = policy.paths.filter { isShown($0.user) }.map { allowed in
             .with {
-                ($0.path, $0.isWritable, $0.user) = (allowed.path, allowed.isWritable, allowed.user?.rawValue ?? "")
+                $0.path = allowed.path
+                $0.isWritable = allowed.isWritable
+                $0.user = allowed.user?.rawValue ?? ""
             }
         }
         reply.accounts = policy.accounts.filter { isShown(UserID(rawValue: $0.key)) }.sorted { $0.key < $1.key }.map {
@@ -37,14 +40,17 @@ struct AccessService: Sendable {
         reply.addresses = policy.openAddresses.map { open in
             .with { ($0.network, $0.port, $0.node) = ("\(open.network)", UInt32(open.port), open.node?.rawValue ?? "") }
         }
-        (reply.defaultImage, reply.runsOnNodes) = (policy.scripts?.image ?? "", policy.scripts?.runsOnNodes ?? false)
+        reply.defaultImage = policy.scripts?.image ?? ""
+        reply.runsOnNodes = policy.scripts?.runsOnNodes ?? false
         reply.restoresScripts = policy.scripts?.restores ?? false
         reply.claims = policy.routeClaims.filter { isShown($0.user) }.map { claim in
             .with { wire in
                 wire.user = claim.user?.rawValue ?? ""
                 switch claim.target {
                 case .hosts(let pattern): wire.hosts = pattern
-                case .ports(let first, let last): (wire.firstPort, wire.lastPort) = (UInt32(first), UInt32(last))
+                case .ports(let first, let last):
+                    wire.firstPort = UInt32(first)
+                    wire.lastPort = UInt32(last)
                 }
             }
         }
@@ -53,7 +59,8 @@ struct AccessService: Sendable {
         }
         reply.owners = policy.ownerRules.filter { isShown($0.user) }.map { rule in
             .with {
-                ($0.user, $0.account) = (rule.user?.rawValue ?? "", rule.account?.rawValue ?? "")
+                $0.user = rule.user?.rawValue ?? ""
+                $0.account = rule.account?.rawValue ?? ""
                 $0.nodeLimit = UInt32(clamping: rule.nodeLimit)
             }
         }
@@ -87,7 +94,8 @@ struct AccessService: Sendable {
     }
 
     func setAccount(_ request: WireAccessAccountRequest, _ call: RPCCall) async throws -> WireAccessReply {
-        let (wanted, user) = (request.account, try Self.user(request.account.user))
+        let wanted = request.account
+        let user = try Self.user(request.account.user)
         let account = request.remove ? nil : Account(uid: wanted.uid, gid: wanted.gid, groups: wanted.groups)
         guard account?.isRoot != true || request.allowRoot else {
             throw RPCFailure(
@@ -99,7 +107,8 @@ struct AccessService: Sendable {
     }
 
     func setAddress(_ request: WireAccessAddressRequest, _ call: RPCCall) async throws -> WireAccessReply {
-        let (wanted, state) = (request.address, await replica.state)
+        let wanted = request.address
+        let state = await replica.state
         guard let network = IPv4Prefix(wanted.network) ?? IPv4Prefix(wanted.network + "/32"),
             let port = UInt16(exactly: wanted.port), port > 0
         else { throw RPCFailure(.invalid, "write an IPv4 address or network and a port, such as 10.1.0.0/16:5432") }

@@ -89,7 +89,10 @@ struct CheckpointArchiveHandler: Sendable {
             }
             if bytes.isEmpty { return }
             var reply = WireCheckpointExportReply()
-            if isFirst { (reply.totalBytes, reply.generation) = (archive.byteCount, entry.generation.rawValue) }
+            if isFirst {
+                reply.totalBytes = archive.byteCount
+                reply.generation = entry.generation.rawValue
+            }
             isFirst = false
             reply.data = Data(bytes)
             try await replies.send(reply)
@@ -172,7 +175,8 @@ struct CheckpointArchiveHandler: Sendable {
                 )
             }
             try await requireUsedVolumes(of: own, owner: target.submitter)
-            (job, generation) = (target.id, target.lastGeneration.next)
+            job = target.id
+            generation = target.lastGeneration.next
             incarnation = max(incarnation, target.incarnation)
         } else {
             try await requireUsedVolumes(of: specification, owner: call.user)
@@ -201,7 +205,8 @@ struct CheckpointArchiveHandler: Sendable {
                 .checkpoint(.requestRestore(job: job, generation: generation, by: call.user, time: now()))
             )
         }
-        (reply.jobID, reply.generation) = (job.rawValue, generation.rawValue)
+        reply.jobID = job.rawValue
+        reply.generation = generation.rawValue
         reply.jobName = await replica.state.job(job)?.specification.name ?? specification.name
         reply.message = await replica.state.job(job)?.message ?? ""
         if submission != nil, !specification.files.uploads.isEmpty {

@@ -19,7 +19,9 @@ package struct CheckpointAccess: Sendable {
     let uploads: ArchiveUploads
 
     package init(images: any CheckpointStore, link: any PeerLink, keeper: CopyKeeper) {
-        (self.images, self.link, self.keeper) = (images, link, keeper)
+        self.images = images
+        self.link = link
+        self.keeper = keeper
         uploads = ArchiveUploads { try await images.receiveArchive() }
     }
 }
@@ -289,8 +291,10 @@ private final class HolderChecks: Sendable {
                     holder.isReplaced = check.isReplaced
                     holder.damaged = (check.result?.damaged ?? []).map { region in
                         .with {
-                            ($0.file, $0.region) = (region.file, UInt64(region.region))
-                            ($0.offset, $0.length) = (region.offset, region.length)
+                            $0.file = region.file
+                            $0.region = UInt64(region.region)
+                            $0.offset = region.offset
+                            $0.length = region.length
                         }
                     }
                 }

@@ -53,7 +53,8 @@ struct RestoreHandler: Sendable {
         if let halt = record.haltSentence {
             throw RPCFailure(.conflict, "'\(record.specification.name)' was not restored. \(halt)")
         }
-        let (began, asked) = (ContinuousClock.now, now())
+        let began = ContinuousClock.now
+        let asked = now()
         let lastDecision = await replica.state.lastDecision
         let generation =
             request.fromBeginning

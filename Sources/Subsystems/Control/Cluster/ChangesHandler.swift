@@ -45,7 +45,8 @@ struct ChangesHandler: Sendable {
         while true {
             // By a timer, since neither a suspicion nor the loss of the leader changes the state.
             try await Task.sleep(for: Self.gap)
-            let (changed, state) = (subscription.take(), await replica.state)
+            let changed = subscription.take()
+            let state = await replica.state
             let present = await shown(state)
             var message = changed.isEmpty ? .init() : Self.message(changed, in: state, for: await replica.visibility)
             message.topics += present.topics(since: last)

@@ -97,7 +97,8 @@ struct MembersHandler: Sendable {
             return wire
         }
         reply.members = members.sorted { left, right in
-            let (isLeft, isRight) = (left.role == "learner", right.role == "learner")
+            let isLeft = left.role == "learner"
+            let isRight = right.role == "learner"
             return isLeft == isRight ? left.node < right.node : isRight
         }
         return reply

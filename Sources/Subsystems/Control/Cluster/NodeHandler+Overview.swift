@@ -16,7 +16,8 @@ extension NodeHandler {
         var reply = WireOverviewReply()
         reply.ageSeconds = await replica.age(on: node)
         reply.timeUnixSeconds = now().seconds
-        let (state, visible) = (await replica.state, await replica.visibility)
+        let state = await replica.state
+        let visible = await replica.visibility
         for jobState in JobState.allCases where !jobState.isFinal {
             let count = jobState == .queued ? state.queuedJobCount : state.jobCount(in: jobState)
             if count > 0 { reply.jobCounts[jobState.rawValue] = UInt32(clamping: count) }
@@ -39,7 +40,8 @@ extension NodeHandler {
     }
 
     private func addNodes(of state: ClusterState, to reply: inout WireOverviewReply) async {
-        let (told, suspects) = (await toldFacts(), await gossip?.suspects() ?? [])
+        let told = await toldFacts()
+        let suspects = await gossip?.suspects() ?? []
         for record in state.nodes where record.state != .left {
             let isSuspect = record.state == .active && suspects.contains(record.node)
             reply.nodeCounts[isSuspect ? "suspect" : record.shownState, default: 0] += 1

@@ -54,9 +54,13 @@ struct NodeHandler: Sendable {
                     wire.fallSilent()
                     return wire
                 }
-                (wire.usedVcpus, wire.allocatedVcpus) = (report.usedVcpus, report.allocatedVcpus)
-                (wire.memoryBytes, wire.memoryUsedBytes) = (report.memoryBytes, report.memoryUsedBytes)
-                (wire.gpus, wire.uptimeSeconds, wire.kernel) = (report.gpus, report.uptimeSeconds, report.kernel)
+                wire.usedVcpus = report.usedVcpus
+                wire.allocatedVcpus = report.allocatedVcpus
+                wire.memoryBytes = report.memoryBytes
+                wire.memoryUsedBytes = report.memoryUsedBytes
+                wire.gpus = report.gpus
+                wire.uptimeSeconds = report.uptimeSeconds
+                wire.kernel = report.kernel
                 return wire
             }
         return reply
@@ -108,7 +112,8 @@ struct NodeHandler: Sendable {
         let record = await replica.state.node(node.node)
         wire.state = record?.shownState ?? "alive"
         wire.address = record?.address ?? ""
-        (wire.owner, wire.ownerAccount) = (node.owner?.rawValue ?? "", record?.owner?.account?.rawValue ?? "")
+        wire.owner = node.owner?.rawValue ?? ""
+        wire.ownerAccount = record?.owner?.account?.rawValue ?? ""
         wire.version = productVersion
         wire.capacityVcpus = controller.settings.capacity.rawValue
         wire.allocatedVcpus = jobs.allocatedVCPUs(statuses)

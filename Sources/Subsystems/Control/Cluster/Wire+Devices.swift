@@ -12,10 +12,15 @@ extension ClusterState {
             let sample = samples.first { $0.uuid == device.id }
             var wire = sample?.wire ?? WireDevice()
             if sample == nil { wire.utilization = -1 }
-            (wire.index, wire.uuid, wire.name) = (UInt32(clamping: device.index), device.id, device.kind.model ?? "")
+            wire.index = UInt32(clamping: device.index)
+            wire.uuid = device.id
+            wire.name = device.kind.model ?? ""
             wire.memoryBytes = UInt64(clamping: device.memory.rawValue)
             wire.enforcement = device.enforcement.rawValue
-            if let fault = device.fault { (wire.fault, wire.remedy) = (fault.error, fault.remedy) }
+            if let fault = device.fault {
+                wire.fault = fault.error
+                wire.remedy = fault.remedy
+            }
             for claim in claims where claim.device == device.id {
                 wire.allocatedBytes += UInt64(clamping: (claim.share ?? device.memory).rawValue)
             }

@@ -25,7 +25,8 @@ extension NodeRecord {
         wire.role = role.rawValue
         wire.state = shownState
         wire.address = address
-        (wire.owner, wire.ownerAccount) = (owner?.user.rawValue ?? "", owner?.account?.rawValue ?? "")
+        wire.owner = owner?.user.rawValue ?? ""
+        wire.ownerAccount = owner?.account?.rawValue ?? ""
         wire.version = version
         wire.labels = cluster.shares.labels(of: node).wire
         wire.capacityVcpus = vcpus.rawValue
@@ -68,7 +69,9 @@ extension WireNode {
     /// Its agent does not answer: what it told before of the moment is of the past.
     mutating func fallSilent() {
         state = "suspect"
-        (uptimeSeconds, usedVcpus, memoryUsedBytes) = (0, 0, 0)
+        uptimeSeconds = 0
+        usedVcpus = 0
+        memoryUsedBytes = 0
     }
 }
 

@@ -79,7 +79,8 @@ struct CallHandler: Sendable {
     private static func check(_ request: WireFunctionCallRequest, against function: JobSpecification) throws {
         let settings = function.function ?? FunctionSettings()
         func failure(_ message: String) -> RPCFailure { RPCFailure(.invalid, "function '\(function.name)' \(message)") }
-        let (count, most) = (request.inputs.count, settings.input == .none ? 0 : settings.batchFiles)
+        let count = request.inputs.count
+        let most = settings.input == .none ? 0 : settings.batchFiles
         guard count > 0 || settings.input != .required else { throw failure("needs a file") }
         guard count <= most else {
             throw failure("takes \(most == 0 ? "no file" : most == 1 ? "one file" : "at most \(most) files") in a call")
@@ -104,7 +105,8 @@ struct CallHandler: Sendable {
         of function: JobRecord,
         by caller: UserID
     ) async throws -> [FunctionCall.Input] {
-        var (inputs, names) = ([FunctionCall.Input](), Set<String>())
+        var inputs = [FunctionCall.Input]()
+        var names = Set<String>()
         for (position, input) in given.enumerated() {
             let sample = function.specification.sample(input.sample)
             guard sample != nil || input.sample.isEmpty else {
@@ -114,7 +116,8 @@ struct CallHandler: Sendable {
                     "the function has no such sample; it has \(samples.isEmpty ? "none" : samples)"
                 )
             }
-            let (name, digest) = (sample?.target ?? input.name, sample?.digest ?? input.sha256)
+            let name = sample?.target ?? input.name
+            let digest = sample?.digest ?? input.sha256
             // The name is not quoted: it may be a patient's.
             guard FunctionCall.Input.isName(name), !name.utf8.contains(UInt8(ascii: "/")), names.insert(name).inserted,
                 JobFiles.isDigest(digest)
@@ -163,7 +166,9 @@ struct CallHandler: Sendable {
             : Array(state.jobs(in: .children(of: id))) + state.jobs(in: .endedCalls(of: id))
         let viewer = await replica.visibility
         let shown = all.filter { Self.shows($0, to: call, viewer) }
-        var (reply, byteCount, decrypts) = (WireFunctionCallListReply(), 0, true)
+        var reply = WireFunctionCallListReply()
+        var byteCount = 0
+        var decrypts = true
         reply.total = UInt32(shown.count)
         let newest = shown.indices.sorted { shown[$0].index ?? 0 > shown[$1].index ?? 0 }
         for position in newest.prefix(request.limit == 0 ? 100 : min(Int(request.limit), 1000)) {

@@ -18,7 +18,8 @@ package struct FunctionSources: Sendable {
     let shareUpload: Share
 
     package init(triggers: FunctionService, shareUpload: @escaping Share) {
-        (self.triggers, self.shareUpload) = (triggers, shareUpload)
+        self.triggers = triggers
+        self.shareUpload = shareUpload
     }
 }
 
@@ -56,7 +57,8 @@ struct FunctionHandler: Sendable {
         if let existing, existing.request == nil, existing.account == account,
             try await jobs.secrets.unsealed(existing) == specification
         {
-            (reply.function, reply.change) = (await wire(existing, for: call, state), "unchanged")
+            reply.function = await wire(existing, for: call, state)
+            reply.change = "unchanged"
             return reply
         }
         var submission = jobs.submitter.submission(of: specification, by: call.user)
@@ -94,7 +96,8 @@ struct FunctionHandler: Sendable {
         submission.specification.files.trigger?.settleTime = .zero
         do {
             let (count, objects) = try await sources.triggers.survey(JobRecord(submission))
-            (reply.existingFiles, reply.skipsExisting) = (UInt64(count), trigger.existing == .skip)
+            reply.existingFiles = UInt64(count)
+            reply.skipsExisting = trigger.existing == .skip
             if reply.skipsExisting, objects.hasWatermark {
                 reply.warnings.append(
                     "there are too many existing files to remember each, so files in an older folder that is moved in "
@@ -164,7 +167,8 @@ struct FunctionHandler: Sendable {
     func change(_ request: WireFunctionChangeRequest, _ call: RPCCall) async throws -> WireFunctionReply {
         let before = await replica.state
         let function = try before.managedFunction(request.function, for: call)
-        let (id, time) = (function.id, jobs.now())
+        let id = function.id
+        let time = jobs.now()
         func control(_ verb: JobControl.Verb) -> Command {
             let control = JobControl(verb, by: call.user, isAdministrator: call.peer.right == .admin, time: time)
             return .steer(.steer(control, jobs: [id]))

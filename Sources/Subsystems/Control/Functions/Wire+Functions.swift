@@ -11,25 +11,33 @@ extension JobRecord {
     func wireFunction(for call: RPCCall, report: TriggerReport?, in cluster: ClusterState) -> WireFunction {
         var wire = WireFunction()
         guard let settings = specification.function, let status = function else { return wire }
-        (wire.id, wire.name, wire.user) = (id.rawValue, specification.name, submitter.rawValue)
-        (wire.title, wire.description_p, wire.input) = (settings.title, settings.description, settings.input.rawValue)
+        wire.id = id.rawValue
+        wire.name = specification.name
+        wire.user = submitter.rawValue
+        wire.title = settings.title
+        wire.description_p = settings.description
+        wire.input = settings.input.rawValue
         wire.parameters = settings.parameters.map(\.wire)
         wire.samples = (specification.files.samples ?? []).map(\.target)
-        (wire.isWarm, wire.mayCall, wire.mayManage) = (
-            specification.isWarm, call.mayCall(self, in: cluster), call.manages(self)
-        )
+        wire.isWarm = specification.isWarm
+        wire.mayCall = call.mayCall(self, in: cluster)
+        wire.mayManage = call.manages(self)
         wire.state = state.isFinal || request != nil ? "removing" : isOnHold ? "paused" : "active"
         guard wire.mayManage else { return wire }
         if wire.state == "active", cluster.isStalled(self) { wire.state = "stalled" }
         wire.message = lockSentence ?? cluster.problem(of: self, report)?.message ?? ""
         wire.warning = outputWarning ?? ""
-        (wire.version, wire.atOnce) = (UInt32(clamping: status.version), UInt32(clamping: settings.atOnce))
-        (wire.service, wire.callers) = (settings.service ?? "", settings.callers)
+        wire.version = UInt32(clamping: status.version)
+        wire.atOnce = UInt32(clamping: settings.atOnce)
+        wire.service = settings.service ?? ""
+        wire.callers = settings.callers
         wire.output = specification.files.output?.destination.description ?? ""
         let running = cluster.jobs(in: .children(of: id)).count(where: \.state.mayHaveContainer)
         let waiting = cluster.count(of: .children(of: id)) - running + cluster.count(of: .dueCalls(of: id))
         wire.counts = .with {
-            ($0.running, $0.waiting, $0.completed) = (UInt32(running), UInt32(waiting), UInt64(status.completed))
+            $0.running = UInt32(running)
+            $0.waiting = UInt32(waiting)
+            $0.completed = UInt64(status.completed)
             $0.failed = UInt32(cluster.jobs(in: .endedCalls(of: id)).count { $0.call?.phase == .failed })
         }
         guard let trigger = specification.files.trigger else { return wire }
@@ -38,7 +46,8 @@ extension JobRecord {
         guard let report else { return wire }
         wire.trigger.lastListingUnixSeconds = report.lastListing?.seconds ?? 0
         wire.trigger.lastEventUnixSeconds = report.lastEvent?.seconds ?? 0
-        (wire.trigger.error, wire.trigger.backlog) = (report.listingError ?? "", UInt64(clamping: report.backlog))
+        wire.trigger.error = report.listingError ?? ""
+        wire.trigger.backlog = UInt64(clamping: report.backlog)
         wire.trigger.unfinished = UInt64(clamping: report.summary.unfinished)
         wire.trigger.skipped = UInt64(clamping: report.summary.skipped.unusableCount)
         return wire
@@ -47,20 +56,25 @@ extension JobRecord {
     /// A call as a user sees it; `opened` is its specification with the names of its files.
     func wireCall(for call: RPCCall, opened: JobSpecification?) -> WireFunctionCall {
         var wire = WireFunctionCall()
-        (wire.id, wire.name, wire.function) = (id.rawValue, specification.name, parent?.rawValue ?? "")
+        wire.id = id.rawValue
+        wire.name = specification.name
+        wire.function = parent?.rawValue ?? ""
         wire.caller = caller?.rawValue ?? ""
         wire.state = state.isFinal ? state.rawValue : state.mayHaveContainer ? "running" : "queued"
         wire.inputs = (opened?.files.call?.inputs ?? []).prefix(10).map(\.name)
         wire.inputCount = UInt32(clamping: specification.files.call?.inputs.count ?? 0)
         wire.attempts = UInt32(clamping: incarnation.rawValue)
-        (wire.arrivedUnixSeconds, wire.startedUnixSeconds) = (submitted.seconds, firstStarted?.seconds ?? 0)
-        (wire.endedUnixSeconds, wire.deadlineUnixSeconds) = (ended?.seconds ?? 0, deadline?.seconds ?? 0)
+        wire.arrivedUnixSeconds = submitted.seconds
+        wire.startedUnixSeconds = firstStarted?.seconds ?? 0
+        wire.endedUnixSeconds = ended?.seconds ?? 0
+        wire.deadlineUnixSeconds = deadline?.seconds ?? 0
         guard call.manages(self) else {
             wire.message = messageForCaller
             return wire
         }
         wire.warning = outputWarning ?? ""
-        (wire.message, wire.node) = (message, node?.rawValue ?? "")
+        wire.message = message
+        wire.node = node?.rawValue ?? ""
         wire.output = specification.files.output?.destination.appending(opened?.resultFolder ?? "").description ?? ""
         return wire
     }
@@ -78,7 +92,10 @@ extension JobRecord {
 extension FunctionParameter {
     fileprivate var wire: WireFunction.Parameter {
         .with {
-            ($0.name, $0.type, $0.description_p, $0.choices) = (name, kind.rawValue, description, choices)
+            $0.name = name
+            $0.type = kind.rawValue
+            $0.description_p = description
+            $0.choices = choices
             if let defaultValue { $0.defaultValue = defaultValue }
             if let minimum { $0.minimum = minimum }
             if let maximum { $0.maximum = maximum }

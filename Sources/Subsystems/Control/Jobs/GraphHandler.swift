@@ -22,7 +22,9 @@ struct GraphHandler: Sendable {
         if request.hasDocument { return Self.graph(of: try DocumentShell().work(request.document).jobs) }
         let first = try await lookup.arrayOrItself(replica.resolve(request.job.nameOrID)).record
         let (state, viewer) = await (replica.state, replica.visibility)
-        var (open, seen, records) = ([first.id], Set([first.id]), [JobRecord]())
+        var open = [first.id]
+        var seen = Set([first.id])
+        var records = [JobRecord]()
         while records.count < Self.graphLimit, !open.isEmpty {
             guard let record = try await replica.job(open.removeFirst()), viewer.includes(record) else { continue }
             records.append(record)
@@ -57,7 +59,8 @@ struct GraphHandler: Sendable {
     }
 
     private static func graph(of jobs: [JobSpecification]) -> WireJobGraphReply {
-        var (reply, positions) = (WireJobGraphReply(), [String: Int]())
+        var reply = WireJobGraphReply()
+        var positions = [String: Int]()
         func position(_ name: String) -> Int {
             if let known = positions[name] { return known }
             positions[name] = reply.jobs.count

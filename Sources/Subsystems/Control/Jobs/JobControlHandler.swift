@@ -26,7 +26,8 @@ struct JobControlHandler: Sendable {
     private static let toldLimit = 20
 
     func steer(_ request: WireJobSteerRequest, _ call: RPCCall) async throws -> WireJobSteerReply {
-        let (steering, state) = (try steering(request, call), await replica.state)
+        let steering = try steering(request, call)
+        let state = await replica.state
         var reply = WireJobSteerReply()
         var jobs: [(id: JobID, name: String)] = []
         // A workflow has no terms of its own.

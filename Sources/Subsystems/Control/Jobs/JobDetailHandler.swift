@@ -89,7 +89,9 @@ struct JobDetailHandler: Sendable {
         reply.members = rows.dropFirst().map { row in
             // The members of the largest gang must fit into one frame.
             var member = row
-            (member.message, member.waitsFor, member.outputWarning) = (String(row.message.prefix(200)), "", "")
+            member.message = String(row.message.prefix(200))
+            member.waitsFor = ""
+            member.outputWarning = ""
             member.warnings = []
             return member
         }

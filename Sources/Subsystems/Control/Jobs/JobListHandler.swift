@@ -32,7 +32,8 @@ struct JobListHandler: Sendable {
     }
 
     func list(_ request: WireJobListRequest, _ call: RPCCall) async throws -> WireJobListReply {
-        let (states, mark) = (try request.wantedStates(), try JobOrder.Key(token: request.pageToken)?.mark)
+        let states = try request.wantedStates()
+        let mark = try JobOrder.Key(token: request.pageToken)?.mark
         let isPaged = request.pageSize > 0
         // One more tells whether another page follows.
         let limit = isPaged ? min(Int(request.pageSize), Self.pageLimits.jobs) + 1 : Int.max
@@ -40,9 +41,11 @@ struct JobListHandler: Sendable {
         var reply = WireJobListReply()
         reply.ageSeconds = await replica.age(on: node)
         let (state, viewer) = await (replica.state, replica.visibility)
-        let (own, moment) = (await controller.allRuntimeStatuses, now())
+        let own = await controller.allRuntimeStatuses
+        let moment = now()
         // Only of jobs with containers other nodes may know more.
-        var (rows, placed) = ([JobRow](), [JobRecord]())
+        var rows = [JobRow]()
+        var placed = [JobRecord]()
         // The next page speaks of what comes after it.
         var end: JobMark?
         let wantsEnded = states.contains(where: \.isFinal)
@@ -107,8 +110,11 @@ struct JobListHandler: Sendable {
         limit: Int
     ) async throws -> [JobRow] {
         let viewer = await replica.visibility
-        var (rows, search) = ([JobRow](), ArchiveSearch(order: JobOrder(.submitted)))
-        (search.after, search.states, search.array) = (mark.map { JobOrder.Key(mark: $0) }, states, array)
+        var rows = [JobRow]()
+        var search = ArchiveSearch(order: JobOrder(.submitted))
+        search.after = mark.map { JobOrder.Key(mark: $0) }
+        search.states = states
+        search.array = array
         try search.narrow(to: viewer)
         // A page's token names its last job, so a page cannot end at a hidden one.
         while rows.count < limit {

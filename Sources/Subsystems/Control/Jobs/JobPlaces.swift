@@ -82,9 +82,11 @@ struct JobPlaces: Equatable {
         for index in stays.indices {
             let node = stays[index].node
             guard let next = stays[(index + 1)...].firstIndex(where: { $0.node == node }) else { continue }
-            let (left, back) = (stays[index + 1].since, stays[next].since)
+            let left = stays[index + 1].since
+            let back = stays[next].since
             let middle = left + (back - left) / 2
-            (stays[index].until, stays[next].from) = (middle, middle)
+            stays[index].until = middle
+            stays[next].from = middle
         }
     }
 }

@@ -32,8 +32,11 @@ struct JobQuery {
         }
         after = try JobOrder.Key(token: request.pageToken)
         states = request.states.isEmpty ? Set(JobState.allCases) : try JobState.named(request.states)
-        (self.request, self.visible, name) = (request, visible, request.name.lowercased())
-        (self.parent, isOfArray) = (parent?.id, parent?.tasks != nil || parent?.isGang == true)
+        self.request = request
+        self.visible = visible
+        name = request.name.lowercased()
+        self.parent = parent?.id
+        isOfArray = parent?.tasks != nil || parent?.isGang == true
     }
 
     /// The keys of the first matching jobs in the state.
@@ -99,7 +102,8 @@ struct JobQuery {
 
     /// Compares bytes, which is many times faster than comparing characters.
     private func containsName(_ text: String) -> Bool {
-        let (whole, part) = (text.utf8.span, name.utf8.span)
+        let whole = text.utf8.span
+        let part = name.utf8.span
         return stride(from: 0, through: whole.count - part.count, by: 1).contains { start in
             part.indices.allSatisfy { offset in
                 let byte = whole[start + offset]
@@ -111,8 +115,11 @@ struct JobQuery {
     /// Selects all archived jobs that match, and few others.
     func archiveSearch() throws -> ArchiveSearch {
         var search = ArchiveSearch(order: order)
-        (search.after, search.states, search.name) = (after, states, name)
-        (search.array, search.omitsChildren) = (isOfArray ? parent : nil, parent == nil)
+        search.after = after
+        search.states = states
+        search.name = name
+        search.array = isOfArray ? parent : nil
+        search.omitsChildren = parent == nil
         if let parent { search.fragments.append([try ArchiveSearch.fragment(\.parentID, parent.rawValue)]) }
         if !request.user.isEmpty { search.fragments.append([try ArchiveSearch.fragment(\.user, request.user)]) }
         if !request.node.isEmpty {

@@ -97,7 +97,8 @@ struct JobRowsHandler: Sendable {
         }
         try await send(apart, listing)
         let listed = Set(apart.compactMap { $0.index.flatMap(indices.position(of:)) })
-        var (waiting, ended) = (RangeSet<Int>(), [JobRecord]())
+        var waiting = RangeSet<Int>()
+        var ended = [JobRecord]()
         for position in 0..<tasks.count where !listed.contains(position) {
             if tasks[position].end == nil {
                 waiting.insert(contentsOf: position..<position + 1)
@@ -110,7 +111,8 @@ struct JobRowsHandler: Sendable {
         guard !waiting.isEmpty else { return }
         var row = await rows([array], of: array)[0]
         row.isGroup = true
-        (row.job.state, row.job.startedUnixSeconds) = (JobState.queued.rawValue, 0)
+        row.job.state = JobState.queued.rawValue
+        row.job.startedUnixSeconds = 0
         if !row.job.hasWaitReason {
             let next = listing.state.jobs(in: .next(of: array.id)).first { _ in true }
             row.job.waitReason = (next?.waitReason ?? Reason(.throttled)).wire
@@ -137,13 +139,15 @@ struct JobRowsHandler: Sendable {
 
     private func send(rows: [WireJobRow], _ listing: Listing) async throws {
         try Task.checkCancellation()
-        var (reply, byteCount) = (WireJobRowsReply(), 0)
+        var reply = WireJobRowsReply()
+        var byteCount = 0
         for row in rows {
             reply.rows.append(row)
             byteCount += (try row.serializedBytes() as [UInt8]).count
             guard byteCount > Self.messageByteLimit else { continue }
             try await listing.replies.send(reply)
-            (reply.rows, byteCount) = ([], 0)
+            reply.rows = []
+            byteCount = 0
         }
         if !reply.rows.isEmpty { try await listing.replies.send(reply) }
     }
@@ -153,10 +157,14 @@ extension JobRecord {
     fileprivate func wireRow(summary: WireJobSummary) -> WireJobRow {
         var row = WireJobRow()
         row.job = summary
-        if isTask, let index { (row.arrayNumber, row.indices) = (UInt64(arrayNumber ?? 0), "\(index)") }
+        if isTask, let index {
+            row.arrayNumber = UInt64(arrayNumber ?? 0)
+            row.indices = "\(index)"
+        }
         row.atOnce = UInt32(specification.array?.atOnce ?? 0)
         for label in specification.labels { row.labels[label.key] = label.value }
-        (row.vcpus, row.gpus) = (specification.resources.cpus.rawValue, UInt32(specification.resources.gpus))
+        row.vcpus = specification.resources.cpus.rawValue
+        row.gpus = UInt32(specification.resources.gpus)
         row.memoryLimitBytes = UInt64(clamping: memoryLimit?.rawValue ?? 0)
         row.nodeCount = UInt32(specification.gang?.count ?? 1)
         row.nodes = (flow?.memberNodes ?? node.map { [$0] } ?? []).map(\.rawValue)
@@ -167,12 +175,14 @@ extension JobRecord {
             written in
             .with {
                 $0.job = JobNumber(written.job)?.description ?? awaited.reference
-                ($0.on, $0.isBroken) = (awaited.on.rawValue, awaited.isBroken)
+                $0.on = awaited.on.rawValue
+                $0.isBroken = awaited.isBroken
             }
         }
         row.notBeforeUnixSeconds = specification.notBefore?.seconds ?? 0
         row.notAfterUnixSeconds = specification.notAfter?.seconds ?? 0
-        (row.isResuming, row.isHeldByAdministrator) = (resumption != nil, hold?.isAdministrator == true)
+        row.isResuming = resumption != nil
+        row.isHeldByAdministrator = hold?.isAdministrator == true
         if case .checkpoint = request { row.isResuming = true }
         row.restartsWhenLost = specification.checkpoint.recovery != .fail
         return row

@@ -72,7 +72,8 @@ struct JobSearchHandler: Sendable {
     }
 
     private func archived(_ query: JobQuery, limit: Int, besides state: ClusterState) async throws -> [Row] {
-        var (search, rows) = (try query.archiveSearch(), [Row]())
+        var search = try query.archiveSearch()
+        var rows = [Row]()
         while rows.count < limit {
             try Task.checkCancellation()
             // Larger batches once some candidates have not matched.

@@ -21,7 +21,8 @@ actor LogMerger {
     /// With a `tail` above 0 only so many of the last lines are sent.
     init(sources count: Int, tail: Int, send: @escaping @Sendable ([WireLogLine]) async throws -> Void) {
         sources = Array(repeating: Source(), count: count)
-        (self.tail, self.send) = (tail, send)
+        self.tail = tail
+        self.send = send
     }
 
     /// Returns when these lines are merged; there must be at least one.

@@ -26,7 +26,9 @@ struct MigrateHandler: Sendable {
         try record.requireNoParent()
         let order = try await beginMove(of: record.id, to: request.to, by: call.user)
         var reply = WireJobMigrateReply()
-        (reply.from, reply.to, reply.message) = (order.from.rawValue, order.to.rawValue, order.reason)
+        reply.from = order.from.rawValue
+        reply.to = order.to.rawValue
+        reply.message = order.reason
         guard !request.noWait else { return reply }
         _ = try await lookup.wait(for: record.id) { $0.migration?.number != order.number }
         let numbered = try await replica.decisions(of: record.id, after: order.lastDecision, limit: 100)
@@ -135,7 +137,9 @@ extension Migration {
     /// The move as it travels.
     var wire: WireJobMigration {
         .with { wire in
-            (wire.from, wire.to, wire.phase) = (source.rawValue, destination.rawValue, phase.rawValue)
+            wire.from = source.rawValue
+            wire.to = destination.rawValue
+            wire.phase = phase.rawValue
             wire.beganUnixSeconds = began.seconds
             wire.by = by?.rawValue ?? ""
         }

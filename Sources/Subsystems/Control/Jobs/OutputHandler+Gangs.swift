@@ -89,8 +89,10 @@ extension OutputHandler {
         _ call: RPCCall,
         emit: @escaping @Sendable ([WireLogLine]) async throws -> Void
     ) async throws {
-        var (question, position) = (request, start)
-        (question.job.nameOrID, question.tailLines) = (member.id.rawValue, 0)
+        var question = request
+        var position = start
+        question.job.nameOrID = member.id.rawValue
+        question.tailLines = 0
         while true {
             let sink = MemberSink(of: member, after: position, emit)
             guard place != node.node, let others = others?.asked(by: call) else {

@@ -93,7 +93,8 @@ struct ResizeHandler: Sendable {
         let state = await replica.state
         let settings = controller.settings
         try requireSavedMemory(for: resize, of: record)
-        var (memory, vcpus) = ((settings.memory, "the node has"), (settings.capacity, "the node has"))
+        var memory = (settings.memory, "the node has")
+        var vcpus = (settings.capacity, "the node has")
         let holder = record.state.mayHaveContainer ? record.node : nil
         if holder != node.node {
             let able = state.nodes.filter {
@@ -144,14 +145,17 @@ struct ResizeHandler: Sendable {
     /// Refuses to let a job grow beyond the quota of its account.
     func requireQuota(for resize: Resize, of record: JobRecord) async throws {
         let state = await replica.state
-        var (quota, wanted) = (Quota(), record.demand)
+        var quota = Quota()
+        var wanted = record.demand
         let all = state.shares.rules(of: record.shareAccount).quota
         if case .pin(let vcpus) = resize.allocation, vcpus.rawValue > wanted.vcpus {
-            (quota.vcpus, wanted.vcpus) = (all.vcpus, vcpus.rawValue)
+            quota.vcpus = all.vcpus
+            wanted.vcpus = vcpus.rawValue
         }
         let memory = resize.memory == .zero ? record.specification.resources.memory : resize.memory
         if let bytes = memory.map({ Double($0.rawValue) }), bytes > wanted.memory {
-            (quota.memory, wanted.memory) = (all.memory, bytes)
+            quota.memory = all.memory
+            wanted.memory = bytes
         }
         if record.state.mayHaveContainer { wanted += state.usage.held(by: record.shareAccount) - record.demand }
         guard let limit = quota.exceeded(by: wanted) else { return }

@@ -9,7 +9,8 @@ extension JobRecord {
     func addFlow(to summary: inout WireJobSummary) {
         summary.parentID = parent?.rawValue ?? ""
         if specification.service != nil {
-            (summary.kind, summary.state) = ("service", shownState.rawValue)
+            summary.kind = "service"
+            summary.state = shownState.rawValue
             // Clients know a record without a container by its counts.
             if instance == nil { summary.counts = .init() }
         }
@@ -19,8 +20,10 @@ extension JobRecord {
         }
         guard let counts else { return }
         summary.counts = .with {
-            ($0.done, $0.failed) = (UInt32(clamping: counts.done), UInt32(clamping: counts.failed))
-            ($0.skipped, $0.left) = (UInt32(clamping: counts.skipped), UInt32(clamping: counts.left))
+            $0.done = UInt32(clamping: counts.done)
+            $0.failed = UInt32(clamping: counts.failed)
+            $0.skipped = UInt32(clamping: counts.skipped)
+            $0.left = UInt32(clamping: counts.left)
             $0.nextTurnUnixSeconds = flow?.turns?.due?.seconds ?? 0
         }
         let ended = counts.done + counts.failed + counts.skipped
@@ -63,7 +66,9 @@ extension JobRecord {
             let texts = runs.prefix(1000).map { indices[$0].description } + (runs.count > 1000 ? ["..."] : [])
             let count = UInt32(runs.map(\.count).reduce(0, +))
             return .with {
-                ($0.end, $0.count, $0.indices) = (end, count, texts.joined(separator: ","))
+                $0.end = end
+                $0.count = count
+                $0.indices = texts.joined(separator: ",")
                 if let reason = reasons[end] { $0.reason = reason.wire }
             }
         }

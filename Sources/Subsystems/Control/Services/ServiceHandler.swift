@@ -198,7 +198,9 @@ struct ServiceHandler: Sendable {
     ) async throws -> [String] {
         var old = try await jobs.secrets.unsealed(template)
         // A version has no dependencies: those count only when the service is created.
-        (old.name, old.after, old.ifNever) = (new.name, new.after, new.ifNever)
+        old.name = new.name
+        old.after = new.after
+        old.ifNever = new.ifNever
         old.allowedSites = new.allowedSites
         // An unchanged file must not restart a service that an earlier release has admitted.
         for (index, mount) in zip(old.volumes.indices, new.volumes) {
@@ -209,7 +211,8 @@ struct ServiceHandler: Sendable {
             guard case .mapping(let pairs) = specification.document.content else { return [:] }
             return Dictionary(pairs.map { ($0.key.text, $0.value.content) }) { first, _ in first }
         }
-        let (before, after) = (entries(old), entries(new))
+        let before = entries(old)
+        let after = entries(new)
         let keys = Set(before.keys).union(after.keys).filter { before[$0] != after[$0] }.sorted()
         guard keys.isEmpty else { return keys }
         guard old.isIsolated == new.isIsolated else { return ["isolation"] }
@@ -278,7 +281,8 @@ struct ServiceHandler: Sendable {
         of service: ServiceView,
         by user: UserID
     ) throws -> Command {
-        let (id, time) = (service.record.id, jobs.now())
+        let id = service.record.id
+        let time = jobs.now()
         switch request.change {
         case .scale(let bounds):
             let instances: ServiceSettings.Instances =
@@ -300,7 +304,8 @@ struct ServiceHandler: Sendable {
 extension WireServiceApplyReply {
     fileprivate func about(_ service: ServiceView, _ change: String, _ state: ClusterState) -> Self {
         var reply = self
-        (reply.service, reply.change) = (service.wire(in: state), change)
+        reply.service = service.wire(in: state)
+        reply.change = change
         reply.version = UInt32(clamping: service.status.target)
         return reply
     }

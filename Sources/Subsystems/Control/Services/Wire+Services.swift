@@ -11,17 +11,24 @@ extension ServiceView {
     /// The service without its instances and versions.
     var wireSummary: WireService {
         var wire = WireService()
-        (wire.id, wire.name, wire.user) = (record.id.rawValue, record.specification.name, record.submitter.rawValue)
-        (wire.state, wire.message, wire.isSettled) = (shownState, shownMessage, isSettled)
-        (wire.desired, wire.ready) = (UInt32(clamping: desired), UInt32(clamping: readyCount))
+        wire.id = record.id.rawValue
+        wire.name = record.specification.name
+        wire.user = record.submitter.rawValue
+        wire.state = shownState
+        wire.message = shownMessage
+        wire.isSettled = isSettled
+        wire.desired = UInt32(clamping: desired)
+        wire.ready = UInt32(clamping: readyCount)
         switch bounds {
         case .range(let minimum, let maximum):
-            (wire.minimum, wire.maximum) = (UInt32(clamping: minimum), UInt32(clamping: maximum))
+            wire.minimum = UInt32(clamping: minimum)
+            wire.maximum = UInt32(clamping: maximum)
         case .everyNode: wire.everyNode = true
         }
         wire.targetVersion = UInt32(clamping: status.target)
         wire.stableVersion = UInt32(clamping: status.stable ?? 0)
-        (wire.guaranteeVcpus, wire.scalingLimit) = (status.guarantee.rawValue, status.limit?.rawValue ?? "")
+        wire.guaranteeVcpus = status.guarantee.rawValue
+        wire.scalingLimit = status.limit?.rawValue ?? ""
         wire.routes = settings.routes.map { route in
             switch route {
             case .http(let host, let path, let certificate): "\(certificate == nil ? "http" : "https")://\(host)\(path)"
@@ -36,13 +43,17 @@ extension ServiceView {
         wire.instances = instances.map(\.wireInstance)
         wire.versions = status.versions.map { version in
             .with { wire in
-                (wire.number, wire.createdBy) = (UInt32(clamping: version.number), version.by.rawValue)
-                (wire.createdUnixSeconds, wire.failure) = (version.created.seconds, version.failure?.message ?? "")
+                wire.number = UInt32(clamping: version.number)
+                wire.createdBy = version.by.rawValue
+                wire.createdUnixSeconds = version.created.seconds
+                wire.failure = version.failure?.message ?? ""
                 wire.image = state.job(version.template)?.specification.pinnedImageText ?? ""
                 switch version.cause {
                 case .applied: wire.cause = "applied"
                 case .restarted: wire.cause = "restarted"
-                case .secretChanged(let name): (wire.cause, wire.secret) = ("secretChanged", name)
+                case .secretChanged(let name):
+                    wire.cause = "secretChanged"
+                    wire.secret = name
                 }
             }
         }
@@ -53,8 +64,10 @@ extension ServiceView {
         let traffic = load.traffic(of: record.id, within: Self.loadWindow, now: now)
         let percentile = if case .latency(_, let percentile) = settings.target { percentile } else { 95.0 }
         return .with {
-            ($0.seconds, $0.percentile) = (traffic.seconds, percentile)
-            ($0.requests, $0.errors) = (UInt64(clamping: traffic.requests), UInt64(clamping: traffic.errors))
+            $0.seconds = traffic.seconds
+            $0.percentile = percentile
+            $0.requests = UInt64(clamping: traffic.requests)
+            $0.errors = UInt64(clamping: traffic.errors)
             $0.inFlight = UInt32(clamping: load.inFlight(of: record.id))
             $0.waiting = UInt32(clamping: load.waiting(for: record.id))
             $0.latencySeconds = traffic.latency(percentile: percentile) ?? 0

@@ -20,15 +20,21 @@ extension ServiceView {
     var wireWorkspace: WireWorkspace {
         var wire = WireWorkspace()
         guard let workspace = settings.workspace else { return wire }
-        (wire.id, wire.name, wire.user) = (record.id.rawValue, workspace.name, record.submitter.rawValue)
-        (wire.template, wire.path, wire.datasets) = (workspace.template, workspace.path, workspace.datasets)
-        (wire.state, wire.port) = (workspaceState.rawValue, UInt32(clamping: settings.port ?? 0))
+        wire.id = record.id.rawValue
+        wire.name = workspace.name
+        wire.user = record.submitter.rawValue
+        wire.template = workspace.template
+        wire.path = workspace.path
+        wire.datasets = workspace.datasets
+        wire.state = workspaceState.rawValue
+        wire.port = UInt32(clamping: settings.port ?? 0)
         wire.hasHome_p = record.specification.volumes.contains { $0.name == VolumeMount.home }
         guard let job = instances.last else {
             if !mayAddInstances { wire.message = record.lockSentence ?? record.message }
             return wire
         }
-        (wire.jobID, wire.message) = (job.id.rawValue, message(about: job))
+        wire.jobID = job.id.rawValue
+        wire.message = message(about: job)
         if job.state.mayHaveContainer { wire.node = job.node?.rawValue ?? "" }
         if let instance = job.instance { wire.isFailing = !instance.wasReady && instance.restarts >= 3 }
         if job.lock != nil { wire.isFailing = true }

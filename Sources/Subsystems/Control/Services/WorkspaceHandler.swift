@@ -49,7 +49,8 @@ struct WorkspaceHandler: Sendable {
     }
 
     private func create(_ request: WireWorkspaceOpenRequest, _ call: RPCCall) async throws {
-        let (state, name) = (await replica.state, request.workspace)
+        let state = await replica.state
+        let name = request.workspace
         let file = try Self.read(Self.template(request.template.isEmpty ? name : request.template, in: state).text)
         guard isLabel(name) else {
             throw RPCFailure(.invalid, "the name of a work space has 1 to 63 of a-z, 0-9 and -")
@@ -151,7 +152,8 @@ struct WorkspaceHandler: Sendable {
             try await Task.sleep(for: .milliseconds(waited < .seconds(2) ? 10 : 100))
         }
         var wire = workspace.wireWorkspace
-        (wire.state, wire.message) = (ServiceView.WorkspaceState.removing.rawValue, "")
+        wire.state = ServiceView.WorkspaceState.removing.rawValue
+        wire.message = ""
         return wire
     }
 

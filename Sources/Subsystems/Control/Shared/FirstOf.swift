@@ -7,7 +7,8 @@ struct FirstOf<Element> {
     private var bound: Element?
 
     init(_ limit: Int, by precedes: @escaping (Element, Element) -> Bool) {
-        (self.limit, self.precedes) = (limit, precedes)
+        self.limit = limit
+        self.precedes = precedes
     }
 
     /// In their order.

@@ -55,7 +55,8 @@ package struct JobLookup: Sendable {
 
     /// The tasks or runs of a range that have not ended.
     func liveJobs(in range: JobRange, limit: Int) async throws -> [JobRecord] {
-        let (state, parent) = (await replica.state, range.parent)
+        let state = await replica.state
+        let parent = range.parent
         guard let tasks = parent.tasks else { return children(in: range, state) }
         let positions = try parent.positions(ofTasks: range.indices).filter { tasks[$0].end == nil }
         guard positions.count <= limit else {

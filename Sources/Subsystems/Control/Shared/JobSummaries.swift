@@ -70,7 +70,8 @@ package struct JobSummaries: Sendable {
         let state = await replica.state
         let members = placed.filter(\.isGang).flatMap { state.members(of: $0.id).thoseWithContainers }
         placed += members
-        var (unsure, held) = (await liveness.unsure(of: placed), await liveness.heldUp(placed))
+        var unsure = await liveness.unsure(of: placed)
+        var held = await liveness.heldUp(placed)
         for member in members {
             guard let gang = member.parent else { continue }
             unsure[gang] = unsure[gang] ?? unsure[member.id].map { "\(member.specification.name): \($0)" }
@@ -87,9 +88,14 @@ package struct JobSummaries: Sendable {
                 summary.nodeSuspect = isPlaced && suspects.contains(NodeID(rawValue: summary.node))
                 return summary
             }
-            (summary.state, summary.message) = ("unknown", reason)
-            (summary.allocationVcpus, summary.usageVcpus, summary.memoryBytes) = (0, 0, 0)
-            (summary.predictedEndUnixSeconds, summary.slackSeconds, summary.condition) = (0, 0, "")
+            summary.state = "unknown"
+            summary.message = reason
+            summary.allocationVcpus = 0
+            summary.usageVcpus = 0
+            summary.memoryBytes = 0
+            summary.predictedEndUnixSeconds = 0
+            summary.slackSeconds = 0
+            summary.condition = ""
             return summary
         }
     }
@@ -148,7 +154,8 @@ package struct JobSummaries: Sendable {
             arrays,
             await controller.estimator.reasons(for: arrays.map { rows[$0].mark.id })
         ) {
-            (rows[index].summary.waitsFor, rows[index].summary.waitReason) = (wait.message, wait.reason.wire)
+            rows[index].summary.waitsFor = wait.message
+            rows[index].summary.waitReason = wait.reason.wire
         }
     }
 }

@@ -37,7 +37,8 @@ package struct Liveness: Sendable {
 
     /// Since when a job's site is cut off and what the job does meanwhile, from either side; empty when it is not.
     func cutOff(_ record: JobRecord) async -> String {
-        let (state, group) = (await replica.state, await replica.status)
+        let state = await replica.state
+        let group = await replica.status
         guard record.state.mayHaveContainer, let site = record.node.flatMap(state.node)?.site else { return "" }
         if let since = state.sites[site].cutOffSince {
             return CutOff(site, since: since, state, fencing).sentence(for: record)

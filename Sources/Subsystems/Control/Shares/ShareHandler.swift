@@ -45,7 +45,8 @@ struct ShareHandler: Sendable {
         if changesMembers, let raise = await replica.state.version11Raise { _ = try await replica.commit(raise) }
         let before = await replica.state.shares.account(AccountID(rawValue: request.account.name))
         try await change { state in
-            let (name, by) = (AccountID(rawValue: request.account.name), call.user)
+            let name = AccountID(rawValue: request.account.name)
+            let by = call.user
             if request.hasHalfLifeSeconds {
                 return .setHalfLife(try Duration(limit: request.halfLifeSeconds) ?? .zero, by: by, time: now())
             }

@@ -30,7 +30,8 @@ extension Duration {
 extension ShareAccount {
     func changed(by request: WireAccountSetRequest) throws -> ShareAccount {
         var new = self
-        let (wire, limits) = (request.account, request.account.quota)
+        let wire = request.account
+        let limits = request.account.quota
         if wire.hasWeight { new.weight = try bounded(wire.weight, atMost: 1e9) ?? 0 }
         if wire.hasSharesWork { new.sharesWork = wire.sharesWork ? true : nil }
         if wire.hasHighestPriority { new.highestPriority = Int(wire.highestPriority) }
@@ -93,7 +94,8 @@ extension [Label] {
 extension WireSharesReply {
     init(_ state: ClusterState, rooms: [NodeRoom], at time: Timestamp) {
         self.init()
-        let (shares, ledger) = (state.shares, state.usage)
+        let shares = state.shares
+        let ledger = state.usage
         var waiting: [AccountID: UInt32] = [:]
         var counts: [QueueID?: (running: UInt32, waiting: UInt32)] = [:]
         func count(_ job: JobRecord) {
@@ -112,7 +114,8 @@ extension WireSharesReply {
         let usage = used.reduce(0) { $0 + $1.dominantShare(of: capacity) }
         accounts = zip(all, used).map { account, used in
             var wire = account.wire
-            (wire.held, wire.used) = (ledger.held(by: account.name).wire, used.wire)
+            wire.held = ledger.held(by: account.name).wire
+            wire.used = used.wire
             wire.share = account.name == ShareAccount.standard ? 0 : account.weight / weights
             wire.usage = usage > 0 ? used.dominantShare(of: capacity) / usage : 0
             wire.waitingJobs = waiting[account.name] ?? 0
@@ -138,7 +141,9 @@ extension Amounts {
 extension ShareAccount {
     fileprivate var wire: WireShareAccount {
         var wire = WireShareAccount()
-        (wire.name, wire.weight, wire.members) = (name.rawValue, weight, members.map(\.rawValue))
+        wire.name = name.rawValue
+        wire.weight = weight
+        wire.members = members.map(\.rawValue)
         wire.highestPriority = Int32(highestPriority)
         if let sharesWork { wire.sharesWork = sharesWork }
         if let vcpus = quota.vcpus { wire.quota.vcpus = vcpus.rawValue }
@@ -153,8 +158,12 @@ extension ShareAccount {
 extension JobQueue {
     fileprivate var wire: WireQueue {
         var wire = WireQueue()
-        (wire.name, wire.labels, wire.accounts) = (name.rawValue, labels.wire, accounts.map(\.rawValue))
-        (wire.priority, wire.isDefault, wire.isStopped) = (Int32(priority), isDefault, isStopped)
+        wire.name = name.rawValue
+        wire.labels = labels.wire
+        wire.accounts = accounts.map(\.rawValue)
+        wire.priority = Int32(priority)
+        wire.isDefault = isDefault
+        wire.isStopped = isStopped
         if let longestRun { wire.longestRunSeconds = longestRun.inSeconds }
         return wire
     }
@@ -163,8 +172,11 @@ extension JobQueue {
 extension Reservation {
     fileprivate var wire: WireReservation {
         var wire = WireReservation()
-        (wire.name, wire.startUnixSeconds, wire.endUnixSeconds) = (name.rawValue, start.seconds, end.seconds)
-        (wire.nodes, wire.accounts) = (nodes.map(\.rawValue), accounts.map(\.rawValue))
+        wire.name = name.rawValue
+        wire.startUnixSeconds = start.seconds
+        wire.endUnixSeconds = end.seconds
+        wire.nodes = nodes.map(\.rawValue)
+        wire.accounts = accounts.map(\.rawValue)
         if let each { wire.each = each.wire }
         return wire
     }
@@ -192,12 +204,18 @@ extension JobRecord {
     }
 
     func addTerms(to summary: inout WireJobSummary, at time: Timestamp) {
-        if let haltWord, let haltSentence { (summary.halt, summary.message) = (haltWord, haltSentence) }
+        if let haltWord, let haltSentence {
+            summary.halt = haltWord
+            summary.message = haltSentence
+        }
         guard specification.hasTerms else { return }
         let terms = specification.terms
-        (summary.account, summary.queue) = (terms.account?.rawValue ?? "", terms.queue?.rawValue ?? "")
-        (summary.reservation, summary.priority) = (terms.reservation?.rawValue ?? "", Int32(clamping: terms.priority))
+        summary.account = terms.account?.rawValue ?? ""
+        summary.queue = terms.queue?.rawValue ?? ""
+        summary.reservation = terms.reservation?.rawValue ?? ""
+        summary.priority = Int32(clamping: terms.priority)
         guard let limit = terms.longestRun else { return }
-        (summary.longestRunSeconds, summary.runSeconds) = (limit.inSeconds, runTime(at: time).inSeconds)
+        summary.longestRunSeconds = limit.inSeconds
+        summary.runSeconds = runTime(at: time).inSeconds
     }
 }

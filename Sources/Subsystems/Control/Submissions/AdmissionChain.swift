@@ -79,7 +79,8 @@ package struct AdmissionChain: Sendable {
         _ call: RPCCall
     ) async throws -> (job: JobSpecification, account: Account?) {
         let owner = entry.owner ?? call.user
-        var (job, account) = (specification, Account?.none)
+        var job = specification
+        var account = Account?.none
         // A new cluster holds its version back for agents of 0.4.0, which must not join once it has private work.
         if await replica.visibility.isRestricted, let raise = await replica.state.versionRaise {
             _ = try await replica.commit(raise)
@@ -178,8 +179,10 @@ package struct AdmissionChain: Sendable {
     func imported(_ job: JobSpecification, as id: JobID, at time: Timestamp, _ call: RPCCall) async throws -> Submission
     {
         var plain = job
-        (plain.terms, plain.notify) = (SchedulingOptions(), nil)
-        (plain.terms.longestRun, plain.terms.warning) = (job.terms.longestRun, job.terms.warning)
+        plain.terms = SchedulingOptions()
+        plain.notify = nil
+        plain.terms.longestRun = job.terms.longestRun
+        plain.terms.warning = job.terms.warning
         let (specification, account) = try await admit(plain, .checkpoint, call)
         var submission = Submission(id: id, specification: specification, submitter: call.user, time: time)
         submission.account = account

@@ -29,9 +29,9 @@ struct DocumentShell: Sendable {
 
     /// The same for a document that may be a workflow.
     func work(_ bytes: [UInt8], baseFolder: String) throws -> Work {
-        let (document, folder, now) = (
-            try YAMLDocument.read(bytes), baseFolder.hasPrefix("/") ? baseFolder : "/", WallClock.now()
-        )
+        let document = try YAMLDocument.read(bytes)
+        let folder = baseFolder.hasPrefix("/") ? baseFolder : "/"
+        let now = WallClock.now()
         if let workflow = try Workflow(document, folder: folder, now: now) {
             return Work(workflow: workflow.name, jobs: workflow.jobs, schedule: workflow.schedule)
         }

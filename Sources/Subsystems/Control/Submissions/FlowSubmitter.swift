@@ -86,7 +86,9 @@ struct FlowSubmitter: Sendable {
         mayPromise: Bool = false
     ) async throws -> Submission {
         let job = submission.specification
-        var (result, awaited, sentences) = (submission, [Awaited](), [String]())
+        var result = submission
+        var awaited = [Awaited]()
+        var sentences = [String]()
         for (position, dependency) in (job.after ?? []).enumerated() {
             let reference = before?[position].reference ?? dependency.job
             // The brackets of `etl.fetch[3]` hold the number of a run, not of a task.

@@ -48,7 +48,8 @@ struct PathCheck: Sendable {
         guard !mayBeOnOwnedNode else { return nil }
         let others = state.members.filter { $0.state != .left && $0.node != node }
         guard place != nil || !Self.mayGetAbsentNode(job, state) else { return nil }
-        let (mounts, active) = (job.mounts.map(\.source), others.filter { $0.state == .active }.map(\.node))
+        let mounts = job.mounts.map(\.source)
+        let active = others.filter { $0.state == .active }.map(\.node)
         // A node gets an image from any other. Usually one of the first two has it, and the rest need not be asked.
         let likely = [[node], active.filter { $0 == place }]
         let image = Array(job.pathsOnNode.dropLast(mounts.count))

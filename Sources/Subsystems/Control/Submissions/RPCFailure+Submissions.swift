@@ -36,7 +36,8 @@ extension Reason {
     /// The details of the cause, with that cause's code under the name `cause`.
     fileprivate static func infeasible(_ cause: Reason?) -> Reason {
         var reason = cause ?? Reason(.infeasible)
-        (reason.code, reason.names["cause"]) = (.infeasible, cause?.code.rawValue)
+        reason.code = .infeasible
+        reason.names["cause"] = cause?.code.rawValue
         return reason
     }
 }

@@ -39,7 +39,8 @@ struct RestartHandler: Sendable {
         let given = request.hasDocument ? try DocumentShell().work(request.document).jobs : []
         let indices = range?.indices ?? index.map(TaskIndices.init(index:))
         let restart = Restart(onlyFailed: request.onlyFailed, indices: indices, given: given, call: call)
-        var (result, followers) = (JobRecord?.none, [Submission]())
+        var result = JobRecord?.none
+        var followers = [Submission]()
         if record.flow?.steps != nil {
             result = try await submitter.submit(again(workflow: record, restart))
         } else if record.state.isFinal {
@@ -135,7 +136,8 @@ struct RestartHandler: Sendable {
     ) async throws -> [Submission] {
         guard let parent = record.parent, let workflow = try await replica.job(parent), let steps = workflow.flow?.steps
         else { return [] }
-        var (all, restarted) = (earlier, Restarted())
+        var all = earlier
+        var restarted = Restarted()
         restarted.add(record.specification, tasks: tasks)
         for step in steps.drop(while: { $0.name != record.specification.name }).dropFirst() where step.end != nil {
             let job = try await job(of: step, in: workflow)
@@ -152,7 +154,9 @@ struct RestartHandler: Sendable {
     }
 
     private func again(workflow record: JobRecord, _ restart: Restart) async throws -> [Submission] {
-        var (steps, all, restarted) = (record.flow?.steps ?? [], [Submission](), Restarted())
+        var steps = record.flow?.steps ?? []
+        var all = [Submission]()
+        var restarted = Restarted()
         var hasFailed = false
         for (position, step) in steps.enumerated() where step.end != nil {
             let isDone = restart.onlyFailed && step.end == .completed
@@ -226,7 +230,8 @@ struct RestartHandler: Sendable {
         // What the owner may do now counts; an administrator gives the job no more than it had.
         let isOwn = record.submitter == restart.call.user
         let admitted = try await checks.admit(job, .restart(of: record.submitter, checksShares: isOwn), restart.call)
-        (result.specification, result.account) = (admitted.job, admitted.account ?? record.account)
+        result.specification = admitted.job
+        result.account = admitted.account ?? record.account
         if isOwn, record.token != nil, let authorities = checks.callers?.authorities {
             // The old key must stay invalid: it may be known to the holder of a credential that was revoked since.
             let hash = try result.specification.replaceJobKey(for: restart.call.peer, trusting: authorities)

@@ -42,7 +42,8 @@ extension SubmitHandler {
         let warning = await sizeWarning(work)
         return .with {
             $0.sizeWarning = warning
-            ($0.id, $0.name) = (record.id.rawValue, record.specification.name)
+            $0.id = record.id.rawValue
+            $0.name = record.specification.name
             $0.number = UInt64(record.number ?? 0)
             if let admission = record.admission { $0.admission = admission.wire }
             if let estimate = dryRun?.estimate { $0.estimate = estimate.wire }
@@ -83,7 +84,8 @@ extension SubmitHandler {
         let warning = await sizeWarning(work)
         return .with {
             $0.sizeWarning = warning
-            ($0.name, $0.admission) = (all[0].specification.name, admission?.wire ?? WireAdmission())
+            $0.name = all[0].specification.name
+            $0.admission = admission?.wire ?? WireAdmission()
             if let estimate = dryRun?.estimate { $0.estimate = estimate.wire }
         }
     }

@@ -91,7 +91,8 @@ struct SubmitHandler: Sendable {
             admission: admission,
             account: account
         )
-        (submission.waitReason, submission.token) = (forecast.obstacle?.reason, token)
+        submission.waitReason = forecast.obstacle?.reason
+        submission.token = token
         // Submission and first start are one write to the disk when there is room at once.
         var commands: [Command] = [.job(.submit(try await secrets.sealed(submission)))]
         if let start = forecast.prospect.start, !forecast.prospect.needsPass {
@@ -140,7 +141,8 @@ struct SubmitHandler: Sendable {
         let (specification, account) = try await checks.admit(job, maySubmit ? .submission : .preview, call)
         let moment = now()
         var trial = submitter.submission(of: specification, by: call.user)
-        (trial.flow, trial.account) = (nil, account)
+        trial.flow = nil
+        trial.account = account
         let remark = try await checks.dryRun([trial], mayBeSubmitted: maySubmit)
         let forecast = await forecaster.forecast(for: specification, by: call.user, at: moment, isThorough: true)
         var admission = forecast.admission
@@ -156,7 +158,8 @@ struct SubmitHandler: Sendable {
         if let estimate = forecast.prospect.estimate { reply.estimate = estimate.wire }
         // Who may submit nothing learns nothing of this node's files.
         if maySubmit, account == nil, let lack = await lack(specification, on: forecast.node) {
-            (admission.verdict, admission.reason) = (.infeasible, lack)
+            admission.verdict = .infeasible
+            admission.reason = lack
         }
         admission.reason += remark
         reply.admission = admission.wire
@@ -190,7 +193,9 @@ struct SubmitHandler: Sendable {
         }
         try await secrets.requireSameValues(specification, as: record.id)
         return .with { reply in
-            (reply.id, reply.name, reply.node) = (record.id.rawValue, specification.name, record.node?.rawValue ?? "")
+            reply.id = record.id.rawValue
+            reply.name = specification.name
+            reply.node = record.node?.rawValue ?? ""
             reply.number = UInt64(record.number ?? 0)
             if let admission = record.admission { reply.admission = admission.wire }
         }

@@ -46,14 +46,16 @@ struct RevocationHandler: Sendable {
         }
         _ = try await replica.commit(.trust(.revoke(revocation)))
         var reply = WireCertificateRevokeReply()
-        (reply.revocation, reply.warnings) = (wire(revocation), warnings)
+        reply.revocation = wire(revocation)
+        reply.warnings = warnings
         if voter == nil { reply.warnings += await replica.state.revocationWarnings }
         // After the revocation, so that the user adds no more. The role is no part of the name.
         if case .user(let cluster, let owner, _) = try? PeerIdentity(uri: request.identity, organizationalUnit: "read"),
             cluster == call.peer.cluster, await replica.state.objection(toVersion: 9) == nil
         {
             let (held, runningCount) = try await holdJobs(of: owner, call)
-            (reply.heldCount, reply.held) = (UInt32(held.count), Array(held.prefix(20)))
+            reply.heldCount = UInt32(held.count)
+            reply.held = Array(held.prefix(20))
             reply.runningCount = UInt32(runningCount)
             reply.isLocked = await replica.state.locksWork
         }

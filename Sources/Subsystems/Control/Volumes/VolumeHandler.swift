@@ -30,7 +30,8 @@ struct VolumeHandler: Sendable {
 
     func list(_ request: WireVolumeListRequest, _ call: RPCCall) async throws -> WireVolumeListReply {
         if request.all { try call.require(.admin) }
-        let (user, table) = (try owner(request.user, call), await replica.state.volumes)
+        let user = try owner(request.user, call)
+        let table = await replica.state.volumes
         var reply = await storages(call)
         reply.volumes = table.all.filter { request.all || $0.id.owner == user }.map(\.wire)
         return reply
@@ -138,9 +139,14 @@ struct VolumeHandler: Sendable {
 extension Volume {
     fileprivate var wire: WireVolume {
         var wire = WireVolume()
-        (wire.name, wire.user, wire.storage, wire.state) = (id.name, id.owner.rawValue, storage, state.rawValue)
-        (wire.quotaBytes, wire.usedBytes) = (quota.rawValue, used.rawValue)
-        (wire.createdUnixSeconds, wire.measuredUnixSeconds) = (created.seconds, measurement?.time.seconds ?? 0)
+        wire.name = id.name
+        wire.user = id.owner.rawValue
+        wire.storage = storage
+        wire.state = state.rawValue
+        wire.quotaBytes = quota.rawValue
+        wire.usedBytes = used.rawValue
+        wire.createdUnixSeconds = created.seconds
+        wire.measuredUnixSeconds = measurement?.time.seconds ?? 0
         wire.sites = sites?.map(\.rawValue) ?? []
         return wire
     }
@@ -150,9 +156,13 @@ extension VolumeStorage {
     fileprivate func wire(with volumes: [Volume], for call: RPCCall) -> WireVolumeStorage {
         let isAdministrator = call.peer.right == .admin
         var wire = WireVolumeStorage()
-        (wire.name, wire.path, wire.labels) = (name, isAdministrator ? path : "", nodes.labels.byKey)
-        (wire.site, wire.node) = (nodes.sites.first?.rawValue ?? "", nodes.nodes.first?.rawValue ?? "")
-        (wire.userLimitBytes, wire.homeQuotaBytes) = (userLimit.rawValue, homeQuota.rawValue)
+        wire.name = name
+        wire.path = isAdministrator ? path : ""
+        wire.labels = nodes.labels.byKey
+        wire.site = nodes.sites.first?.rawValue ?? ""
+        wire.node = nodes.nodes.first?.rawValue ?? ""
+        wire.userLimitBytes = userLimit.rawValue
+        wire.homeQuotaBytes = homeQuota.rawValue
         for volume in volumes where isAdministrator || volume.id.owner == call.user {
             wire.volumeCount += 1
             wire.quotaBytes += volume.quota.rawValue

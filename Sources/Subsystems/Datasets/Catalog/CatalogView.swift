@@ -36,8 +36,10 @@ struct CatalogView {
     /// A row of the list.
     func summary(_ dataset: Dataset) -> WireDataset {
         var wire = WireDataset()
-        (wire.name, wire.owner) = (dataset.name.rawValue, dataset.owner.rawValue)
-        (wire.createdUnixSeconds, wire.replicas) = (dataset.created.seconds, UInt32(dataset.replicas))
+        wire.name = dataset.name.rawValue
+        wire.owner = dataset.owner.rawValue
+        wire.createdUnixSeconds = dataset.created.seconds
+        wire.replicas = UInt32(dataset.replicas)
         wire.sites = dataset.sites?.map(\.rawValue) ?? []
         wire.access = access(to: dataset)?.rawValue ?? ""
         wire.removed = dataset.removed != nil
@@ -67,12 +69,14 @@ struct CatalogView {
 
     func wire(_ version: DatasetVersion) -> WireDatasetVersion {
         var wire = WireDatasetVersion()
-        (wire.id, wire.number) = (version.id.description, UInt32(clamping: version.id.number))
+        wire.id = version.id.description
+        wire.number = UInt32(clamping: version.id.number)
         wire.owner = state.datasets[version.id.name]?.owner.rawValue ?? ""
         wire.state = version.stateName
         wire.message = version.withdrawalSentence ?? ""
         wire.invalidSinceUnixSeconds = version.withdrawal?.time.seconds ?? 0
-        (wire.creator, wire.createdUnixSeconds) = (version.creator.rawValue, version.created.seconds)
+        wire.creator = version.creator.rawValue
+        wire.createdUnixSeconds = version.created.seconds
         wire.job = version.job?.rawValue ?? ""
         wire.inputs = version.inputs.map(\.description)
         wire.sites = version.sites?.map(\.rawValue) ?? []
@@ -93,10 +97,16 @@ struct CatalogView {
 
     func wire(_ record: ProvenanceRecord) -> WireLineageJob {
         var wire = WireLineageJob()
-        (wire.id, wire.name, wire.user) = (record.job.rawValue, record.name, record.user.rawValue)
-        (wire.node, wire.state) = (record.node?.rawValue ?? "", record.state.rawValue)
-        (wire.startedUnixSeconds, wire.endedUnixSeconds) = (record.started.seconds, record.ended?.seconds ?? 0)
-        (wire.image, wire.imageDigests, wire.destinations) = (record.image, record.imageDigests, record.destinations)
+        wire.id = record.job.rawValue
+        wire.name = record.name
+        wire.user = record.user.rawValue
+        wire.node = record.node?.rawValue ?? ""
+        wire.state = record.state.rawValue
+        wire.startedUnixSeconds = record.started.seconds
+        wire.endedUnixSeconds = record.ended?.seconds ?? 0
+        wire.image = record.image
+        wire.imageDigests = record.imageDigests
+        wire.destinations = record.destinations
         wire.inputs = record.inputs.map(\.description)
         wire.outputs = record.outputs.map(\.description)
         wire.invalid = record.inputs.contains { state.datasets[$0]?.withdrawal != nil }

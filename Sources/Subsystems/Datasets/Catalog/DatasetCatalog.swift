@@ -23,7 +23,8 @@ struct DatasetCatalog: Sendable {
 
     private func list(_ request: WireDatasetListRequest, _ call: RPCCall) async throws -> WireDatasetListReply {
         let view = CatalogView(state: await replica.state, viewer: call.peer.viewer, time: now())
-        var (reply, budget) = (WireDatasetListReply(), ReplyBudget(byteCount: 900 << 10))
+        var reply = WireDatasetListReply()
+        var budget = ReplyBudget(byteCount: 900 << 10)
         if let user = view.viewer.user { reply.notices = view.state.datasets.notices(for: user, at: view.time) }
         for dataset in view.state.datasets.all where dataset.removed == nil && view.sees(dataset.name) {
             let row = view.summary(dataset)
@@ -113,7 +114,8 @@ struct DatasetCatalog: Sendable {
         call: RPCCall,
         isDryRun: Bool = false
     ) async throws -> WireDatasetReply {
-        let (user, time) = (UserID(rawValue: call.peer.commonName), now())
+        let user = UserID(rawValue: call.peer.commonName)
+        let time = now()
         let command = Command.dataset(
             .manageDataset(change, name: name, by: user, isAdministrator: call.peer.right == .admin, time: time)
         )
@@ -131,7 +133,8 @@ struct DatasetCatalog: Sendable {
         var reply = WireDatasetReply()
         if let dataset = try? view.dataset(name) { reply.dataset = view.details(dataset) }
         let affected = Self.affected(by: change, of: name, at: time, in: after.datasets)
-        (reply.affected, reply.affectedCount) = (view.bounded(affected), UInt32(affected.count))
+        reply.affected = view.bounded(affected)
+        reply.affectedCount = UInt32(affected.count)
         for id in outcome.acceptance?.changed ?? [] where before.job(id)?.datasets?.denial == nil {
             if let job = try await self.job(id, in: after), job.datasets?.denial != nil, job.countsAsJob {
                 reply.stoppedJobs += 1

@@ -21,7 +21,9 @@ struct LineagePage {
             let parts = token.split(separator: ".", omittingEmptySubsequences: false)
             guard parts.count == 3, let versions = UInt32(parts[0]), let before = UInt64(parts[2])
             else { throw RPCFailure(.invalid, "the page token is not from an earlier reply; ask again without it") }
-            (self.versions, liveReader, self.before) = (Int(versions), String(parts[1]), before)
+            self.versions = Int(versions)
+            liveReader = String(parts[1])
+            self.before = before
         }
     }
 
@@ -35,7 +37,8 @@ struct LineagePage {
     private var listed: Set<JobID> = []
 
     init(_ request: WireLineageRequest, view: CatalogView, store: RecordStore) throws {
-        (self.view, self.store) = (view, store)
+        self.view = view
+        self.store = store
         position = try Position(token: request.pageToken)
         room = request.pageSize == 0 ? 200 : Int(min(request.pageSize, 1000))
     }
@@ -55,7 +58,8 @@ struct LineagePage {
 
     /// Lists the readers only of the versions `below`: all of them if it is `overseen`, and else the caller's own.
     mutating func fill(above: [DatasetVersion], below: [DatasetVersion], overseen: Set<DatasetVersionID>) async throws {
-        let (followed, caller) = (Set(below.map(\.id)), view.viewer.user)
+        let followed = Set(below.map(\.id))
+        let caller = view.viewer.user
         func user(for id: DatasetVersionID) -> UserID? { overseen.contains(id) ? nil : caller }
         let live = liveReaders { id, job in followed.contains(id) && (overseen.contains(id) || job.submitter == caller)
         }

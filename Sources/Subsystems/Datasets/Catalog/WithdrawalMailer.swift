@@ -18,7 +18,10 @@ actor WithdrawalMailer: Service {
     private var retries: [UserID: Timestamp] = [:]
 
     init(replica: Replica, notifier: Notifier, logger: Logger, now: @escaping @Sendable () -> Timestamp) {
-        (self.replica, self.notifier, self.logger, self.now) = (replica, notifier, logger, now)
+        self.replica = replica
+        self.notifier = notifier
+        self.logger = logger
+        self.now = now
     }
 
     func run() async throws {

@@ -79,7 +79,8 @@ extension ContentService {
     }
 
     func scan(_ order: WireDatasetOrder, _ replies: Replies<WireDatasetScanReply>) async throws {
-        let (user, origin) = (UserID(rawValue: order.user), try DatasetContent.Origin(order.source))
+        let user = UserID(rawValue: order.user)
+        let origin = try DatasetContent.Origin(order.source)
         let dataset = try await writable(order.name, by: user)
         let progress = Progress()
         let reporter = Task(name: "dataset.scan") {
@@ -145,7 +146,8 @@ extension ContentService {
     }
 
     private func scan(_ bucket: Bucket, _ known: Manifest?, _ progress: Progress) async throws -> [Manifest.Entry] {
-        var (listed, folders) = ([Manifest.Entry](), Set<[UInt8]>())
+        var listed = [Manifest.Entry]()
+        var folders = Set<[UInt8]>()
         try await bucket.list { object in
             guard let object else { throw ContentError("the name of an object is not UTF-8; rename it") }
             // Consoles mark a folder with an empty object whose name ends in a slash.
@@ -195,7 +197,8 @@ extension ContentService {
     }
 
     private static func download(_ index: Int, from bucket: Bucket, into target: TargetFolder) async throws {
-        let (entry, writer) = (target.manifest.entries[index], ContentWriter(Selection(indices: [index]), into: target))
+        let entry = target.manifest.entries[index]
+        let writer = ContentWriter(Selection(indices: [index]), into: target)
         target.remove(entry)
         do {
             try await bucket.read(entry.path) { try writer.append(Data($0)) }

@@ -50,7 +50,8 @@ extension ContentService: Service {
         await cancelWhenGracefulShutdown { [self] in
             await withDiscardingTaskGroup { group in
                 var isScrubbing = false
-                var (seen, timer) = (DatasetTable(), Task<Void, any Error>?.none)
+                var seen = DatasetTable()
+                var timer = Task<Void, any Error>?.none
                 defer { timer?.cancel() }
                 for await _ in subscription.changes {
                     _ = subscription.take()
@@ -157,7 +158,8 @@ extension ContentService: Service {
 
     /// Without a `limit` it only purges.
     private func discard(by table: DatasetTable, needed: Set<DatasetVersionID>, limit: ByteCount?) throws -> Duration? {
-        let (entries, moment) = (store.entries(), now())
+        let entries = store.entries()
+        let moment = now()
         let linking = upkeep.withLock { $0.fetches.filter { $0.value + Self.successorWait > moment }.keys.map(\.name) }
         var cached: [(paths: [String], used: Timestamp, size: ByteCount)] = []
         var pause = Duration.seconds(limit == nil ? 60 : 600)

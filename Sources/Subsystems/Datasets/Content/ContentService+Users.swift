@@ -27,7 +27,8 @@ extension ContentService {
         let dataset = try await writable(request.name, by: user)
         try await transferring(for: user, showsNames: true) {
             try await replies.send(WireDatasetUploadReply())
-            var (pieces, bytes) = (further.makeAsyncIterator(), [UInt8]())
+            var pieces = further.makeAsyncIterator()
+            var bytes = [UInt8]()
             while bytes.count < request.manifestBytes, let piece = try await pieces.next(isolation: #isolation) {
                 bytes += piece.data
             }
@@ -48,7 +49,8 @@ extension ContentService {
     }
 
     func download(_ request: WireDatasetReadRequest, _ replies: Replies<WireDatasetPiece>) async throws {
-        let (user, id) = (replies.call.requester, request.id)
+        let user = replies.call.requester
+        let id = request.id
         func readable(in state: ClusterState) throws -> DatasetVersion {
             try state.readableVersion(DatasetReference(id.name, id.number), for: user, at: now())
         }
@@ -66,7 +68,8 @@ extension ContentService {
 
     func search(_ request: WireDatasetSearchRequest, _ call: RPCCall) async throws -> WireDatasetSearchReply {
         guard (1...10_000).contains(request.paths.count) else { throw RPCFailure(.invalid, "name 1 to 10,000 files") }
-        let (user, name) = (call.requester, DatasetID(rawValue: request.name))
+        let user = call.requester
+        let name = DatasetID(rawValue: request.name)
         let dataset = try await replica.state.managedDataset(
             name,
             by: user,
@@ -85,9 +88,13 @@ extension ContentService {
                         + "relative to the data set's root"
                 )
             }
-            var (reply, commit) = (WireDatasetSearchReply(), WireDatasetCommitRequest())
-            (commit.node, commit.name, commit.dryRun) = (node.rawValue, request.name, request.dryRun)
-            (commit.lastVersion, commit.fingerprints) = (UInt32(dataset.lastNumber), search.fingerprints)
+            var reply = WireDatasetSearchReply()
+            var commit = WireDatasetCommitRequest()
+            commit.node = node.rawValue
+            commit.name = request.name
+            commit.dryRun = request.dryRun
+            commit.lastVersion = UInt32(dataset.lastNumber)
+            commit.fingerprints = search.fingerprints
             for version in kept {
                 let all = try await searchedManifest(of: version).entries
                 let rest = all.filter { !search.matches($0) }
@@ -142,7 +149,8 @@ extension ContentService {
     }
 
     func carryOut(_ order: WireDatasetOrder) async throws -> WireDatasetTransferReply {
-        let (name, user) = (DatasetID(rawValue: order.name), UserID(rawValue: order.user))
+        let name = DatasetID(rawValue: order.name)
+        let user = UserID(rawValue: order.user)
         if order.version != 0 {
             let reference = DatasetReference(name, Int(order.version))
             try await failing {

@@ -68,8 +68,16 @@ package final class ContentService: Sendable {
         logger: Logger,
         now: @escaping @Sendable () -> Timestamp
     ) {
-        (self.node, self.replica, self.hub, self.link, self.secrets) = (node, replica, hub, link, secrets)
-        (self.files, self.store, self.host, self.logger, self.now) = (files, store, host, logger, now)
+        self.node = node
+        self.replica = replica
+        self.hub = hub
+        self.link = link
+        self.secrets = secrets
+        self.files = files
+        self.store = store
+        self.host = host
+        self.logger = logger
+        self.now = now
     }
 
     func entry(of version: DatasetVersion) -> ContentStore.Entry {

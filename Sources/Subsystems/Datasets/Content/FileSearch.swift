@@ -28,7 +28,8 @@ struct FileSearch {
 
     /// Must have seen every manifest before ``matches(_:)`` is asked.
     mutating func learn(from manifest: Manifest) {
-        var (named, others) = (Set<String>(), Set<String>())
+        var named = Set<String>()
+        var others = Set<String>()
         for entry in manifest.entries {
             if paths.contains(entry.path) { found.insert(entry.path) }
             guard entry.size > 0 else { continue }

@@ -67,7 +67,8 @@ struct ReplicaController: LeaderController {
         in state: ClusterState,
         now: Timestamp
     ) -> [NodeID] {
-        let (sites, near) = (version.sites, Set(version.holders.compactMap { state.node($0)?.site }))
+        let sites = version.sites
+        let near = Set(version.holders.compactMap { state.node($0)?.site })
         var ranked: [(node: NodeID, cost: Int, hash: UInt64)] = []
         for record in available where record.isInside(sites) && !version.isKept(on: record.node) {
             let attempt = attempts[version.id]?[record.node]

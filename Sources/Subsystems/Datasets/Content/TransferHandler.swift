@@ -22,7 +22,9 @@ struct TransferHandler: Sendable {
         guard let reference = DatasetReference(text: request.name),
             reference.number == nil || request.purpose == .download
         else { throw RPCFailure(.invalid, "the name of a data set has 1 to 63 of a-z, 0-9 and -") }
-        let (user, name, now) = (call.requester, reference.name, service.now())
+        let user = call.requester
+        let name = reference.name
+        let now = service.now()
         if request.create { try await create(name, request, for: user) }
         let state = await replica.state
         var order = WireDatasetOrder.with { ($0.name, $0.user) = (name.rawValue, user.rawValue) }
@@ -44,7 +46,8 @@ struct TransferHandler: Sendable {
             // A holder needs only what has changed. A source is most likely to be reachable from the asked agent.
             let holders = request.purpose == .upload ? dataset.newestUsable?.holders ?? [] : []
             let lasting = all.preferring { state.node($0)?.keepsReplicas == true }
-            (version, nodes) = (dataset.newestUsable, lasting.preferring(holders.contains))
+            version = dataset.newestUsable
+            nodes = lasting.preferring(holders.contains)
         case .search:
             let dataset = try state.managedDataset(name, by: user, isAdministrator: call.peer.right == .admin, at: now)
             let kept = dataset.versions.filter(\.keepsFiles)
@@ -64,7 +67,8 @@ struct TransferHandler: Sendable {
     }
 
     private func create(_ name: DatasetID, _ request: WireDatasetOpenRequest, for user: UserID) async throws {
-        let (state, sites) = (await replica.state, request.sites.map { SiteID(rawValue: $0) })
+        let state = await replica.state
+        let sites = request.sites.map { SiteID(rawValue: $0) }
         if let unknown = sites.first(where: { site in !state.members.contains { $0.site == site } }) {
             throw RPCFailure(.notFound, "there is no site '\(unknown.rawValue.prefix(63))'; see `godwit site list`")
         }
@@ -95,7 +99,8 @@ struct TransferHandler: Sendable {
                     + "there\(example)"
             )
         }
-        let (wanted, site) = (Set(nodes), state.node(asked)?.site)
+        let wanted = Set(nodes)
+        let site = state.node(asked)?.site
         return inside.filter { wanted.contains($0.node) }.preferring { $0.site == site }.map(\.node)
             .preferring { $0 == asked }
     }
@@ -136,9 +141,12 @@ struct TransferHandler: Sendable {
         let user = replies.call.requester
         _ = try await replica.state.dataset(DatasetID(rawValue: request.name), for: user, to: .write, at: service.now())
         var order = WireDatasetOrder.with {
-            ($0.name, $0.user, $0.source) = (request.name, user.rawValue, request.source)
+            $0.name = request.name
+            $0.user = user.rawValue
+            $0.source = request.source
         }
-        (order.isConfined, order.allowWithdrawn) = (replies.call.peer.right != .admin, request.allowWithdrawn)
+        order.isConfined = replies.call.peer.right != .admin
+        order.allowWithdrawn = request.allowWithdrawn
         order.key = try await key(DatasetContent.Origin(request.source), of: user)
         let node = try await member(request.node)
         if node == service.node { return try await service.scan(order, replies) }
@@ -147,7 +155,8 @@ struct TransferHandler: Sendable {
 
     /// Gives the key of a version's bucket to the node of a job that reads it.
     func login(_ request: WireDatasetReadRequest, _ call: RPCCall) async throws -> WireDatasetPiece {
-        let (caller, state) = (try call.request.callingNode(), await replica.state)
+        let caller = try call.request.callingNode()
+        let state = await replica.state
         guard let version = state.datasets[request.id], state.job(request.job, reads: version, on: caller) else {
             throw RPCFailure(.forbidden, "node \(caller) runs no job that reads this data set")
         }
@@ -163,7 +172,8 @@ struct TransferHandler: Sendable {
     // MARK: New versions
 
     func commit(_ request: WireDatasetCommitRequest, _ call: RPCCall) async throws -> WireDatasetTransferReply {
-        let (name, user) = (DatasetID(rawValue: request.name), call.requester)
+        let name = DatasetID(rawValue: request.name)
+        let user = call.requester
         let before = try await replica.state.dataset(name, for: user, to: .write, at: service.now())
         var new = try await draft(request, of: user, origin: DatasetContent.Origin(request.source), base: nil)
         if new.content.origin != .stored, call.peer.right != .admin { new.content.isConfined = true }
@@ -175,7 +185,9 @@ struct TransferHandler: Sendable {
     }
 
     func withdraw(_ request: WireDatasetCommitRequest, _ call: RPCCall) async throws -> WireDatasetReply {
-        let (name, user, state) = (DatasetID(rawValue: request.name), call.requester, await replica.state)
+        let name = DatasetID(rawValue: request.name)
+        let user = call.requester
+        let state = await replica.state
         let dataset = try state.managedDataset(
             name,
             by: user,
@@ -211,9 +223,12 @@ struct TransferHandler: Sendable {
             throw RPCFailure(.invalid, "name the manifest by its SHA-256")
         }
         var order = WireDatasetOrder.with {
-            ($0.name, $0.user, $0.manifest) = (request.name, user.rawValue, request.manifest)
+            $0.name = request.name
+            $0.user = user.rawValue
+            $0.manifest = request.manifest
         }
-        (order.source, order.base) = (origin.wire ?? WireDatasetSource(), UInt32(base ?? 0))
+        order.source = origin.wire ?? WireDatasetSource()
+        order.base = UInt32(base ?? 0)
         let node = try await member(request.node)
         let told = try await send(order, to: node)
         let content = DatasetContent(

@@ -44,7 +44,8 @@ extension WireDatasetTransferReply {
 
     init(_ name: DatasetID, _ version: DatasetVersion?) {
         self = version.map { Self($0.content) } ?? Self()
-        (self.name, self.version) = (name.rawValue, UInt32(version?.id.number ?? 0))
+        self.name = name.rawValue
+        self.version = UInt32(version?.id.number ?? 0)
     }
 }
 

@@ -53,7 +53,8 @@ actor WritePipeline {
             try await tryOnThread { for piece in batch { try writer.write(piece) } }
             try await verified
         }
-        (batch, size) = ([], 0)
+        batch = []
+        size = 0
     }
 
     private func finish() async throws {

@@ -35,7 +35,10 @@ package actor ArchiveService: Service {
     private static let replyLimits = (jobs: 200, bytes: 900 << 10)
 
     package init(replica: Replica, store: any StateStoring, link: any PeerLink, logger: Logger) {
-        (self.replica, self.store, self.link, self.logger) = (replica, store, link, logger)
+        self.replica = replica
+        self.store = store
+        self.link = link
+        self.logger = logger
     }
 
     package func run() async throws {
@@ -52,7 +55,8 @@ package actor ArchiveService: Service {
             var hadGaps = false
             while let gap = try await replica.archiveGaps().ranges.last {
                 guard try await narrow(gap) else { return }
-                (vainLooks, hadGaps) = (0, true)
+                vainLooks = 0
+                hadGaps = true
             }
             if hadGaps { logger.notice("archive.fetched") }
             complete = last
@@ -63,7 +67,8 @@ package actor ArchiveService: Service {
 
     /// Settles some numbers of a gap; false when that takes another look.
     private func narrow(_ gap: Range<UInt64>) async throws -> Bool {
-        let (state, group) = (await replica.state, await replica.status)
+        let state = await replica.state
+        let group = await replica.status
         let voters = group.membership.voters.filter { $0 != group.member }.compactMap {
             state.node(withMember: $0.rawValue)
         }
@@ -77,7 +82,8 @@ package actor ArchiveService: Service {
                 let range = reply.first..<min(reply.beyond, gap.upperBound)
                 let parcels = try reply.jobs.map { try StateCoding.decode(Parcel.self, from: Array($0)) }
                     .filter { range.contains($0.job.number) }
-                (batch.archived, batch.settled) = (parcels.map(\.job), [range])
+                batch.archived = parcels.map(\.job)
+                batch.settled = [range]
                 batch.decisions = parcels.flatMap(\.decisions).filter { $0.sequence <= state.lastDecision }
             } catch { failure = error }
         }
@@ -97,7 +103,8 @@ package actor ArchiveService: Service {
         let wanted = RangeSet(request.first..<max(request.first, request.beyond))
         var reply = WireArchiveFetchReply()
         guard let range = try await archive.settledNumbers().intersection(wanted).ranges.first else { return reply }
-        (reply.first, reply.beyond) = (range.lowerBound, range.upperBound)
+        reply.first = range.lowerBound
+        reply.beyond = range.upperBound
         var room = Self.replyLimits.bytes
         for (rank, job) in try await archive.jobs(.numbers(range), limit: Self.replyLimits.jobs + 1).enumerated() {
             let decisions = try await store.decisions(of: job.id, after: 0, limit: 500)

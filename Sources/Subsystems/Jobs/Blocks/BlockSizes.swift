@@ -14,7 +14,8 @@ struct BlockSizes {
     /// Takes note of a task's time from the decision to start it to its end.
     mutating func add(_ duration: Duration, of array: JobID, at time: Timestamp) {
         if arrays[array] == nil { arrays = arrays.filter { time - $0.value.last < Self.memory } }
-        let (known, seconds) = (arrays[array], max(0.001, duration.inSeconds))
+        let known = arrays[array]
+        let seconds = max(0.001, duration.inSeconds)
         arrays[array] = (0.8 * (known?.seconds ?? seconds) + 0.2 * seconds, (known?.count ?? 0) + 1, time)
     }
 

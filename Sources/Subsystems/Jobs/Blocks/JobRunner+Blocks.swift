@@ -33,7 +33,8 @@ extension JobRunner {
 
     /// As ``running(_:of:isRestored:)``; the start's operation lasts until the state knows of the container.
     func runningInBlock(_ plan: ContainerPlan, of record: JobRecord) async {
-        let (key, moment) = (plan.key, now())
+        let key = plan.key
+        let moment = now()
         let allocation = blockRun?.allocation ?? runtimeStatus?.allocation ?? plan.allocation
         try? host.setAllocation(allocation, of: key)
         blockRun?.allocation = allocation

@@ -53,7 +53,10 @@ actor CheckpointShell {
     ) {
         core = CheckpointOperation(request, limits: limits, now: .now)
         record = subject
-        (self.host, self.images, self.logger, self.now) = (host, images, logger, now)
+        self.host = host
+        self.images = images
+        self.logger = logger
+        self.now = now
         (self.onFreeze, self.onGrowing, self.onRecord) = (onFreeze, onGrowing, onRecord)
     }
 

@@ -6,7 +6,8 @@ final class EarlyDump<Value: Sendable>: Sendable {
 
     /// `body` dumps, and calls what it is given at that point.
     init(_ body: @escaping @Sendable (_ whenReady: @escaping DumpPause) async throws -> Value) {
-        let (ready, leave) = (AsyncStream<Void>.makeStream(), AsyncStream<Void>.makeStream())
+        let ready = AsyncStream<Void>.makeStream()
+        let leave = AsyncStream<Void>.makeStream()
         (self.ready, self.leave) = (ready.stream, leave.continuation)
         task = Task(name: "dump.early") {
             defer { ready.continuation.finish() }

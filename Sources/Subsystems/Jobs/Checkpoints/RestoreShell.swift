@@ -34,9 +34,14 @@ actor RestoreShell {
         onDamage: @escaping @Sendable (CheckpointGeneration, String) async -> Void
     ) {
         core = RestoreOperation(request, limits: limits, now: .now)
-        (self.plan, self.host, self.images, self.logger, self.onDamage) = (plan, host, images, logger, onDamage)
+        self.plan = plan
+        self.host = host
+        self.images = images
+        self.logger = logger
+        self.onDamage = onDamage
         let own = plan.specification.lazyRestoreObstacle(hasUnixUser: plan.securityContext != nil)
-        (job, self.lazyObstacle) = (request.job, lazyObstacle ?? own ?? host.lazyRestoreObstacle)
+        job = request.job
+        self.lazyObstacle = lazyObstacle ?? own ?? host.lazyRestoreObstacle
     }
 
     /// Tells the core to give up, if that is still possible; nothing of the container is left then.

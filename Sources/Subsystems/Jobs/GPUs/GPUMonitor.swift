@@ -33,7 +33,9 @@ package final class GPUMonitor: Sendable {
     private let state: Mutex<State>
 
     init(_ inventory: GPUInventory, _ configuration: AgentConfiguration, logger: Logger) {
-        (self.inventory, self.configuration, self.logger) = (inventory, configuration.gpus, logger)
+        self.inventory = inventory
+        self.configuration = configuration.gpus
+        self.logger = logger
         healthFile = configuration.folders.runtime + "/gpu-health.json"
         let text = try? FileSystem.readText(healthFile)
         let stored = text.flatMap { try? StateCoding.decode(GPUHealth.self, from: Array($0.utf8)) }
@@ -48,7 +50,8 @@ package final class GPUMonitor: Sendable {
 
     /// Reads the devices and their errors.
     package func refresh() async {
-        var (samples, failure) = ([DeviceSample](), String?.none)
+        var samples = [DeviceSample]()
+        var failure = String?.none
         do { samples = try await inventory.devices() } catch { failure = "\(error)" }
         let errors = failure == nil ? inventory.takeErrors() : []
         for error in errors {

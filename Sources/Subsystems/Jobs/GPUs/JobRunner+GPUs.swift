@@ -45,7 +45,8 @@ extension JobRunner {
     /// Measures the container, kills it if it exceeds its share, and reports a device that it does not use.
     func superviseGPUs(_ state: ClusterState) {
         guard let gpuHost, let key = container?.key, isRunning, let record = state.job(job) else { return }
-        let (processes, share) = (Set(gpuHost.processes(of: job)), record.specification.resources.gpuShare)
+        let processes = Set(gpuHost.processes(of: job))
+        let share = record.specification.resources.gpuShare
         container?.gpus.uses = []
         for device in heldGPUs where device.sample.problem == nil {
             let use = GPUUse(of: processes, on: device.sample, isShared: share != nil)
@@ -69,7 +70,9 @@ extension JobRunner {
 
     private func wire(_ use: GPUUse, on device: GPUMonitor.Device, share: ByteCount?) -> WireDeviceUse {
         var wire = WireDeviceUse()
-        (wire.node, wire.index, wire.name) = (node.rawValue, UInt32(device.sample.index), device.sample.name)
+        wire.node = node.rawValue
+        wire.index = UInt32(device.sample.index)
+        wire.name = device.sample.name
         wire.memoryUsedBytes = UInt64(clamping: use.memory.rawValue)
         wire.memoryBytes = UInt64(clamping: (share ?? device.sample.memoryTotal).rawValue)
         wire.utilization = use.utilization ?? -1

@@ -49,7 +49,8 @@ extension SystemContainerHost: GPUHost {
                 case .nvidia: [device.minor.map { "/dev/nvidia\($0)" }]
                 }
             found.name = device.slice.map { "\($0.card):\($0.slot)" } ?? String(index - first)
-            (found.uuid, found.files) = (device.uuid, files.compactMap(\.self))
+            found.uuid = device.uuid
+            found.files = files.compactMap(\.self)
             return found
         }
     }

@@ -20,7 +20,9 @@ struct CheckProgress {
 
     /// `hasPassed`: the container was ready before it was adopted or migrated.
     init(_ check: HealthCheck, for purpose: Purpose, hasPassed: Bool) {
-        (self.check, self.purpose, self.hasPassed) = (check, purpose, hasPassed)
+        self.check = check
+        self.purpose = purpose
+        self.hasPassed = hasPassed
         verdict = hasPassed ? .passing : .undecided
     }
 

@@ -16,7 +16,10 @@ struct OutputHook: JobHook {
         lastSample: CgroupSample?,
         in runner: JobRunner
     ) async -> [Command] {
-        let (state, node, host, now) = (await runner.newestState, runner.node, runner.host, runner.now)
+        let state = await runner.newestState
+        let node = runner.node
+        let host = runner.host
+        let now = runner.now
         guard let record = state.job(key.job), record.specification.files.hasOutput, record.call == nil,
             record.incarnation == key.incarnation, record.node == node, record.endsForGood(with: exit)
         else { return [] }
@@ -40,7 +43,8 @@ struct OutputHook: JobHook {
             report = report.redactingPaths
         }
         func note(_ event: JobEvent) -> Command { .note(event, of: key.job, at: now()) }
-        var (commands, warnings) = ([Command](), [String]())
+        var commands = [Command]()
+        var warnings = [String]()
         if let reason = report.failure {
             let retry = output == nil || isDataset ? "" : "`godwit output retry \(key)` stores it, "
             let fate =
@@ -63,7 +67,9 @@ struct OutputHook: JobHook {
         if !optional.isEmpty { warnings.append("It wrote nothing at \(listed(optional)).") }
         let sentence = (warnings + report.warnings).joined(separator: " ")
         guard !sentence.isEmpty else { return commands }
-        let (job, incarnation, fails) = (key.job, key.incarnation, report.failure != nil || !required.isEmpty)
+        let job = key.job
+        let incarnation = key.incarnation
+        let fails = report.failure != nil || !required.isEmpty
         let warning = Command.flow(.warnOfOutput(job: job, incarnation: incarnation, sentence: sentence, time: now()))
         if state.objection(to: warning) == nil {
             commands.append(warning)

@@ -20,7 +20,8 @@ struct SecretsHook: JobHook {
 struct AgentAddressHook: JobHook {
     func prestart(_ plan: inout ContainerPlan, of record: JobRecord, in runner: JobRunner) async throws {
         guard record.token != nil else { return }
-        let (state, name) = (await runner.newestState, "GODWIT_AGENT")
+        let state = await runner.newestState
+        let name = "GODWIT_AGENT"
         guard let node = state.node(runner.node) else { return }
         // More than its own node, which it may leave by a migration.
         var agents = [node.address] + state.seeds(at: node.site)

@@ -14,7 +14,10 @@ package struct ContainerKey: Hashable, Comparable, Sendable, CustomStringConvert
     package var job: JobID
     package var incarnation: Incarnation
 
-    package init(job: JobID, incarnation: Incarnation) { (self.job, self.incarnation) = (job, incarnation) }
+    package init(job: JobID, incarnation: Incarnation) {
+        self.job = job
+        self.incarnation = incarnation
+    }
 
     package static func < (left: Self, right: Self) -> Bool {
         (left.job, left.incarnation) < (right.job, right.incarnation)
@@ -150,8 +153,12 @@ package struct FoundContainer: Sendable, Equatable {
         heldMove: UInt64? = nil,
         mayHaveRun: Bool = true
     ) {
-        (self.key, self.state, self.endedAt) = (key, state, endedAt)
-        (self.devices, self.heldMove, self.mayHaveRun) = (devices, heldMove, mayHaveRun)
+        self.key = key
+        self.state = state
+        self.endedAt = endedAt
+        self.devices = devices
+        self.heldMove = heldMove
+        self.mayHaveRun = mayHaveRun
     }
 }
 

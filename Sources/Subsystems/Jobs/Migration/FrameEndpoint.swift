@@ -69,14 +69,16 @@ final class FrameEndpoint: Sendable {
         do { held = try await frames.value } catch {
             throw RPCFailure(.unavailable, "the network of job \(request.job) cannot be handed over: \(error)")
         }
-        var (part, size) = (HeldFrames(), 0)
+        var part = HeldFrames()
+        var size = 0
         part.droppedCount = held.droppedCount
         for frame in held.frames {
             part.frames.append(frame)
             size += frame.count
             guard size >= Self.partSize else { continue }
             try await sink(part)
-            (part, size) = (HeldFrames(), 0)
+            part = HeldFrames()
+            size = 0
         }
         if !part.isEmpty { try await sink(part) }
     }

@@ -69,9 +69,16 @@ actor MigrationDestinationShell {
     ) {
         self.core = core
         self.ownDump = ownDump
-        (self.plan, self.number, self.source, self.voice) = (plan, number, source, voice)
-        (self.host, self.link, self.mayRun, self.logger) = (host, link, mayRun, logger)
-        (self.isLazy, self.onRunning) = (isLazy, onRunning)
+        self.plan = plan
+        self.number = number
+        self.source = source
+        self.voice = voice
+        self.host = host
+        self.link = link
+        self.mayRun = mayRun
+        self.logger = logger
+        self.isLazy = isLazy
+        self.onRunning = onRunning
     }
 
     /// Tells the core something that it has not asked for.
@@ -176,7 +183,8 @@ actor MigrationDestinationShell {
     /// What the dump lacks, by its own page maps.
     private func findMemory(_ images: String) throws -> RemoteMemory {
         if let obstacle = host.lazyRestoreObstacle { throw RestoreProblem.unavailable(reason: obstacle) }
-        let (link, source) = (link, source)
+        let link = link
+        let source = source
         return try RemoteMemory(try host.dumpedMemory(in: images), of: (plan.key.job, number)) { request in
             try await link.fetchPages(request, from: source)
         }

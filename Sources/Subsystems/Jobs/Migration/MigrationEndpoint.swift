@@ -64,7 +64,10 @@ package struct MigrationFacts: Sendable, Equatable {
     var width: VCPUCount?
 
     package init(image: PinnedImage? = nil, memory: ByteCount = .zero, isLazy: Bool = false, width: VCPUCount? = nil) {
-        (self.image, self.memory, self.isLazy, self.width) = (image, memory, isLazy, width)
+        self.image = image
+        self.memory = memory
+        self.isLazy = isLazy
+        self.width = width
     }
 
     /// Below this all memory goes across while the container stands still, which is as quick, and the source can go at
@@ -305,7 +308,8 @@ package final class MigrationEndpoint: Sendable {
 extension HeldMemory {
     /// Appends a whole run of pages.
     fileprivate func read(_ run: PageRun, of process: UInt64, into output: inout [UInt8]) throws {
-        var (address, left) = (run.address, run.pageCount)
+        var address = run.address
+        var left = run.pageCount
         while left > 0 {
             let count = try read(process: process, address: address, pageCount: left, into: &output)
             guard count > 0, UInt64(count) <= left else {

@@ -73,8 +73,13 @@ actor MigrationSourceShell {
         onFreeze: @escaping @Sendable (Bool) async -> Void
     ) {
         self.core = core
-        (self.subject, self.voice, self.host, self.endpoint) = (subject, voice, host, endpoint)
-        (self.logger, self.now, self.onFreeze) = (logger, now, onFreeze)
+        self.subject = subject
+        self.voice = voice
+        self.host = host
+        self.endpoint = endpoint
+        self.logger = logger
+        self.now = now
+        self.onFreeze = onFreeze
     }
 
     private var place: MigrationEndpoint.Key {
@@ -239,7 +244,9 @@ actor MigrationSourceShell {
     }
 
     private func beginDump() -> EarlyDump<(any HeldMemory)?> {
-        let (key, job, isLazy) = (subject.key, subject.specification, core.request.isLazy)
+        let key = subject.key
+        let job = subject.specification
+        let isLazy = core.request.isLazy
         let begun = EarlyDump { [host, folders] whenReady -> (any HeldMemory)? in
             guard let folders else { throw CancellationError() }
             if isLazy { return try await host.dumpLazily(key, into: folders, specification: job, whenReady: whenReady) }

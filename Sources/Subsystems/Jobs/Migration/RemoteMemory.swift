@@ -82,7 +82,8 @@ final class RemoteMemory: PageSource {
         fetch: @escaping @Sendable (PagesRequest) async throws -> [DumpPiece]
     ) throws(SystemError) {
         (job, number) = move
-        (self.patience, self.fetch) = (patience, fetch)
+        self.patience = patience
+        self.fetch = fetch
         let pageBytes = memory.pageBytes
         self.pageBytes = pageBytes
         let pageLimit = PagesRequest.byteLimit / pageBytes
@@ -90,7 +91,8 @@ final class RemoteMemory: PageSource {
         for (process, map) in memory.processes.sorted(by: { $0.key < $1.key }) {
             var batch = Batch(process: process, runs: [], byteCount: 0)
             for run in map.runs where !run.flags.contains(.present) {
-                var (address, left) = (run.address, run.pageCount)
+                var address = run.address
+                var left = run.pageCount
                 while left > 0 {
                     let room = pageLimit - UInt64(batch.byteCount) / pageBytes
                     let part = PageRun(address: address, pageCount: min(left, room))

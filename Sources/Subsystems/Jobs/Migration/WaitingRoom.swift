@@ -17,7 +17,10 @@ final class WaitingRoom<Key: Hashable & Sendable>: Sendable {
     private let places = Mutex(Places())
 
     /// Nobody waits longer than `patience`, and no more than `limit` at once.
-    init(patience: Duration, limit: Int = 256) { (self.patience, self.limit) = (patience, limit) }
+    init(patience: Duration, limit: Int = 256) {
+        self.patience = patience
+        self.limit = limit
+    }
 
     /// How many wait now.
     var count: Int { places.withLock { $0.count } }

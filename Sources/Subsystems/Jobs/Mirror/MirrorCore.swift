@@ -58,7 +58,10 @@ struct MirrorCore: Sendable {
     private var overSince: Timestamp?
     private var lastProblem = "the agent was restarted"
 
-    init(_ journal: Journal, now: Timestamp) { (self.journal, lastAttempt) = (journal, now) }
+    init(_ journal: Journal, now: Timestamp) {
+        self.journal = journal
+        lastAttempt = now
+    }
 
     /// Acts on a new intent without waiting for a listing.
     mutating func receive(_ intent: Intent, now: Timestamp) -> [Effect] {

@@ -66,7 +66,8 @@ struct MirrorFolder: Sendable {
                 throw MirrorScript.Problem(description: "\(name) cannot be put into \(work): \(error.reason)")
             }
         }
-        let (job, script) = (plan.specification, "\(path)/script")
+        let job = plan.specification
+        let script = "\(path)/script"
         try FileSystem.move(work + JobSpecification.batchScriptPath, to: script)
         guard let status = FileSystem.status(script), status.kind == .file,
             status.size.rawValue <= MirrorScript.byteLimit
@@ -145,7 +146,8 @@ struct MirrorFolder: Sendable {
     /// Copies a file, or merges a folder into another; links stay links.
     private static func copy(_ source: String, to target: String) throws {
         for entry in try FileSystem.tree(at: source) {
-            let (from, to) = (source + entry.path, target + entry.path)
+            let from = source + entry.path
+            let to = target + entry.path
             if entry.status.kind == .folder, FileSystem.status(to)?.kind == .folder { continue }
             try FileSystem.removeAll(to)
             switch entry.status.kind {

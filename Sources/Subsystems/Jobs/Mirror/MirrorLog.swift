@@ -53,7 +53,8 @@ struct MirrorLog: Sendable {
     }
 
     private static func lines(of chunk: [UInt8], prefix: String, isEnd: Bool) -> (lines: [UInt8], consumed: Int) {
-        var (lines, rest) = ([UInt8](), chunk[...])
+        var lines = [UInt8]()
+        var rest = chunk[...]
         while !rest.isEmpty {
             let piece = rest.prefix(lineBytes)
             let end = piece.firstIndex(of: UInt8(ascii: "\n"))
@@ -68,7 +69,10 @@ struct MirrorLog: Sendable {
 
     /// Writes at the cursor, so that lines which are copied again after a crash replace themselves.
     private func append(_ lines: [UInt8], at cursor: inout Cursor) throws {
-        if cursor.size >= fileSize { (cursor.file, cursor.size) = (cursor.file + 1, 0) }
+        if cursor.size >= fileSize {
+            cursor.file += 1
+            cursor.size = 0
+        }
         if cursor.size == 0 {
             try FileSystem.createFolder(folder, mode: 0o700)
             for name in try FileSystem.list(folder) where Int(name.dropLast(4)) ?? .max <= cursor.file - fileCount {

@@ -23,9 +23,12 @@ import LinuxSystem
     /// Returns a journal that has an end.
     func run(from journal: MirrorCore.Journal) async -> MirrorCore.Journal {
         var core = MirrorCore(journal, now: now())
-        var (lastIntent, lastListing, isTroubled) = (MirrorCore.Intent?.none, Timestamp?.none, false)
+        var lastIntent = MirrorCore.Intent?.none
+        var lastListing = Timestamp?.none
+        var isTroubled = false
         while core.journal.end == nil {
-            let (wanted, before) = (await intent(), core.journal)
+            let wanted = await intent()
+            let before = core.journal
             var troubles: [String] = []
             if wanted != lastIntent {
                 lastIntent = wanted
@@ -101,7 +104,8 @@ import LinuxSystem
     }
 
     private func copyLog(isLast: Bool) async {
-        let (log, time) = (mirroring.log(of: key), now())
+        let log = mirroring.log(of: key)
+        let time = now()
         // What could not be copied is copied next time, and the stored output does not depend on it.
         await onThread { try? log.update(at: time, isLast: isLast) }
     }

@@ -24,8 +24,10 @@ package final class Mirroring: Sendable {
         node: NodeID,
         _ configuration: AgentConfiguration
     ) {
-        (self.queue, self.configuration) = (queue, configuration)
-        (root, isEnabled) = ("\(folder)/jobs/\(cluster)/\(node)", configuration.batch.mirror)
+        self.queue = queue
+        self.configuration = configuration
+        root = "\(folder)/jobs/\(cluster)/\(node)"
+        isEnabled = configuration.batch.mirror
     }
 
     func folder(of key: ContainerKey) -> MirrorFolder { MirrorFolder(path: "\(root)/\(key)") }

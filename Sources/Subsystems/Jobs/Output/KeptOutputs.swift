@@ -55,10 +55,10 @@ package struct KeptOutputs: Sendable {
         let path = try folder(of: id)
         var kept = (try? WireKeptOutput(jsonString: FileSystem.readText(path + ".json"))) ?? WireKeptOutput()
         if kept.id != id, let dash = id.lastIndex(of: "-") {
-            (kept.job, kept.incarnation) = (String(id[..<dash]), UInt32(id[dash...].dropFirst()) ?? 0)
-            (kept.sizeBytes, kept.keptUnixSeconds) = (
-                Self.size(of: path), FileSystem.status(path)?.modified.seconds ?? 0
-            )
+            kept.job = String(id[..<dash])
+            kept.incarnation = UInt32(id[dash...].dropFirst()) ?? 0
+            kept.sizeBytes = Self.size(of: path)
+            kept.keptUnixSeconds = FileSystem.status(path)?.modified.seconds ?? 0
         }
         kept.id = id
         return kept
@@ -67,7 +67,8 @@ package struct KeptOutputs: Sendable {
     /// Moves a folder of the state folder here.
     func keep(_ source: String, as description: WireKeptOutput) throws {
         var kept = description
-        (kept.sizeBytes, kept.node) = (Self.size(of: source), "")
+        kept.sizeBytes = Self.size(of: source)
+        kept.node = ""
         let path = try folder(of: kept.id)
         try FileSystem.createFolder(FileSystem.parent(of: path), mode: 0o700)
         // On a full disk the output itself matters more.
@@ -93,7 +94,10 @@ package struct KeptOutputs: Sendable {
         try await tryOnThread {
             try FileSystem.removeAll(folder(of: id))
             let description = WireKeptOutput.with {
-                ($0.id, $0.job, $0.user, $0.keptUnixSeconds) = (id, call.rawValue, user.rawValue, time.seconds)
+                $0.id = id
+                $0.job = call.rawValue
+                $0.user = user.rawValue
+                $0.keptUnixSeconds = time.seconds
                 $0.sites = sites?.map(\.rawValue) ?? []
             }
             try keep(source, as: description)
@@ -124,7 +128,8 @@ package struct KeptOutputs: Sendable {
 
     /// Hands out one as a folder that has its identifier for a name.
     package func send(_ order: WireKeptOutputOrder, _ emit: (WireKeptOutputPiece) async throws -> Void) async throws {
-        let (id, path) = (order.id, try folder(of: order.id))
+        let id = order.id
+        let path = try folder(of: order.id)
         guard FileSystem.exists(path) else { throw RPCFailure(.notFound, "the output \(id) is not kept here") }
         for entry in try await tryOnThread({ try FileSystem.tree(at: path) })
         where order.onlyPath.isEmpty || order.onlyPath == id + entry.path {
@@ -133,8 +138,11 @@ package struct KeptOutputs: Sendable {
             case .other: continue
             case .folder: piece.kind = .folder
             case .symbolicLink:
-                (piece.kind, piece.data) = (.link, Data((FileSystem.linkTarget(path + entry.path) ?? "").utf8))
-            case .file: (piece.kind, piece.sizeBytes) = (.file, UInt64(clamping: entry.status.size.rawValue))
+                piece.kind = .link
+                piece.data = Data((FileSystem.linkTarget(path + entry.path) ?? "").utf8)
+            case .file:
+                piece.kind = .file
+                piece.sizeBytes = UInt64(clamping: entry.status.size.rawValue)
             }
             try await emit(piece)
             guard piece.kind == .file, !order.withoutData else { continue }
@@ -157,7 +165,8 @@ package struct KeptOutputs: Sendable {
         check: (WireKeptOutput) async throws -> (@Sendable () async throws -> Void)?
     ) async throws -> String? {
         let order = WireKeptOutputOrder.with { $0.withResults = true }
-        var (left, reason) = (Set<String>(), String?.none)
+        var left = Set<String>()
+        var reason = String?.none
         // A reply holds only the oldest.
         while case let outputs = try await link.call(.keptOrder, order, on: node).outputs.filter({
             !left.contains($0.id)

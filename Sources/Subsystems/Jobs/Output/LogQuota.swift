@@ -14,7 +14,10 @@ final class LogQuota: Sendable {
     /// Oldest first; nil until the archive was read.
     private let entries = Mutex<[UserID: [Entry]]?>(nil)
 
-    init(_ archive: LogArchive, limit: ByteCount) { (self.archive, self.limit) = (archive, limit) }
+    init(_ archive: LogArchive, limit: ByteCount) {
+        self.archive = archive
+        self.limit = limit
+    }
 
     /// Counts the logs that a container has just left in the archive, which themselves are kept whatever their size.
     func charge(_ key: ContainerKey, to owner: UserID) throws {

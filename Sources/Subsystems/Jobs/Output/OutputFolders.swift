@@ -41,9 +41,10 @@ package struct OutputFolders: Sendable {
                     while case let bytes = try file.read(upTo: Self.pieceSize), !bytes.isEmpty {
                         try await emit(
                             .with {
-                                ($0.job, $0.incarnation, $0.file, $0.content) = (
-                                    job.rawValue, incarnation, name, Data(bytes)
-                                )
+                                $0.job = job.rawValue
+                                $0.incarnation = incarnation
+                                $0.file = name
+                                $0.content = Data(bytes)
                             }
                         )
                     }

@@ -228,7 +228,8 @@ extension JobRunner {
 
     /// Finds out whether the job can come here, and gets what it needs.
     private func prepareArrival(_ record: JobRecord, _ migration: Migration) {
-        let (job, number) = (record.id, migration.number)
+        let job = record.id
+        let number = migration.number
         guard let host = host.migration, record.address == nil || host.network != nil else {
             let missing: MissingAbility = self.host.migration == nil ? .migration : .network
             return operate(.migrate) { [self] in await decline(number, "\(missing)") }
@@ -304,7 +305,8 @@ extension JobRunner {
 
     /// Takes the job in: its files come while the source still dumps, its container when it is handed over.
     private func receive(_ record: JobRecord, _ migration: Migration) {
-        let (job, number) = (record.id, migration.number)
+        let job = record.id
+        let number = migration.number
         // Without the ability it has declined the migration.
         guard let host = host.migration else { return }
         let key = ContainerKey(job: job, incarnation: migration.next ?? record.nextIncarnation)

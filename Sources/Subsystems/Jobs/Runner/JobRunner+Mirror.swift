@@ -83,7 +83,8 @@ extension JobRunner {
 
     /// The commands that bring the record up to date.
     private func changes(_ progress: MirrorCore.Progress, to record: JobRecord, at time: Timestamp) -> [Command] {
-        var (commands, known) = ([Command](), record.mirror)
+        var commands = [Command]()
+        var known = record.mirror
         func mirror(_ status: MirrorStatus, at time: Timestamp) {
             guard status != known else { return }
             commands.append(.flow(.mirror(job: job, incarnation: record.incarnation, status: status, time: time)))
@@ -139,7 +140,8 @@ extension NodeController {
 
     fileprivate func intent(for key: ContainerKey) async -> MirrorCore.Intent {
         // In this order: the state is then at least as new as the lease.
-        let (hasLease, record) = (fence.mayRun, await mirroredJob(key))
+        let hasLease = fence.mayRun
+        let record = await mirroredJob(key)
         if record?.state == .stopping { return .cancel }
         return !hasLease ? .unknown : record == nil ? .cancel : .run
     }

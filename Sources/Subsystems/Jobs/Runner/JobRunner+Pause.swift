@@ -11,8 +11,10 @@ extension JobRunner {
         guard let status = container, status.exit == nil, status.key.incarnation == record.incarnation,
             record.state.mayHaveContainer
         else { return false }
-        let (key, wanted) = (status.key, record.isToBeFrozen)
-        let (isTold, isDone) = ((record.frozen != nil) == wanted, status.isPaused == wanted)
+        let key = status.key
+        let wanted = record.isToBeFrozen
+        let isTold = (record.frozen != nil) == wanted
+        let isDone = status.isPaused == wanted
         guard !isTold || !isDone else { return false }
         operate(.pause) { [self] in
             guard !isTold, isDone || !wanted else { return await setPaused(wanted, of: key) }

@@ -17,7 +17,8 @@ extension JobRunner {
     /// and an agent that is restarted meanwhile posts it again, unless it had the answers already.
     func callService(_ record: JobRecord, _ key: ContainerKey) {
         operate(.start) { [self] in
-            let (began, limit) = (now(), record.specification.terms.longestRun ?? Self.warmCallLimit)
+            let began = now()
+            let limit = record.specification.terms.longestRun ?? Self.warmCallLimit
             let host = host as? any CallHost
             let calling = Task(name: "call.warm") {
                 guard let host else { throw WarmCallFailure(description: "this node cannot call services") }

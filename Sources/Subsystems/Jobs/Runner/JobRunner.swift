@@ -67,7 +67,10 @@ import Telemetry
     /// Whether the ledger was told that the job got the CPU time of its objective.
     var isGrantReported = false
 
-    init(job: JobID, controller: NodeController) { (self.job, self.controller) = (job, controller) }
+    init(job: JobID, controller: NodeController) {
+        self.job = job
+        self.controller = controller
+    }
 
     /// Whether it holds nothing, so that the controller can drop it.
     var isEmpty: Bool {
@@ -114,7 +117,8 @@ import Telemetry
                 runtimeStatus = nil
             }
         }
-        (claim, width) = (nil, nil)
+        claim = nil
+        width = nil
         if let container { end(container.key, grace: .zero) }
     }
 

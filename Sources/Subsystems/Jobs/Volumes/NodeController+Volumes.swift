@@ -35,7 +35,8 @@ extension NodeController {
     }
 
     private func enforceQuota(of id: VolumeID, report: (VolumeCommand) -> Void) async {
-        var (watch, isLast) = (QuotaWatch(), false)
+        var watch = QuotaWatch()
+        var isLast = false
         while !isStopping, !isLast || volumeTasks.watched[id] == true {
             volumeTasks.watched[id] = false
             try? await Task.sleep(for: QuotaWatch.period)

@@ -38,7 +38,8 @@ struct QuotaWatch {
     {
         // What others delete can hide what these jobs write, so it is also measured regularly.
         next = (now + cost)...(now + max(.seconds(30), cost * 20))
-        (used, written) = (use, .zero)
+        used = use
+        written = .zero
         let before = tolerated ?? (volume.state == .full ? use + Self.allowance : .zero)
         tolerated = use > volume.quota ? min(before, use + Self.allowance) : .zero
         return use > max(volume.quota, before)

@@ -16,9 +16,8 @@ struct VolumeHook: JobHook {
                 try folder.requireNoPredecessor(except: known)
                 try folder.create()
             }
-            let (volume, empty) = (
-                folder.volume, Volume.Measurement(used: .zero, node: runner.node, time: runner.now())
-            )
+            let volume = folder.volume
+            let empty = Volume.Measurement(used: .zero, node: runner.node, time: runner.now())
             try await commit(.volumeMeasured(id: volume.id, number: volume.number, measurement: empty), in: runner)
         }
     }

@@ -12,7 +12,9 @@ package actor FirewallPart: NetworkPart {
 
     /// Writes nothing yet.
     package init(_ context: NetworkContext, filter: any PacketFilter, tunnelPort: Int) {
-        (self.context, self.filter, self.tunnelPort) = (context, filter, tunnelPort)
+        self.context = context
+        self.filter = filter
+        self.tunnelPort = tunnelPort
     }
 
     package func follow(_ plan: NetworkPlan, _ state: ClusterState) async throws {

@@ -29,7 +29,10 @@ package actor GuestPart: NetworkPart {
         keyFile: String,
         outside: (address: IPAddress?, port: UInt16)
     ) {
-        (self.context, self.wireGuard, self.keyFile, self.outside) = (context, wireGuard, keyFile, outside)
+        self.context = context
+        self.wireGuard = wireGuard
+        self.keyFile = keyFile
+        self.outside = outside
     }
 
     package func follow(_ plan: NetworkPlan, _ state: ClusterState) throws {
@@ -69,7 +72,8 @@ package actor GuestPart: NetworkPart {
 
     /// Dates count by this machine's clock, so they hold in a site that is cut off.
     private func layout(_ plan: NetworkPlan, on name: String) -> Layout {
-        let (gateways, now) = (plan.gateways(of: plan.own.site), context.now())
+        let gateways = plan.gateways(of: plan.own.site)
+        let now = context.now()
         var layout = Layout()
         for guest in plan.guests where !guest.hasEnded(at: now) {
             let prefixes = plan.settings.both(guest.address)

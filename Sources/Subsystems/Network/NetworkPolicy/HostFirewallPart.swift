@@ -16,7 +16,8 @@ package actor HostFirewallPart: NetworkPart {
 
     /// Changes nothing yet.
     package init(_ firewall: any HostFirewall, tunnelPort: Int) {
-        (self.firewall, self.tunnelPort) = (firewall, tunnelPort)
+        self.firewall = firewall
+        self.tunnelPort = tunnelPort
     }
 
     package func follow(_ plan: NetworkPlan, _ state: ClusterState) async throws {

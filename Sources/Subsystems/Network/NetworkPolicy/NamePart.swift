@@ -15,7 +15,8 @@ package actor NamePart: NetworkPart {
         isolated: any NameServer,
         domain: @escaping @Sendable (UserID) throws -> String
     ) {
-        (self.server, isolatedServer) = (server, isolated)
+        self.server = server
+        isolatedServer = isolated
         self.domain = domain
     }
 

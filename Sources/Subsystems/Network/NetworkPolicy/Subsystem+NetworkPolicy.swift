@@ -117,12 +117,14 @@ private struct NetworkPolicyEndpoint: Sendable {
         else { throw Self.gone }
         let entrance = guest.entrance
         return .with {
-            ($0.guest, $0.gatewayKey) = (wire(guest, in: state), Data(entrance.key))
+            $0.guest = wire(guest, in: state)
+            $0.gatewayKey = Data(entrance.key)
             $0.endpoint =
                 (entrance.address.isIPv6 ? "[\(entrance.address)]" : "\(entrance.address)") + ":\(entrance.port)"
             $0.endpointIsPrivate = !entrance.isPublic
             $0.networks = (plan.containerNetworks + plan.sites.flatMap(\.lans)).map(\.description)
-            ($0.nameServer, $0.mtu) = ("\(plan.settings.gateway)", UInt32(plan.settings.mtu))
+            $0.nameServer = "\(plan.settings.gateway)"
+            $0.mtu = UInt32(plan.settings.mtu)
         }
     }
 
@@ -144,15 +146,20 @@ private struct NetworkPolicyEndpoint: Sendable {
 
     private func wire(_ rule: SiteRule) -> WireSiteRule {
         .with {
-            ($0.number, $0.from, $0.to) = (UInt32(clamping: rule.number), "\(rule.from)", "\(rule.to)")
-            ($0.ports, $0.denies) = (rule.ports.map(\.description), rule.denies)
+            $0.number = UInt32(clamping: rule.number)
+            $0.from = "\(rule.from)"
+            $0.to = "\(rule.to)"
+            $0.ports = rule.ports.map(\.description)
+            $0.denies = rule.denies
         }
     }
 
     private func wire(_ guest: Guest, in state: ClusterState) -> WireGuest {
         let gateway = guest.entrance.node
         return .with {
-            ($0.name, $0.publicKey, $0.gateway) = (guest.name, Data(guest.key), gateway.rawValue)
+            $0.name = guest.name
+            $0.publicKey = Data(guest.key)
+            $0.gateway = gateway.rawValue
             $0.untilUnixSeconds = guest.until?.seconds ?? 0
             $0.addresses = state.network.settings?.both(guest.address).map(\.description) ?? []
             if state.network.attachment(of: gateway) == nil

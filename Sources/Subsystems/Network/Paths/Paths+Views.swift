@@ -68,7 +68,8 @@ extension Paths {
         of name: String,
         own: Reply
     ) async throws -> (replies: [Reply], silent: [String]) {
-        let (node, peers) = (context.own.node, peers)
+        let node = context.own.node
+        let peers = peers
         let asked = try await gateways(name).map(\.node)
         let replies = await withTaskGroup(of: (NodeID, Reply?).self) { group in
             for other in asked where other != node {
@@ -91,16 +92,20 @@ extension Paths {
             for (site, known) in sites.sorted(by: { $0.key < $1.key }) {
                 let route = core.route(to: site)
                 var row = WirePacketRoute()
-                (row.from, row.site, row.path) = (core.node.rawValue, site.rawValue, route.path.map(\.rawValue))
-                (row.roundTripSeconds, row.sinceUnixSeconds) = (
-                    route.roundTrip.inSeconds, date(route.since ?? known).seconds
-                )
-                (row.changeCount, row.why, row.isActive) = (UInt32(clamping: route.changeCount), route.why, isActive)
+                row.from = core.node.rawValue
+                row.site = site.rawValue
+                row.path = route.path.map(\.rawValue)
+                row.roundTripSeconds = route.roundTrip.inSeconds
+                row.sinceUnixSeconds = date(route.since ?? known).seconds
+                row.changeCount = UInt32(clamping: route.changeCount)
+                row.why = route.why
+                row.isActive = isActive
                 reply.routes.append(row)
             }
         }
         let all = try await ask(.siteRoutes, of: name, own: reply)
-        (reply.routes, reply.silent) = (all.replies.flatMap(\.routes), all.silent)
+        reply.routes = all.replies.flatMap(\.routes)
+        reply.silent = all.silent
         return reply
     }
 
@@ -109,15 +114,21 @@ extension Paths {
         for (node, site, link) in core?.links ?? [] {
             guard let hop = link.hop else { continue }
             var row = WirePacketLink()
-            (row.from, row.to, row.site) = (context.own.node.rawValue, node.rawValue, site.rawValue)
-            (row.state, row.sinceUnixSeconds, row.address) = (
-                link.state.rawValue, date(link.since).seconds, "\(hop.endpoint)"
-            )
-            if link.state == .up { (row.roundTripSeconds, row.loss) = (link.roundTrip?.inSeconds ?? 0, link.loss) }
+            row.from = context.own.node.rawValue
+            row.to = node.rawValue
+            row.site = site.rawValue
+            row.state = link.state.rawValue
+            row.sinceUnixSeconds = date(link.since).seconds
+            row.address = "\(hop.endpoint)"
+            if link.state == .up {
+                row.roundTripSeconds = link.roundTrip?.inSeconds ?? 0
+                row.loss = link.loss
+            }
             reply.links.append(row)
         }
         let all = try await ask(.siteLinks, of: name, own: reply)
-        (reply.links, reply.silent) = (all.replies.flatMap(\.links), all.silent)
+        reply.links = all.replies.flatMap(\.links)
+        reply.silent = all.silent
         return reply
     }
 
@@ -140,7 +151,8 @@ extension Paths {
     }
 
     private func trace(to site: SiteID, _ loop: ProbeLoop) async -> WireSiteTraceReply {
-        let (number, start) = (UInt64.random(in: .min ... .max), ProbeLoop.now)
+        let number = UInt64.random(in: .min ... .max)
+        let start = ProbeLoop.now
         let core = loop.state.withLock { state in
             state.traces[number] = [([state.core.node], start)]
             state.core.trace(to: site, number: number)
@@ -158,7 +170,8 @@ extension Paths {
         let path = answers.last?.path ?? []
         reply.packetHops = path.map { node in
             var hop = WireSiteHop()
-            (hop.node, hop.site) = (node.rawValue, (core.links.first { $0.node == node }?.site ?? core.site).rawValue)
+            hop.node = node.rawValue
+            hop.site = (core.links.first { $0.node == node }?.site ?? core.site).rawValue
             hop.roundTripSeconds = ((answers.first { $0.path.last == node }?.at ?? start) - start).inSeconds
             hop.how =
                 node == core.node ? "encrypts it" : node == route.path.last ? "decrypts it" : "relays it, encrypted"

@@ -40,7 +40,9 @@ package actor Paths: NetworkPart, Service {
 
     /// Does nothing before it follows a plan.
     package init(_ context: NetworkContext, _ agent: AgentConfiguration, relay: Relay?, peers: any PeerLink) {
-        (self.context, self.relay, self.peers) = (context, relay, peers)
+        self.context = context
+        self.relay = relay
+        self.peers = peers
         configuration = PathConfiguration(
             port: UInt16(agent.listen.tunnelPort),
             endpoint: agent.cluster.tunnelAddress.flatMap { UDPEndpoint($0.text(port: agent.listen.tunnelPort)) },

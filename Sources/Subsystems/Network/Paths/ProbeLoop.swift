@@ -41,7 +41,8 @@ final class ProbeLoop: Sendable {
             throw NetworkProblem("\(error). Set listen.tunnelPort to a free one.")
         }
         echoes = try EchoPort()
-        (self.exitsChanged, self.advertise) = (exitsChanged, advertise)
+        self.exitsChanged = exitsChanged
+        self.advertise = advertise
         let seal = try ProbeSeal(node)
         var advert = GatewayAdvert(probeKey: seal.publicKey, port: configuration.port)
         advert.endpoints = configuration.endpoint.map { [$0] } ?? []
@@ -62,7 +63,9 @@ final class ProbeLoop: Sendable {
     /// Until the state says that it has ended.
     func run() {
         Readiness.hurry()
-        var (tickAt, restedAt, debt) = (Self.now, Self.now, Duration.zero)
+        var tickAt = Self.now
+        var restedAt = Self.now
+        var debt = Duration.zero
         while let tunnels = state.withLock({ $0.isEnded ? nil : $0.tunnels }) {
             let descriptors = [port.descriptor, echoes.descriptor] + tunnels.values.map(\.handshakes.descriptor)
             let ready = Readiness.wait(for: descriptors, within: tickAt - Self.now)

@@ -46,7 +46,8 @@ struct ProbeSeal {
 
     /// Nil also for what comes again, or after a later one.
     mutating func open(_ datagram: [UInt8]) -> (message: PathMessage, sender: NodeID)? {
-        var (bytes, offset) = (datagram, Self.magic.count)
+        var bytes = datagram
+        var offset = Self.magic.count
         guard datagram.starts(with: Self.magic), let number: UInt64 = try? datagram.span.readInteger(at: &offset),
             let sender = try? NodeID(rawValue: datagram.span.readShortText("node", limit: 63, at: &offset)),
             let peer = peers[sender], number > peer.last,

@@ -29,7 +29,9 @@ struct TunnelKeeper {
     private var failure: (text: String, at: Duration)?
 
     init(_ context: NetworkContext, loop: ProbeLoop, wireGuard: any WireGuard, keyPeriod: Duration) {
-        (self.context, self.loop, self.keyPeriod) = (context, loop, keyPeriod)
+        self.context = context
+        self.loop = loop
+        self.keyPeriod = keyPeriod
         set = TunnelSet(context.own.node, kernel: context.kernel, wireGuard: wireGuard)
     }
 
@@ -37,7 +39,8 @@ struct TunnelKeeper {
     mutating func reconcile(_ new: NetworkPlan, _ attachments: [NodeID: Attachment], isStopping: Bool) -> String? {
         if new != plan {
             let others = new.sites.map(\.site).filter { $0 != new.own.site }
-            (plan, prefixes) = (new, Dictionary(uniqueKeysWithValues: others.map { ($0, new.prefixes(of: $0)) }))
+            plan = new
+            prefixes = Dictionary(uniqueKeysWithValues: others.map { ($0, new.prefixes(of: $0)) })
         }
         learn(attachments, new)
         // First, since a failover waits for it.
@@ -111,7 +114,8 @@ struct TunnelKeeper {
         for (site, id) in working where exits.updateValue(id, forKey: site)?.far.node != id.far.node {
             context.logger.info("tunnel.chosen", metadata: ["site": "\(site)", "node": "\(id.far.node)"])
         }
-        let (four, six) = (IPAddress(plan.own.address), plan.settings.ipv6(plan.own.address))
+        let four = IPAddress(plan.own.address)
+        let six = plan.settings.ipv6(plan.own.address)
         var routes: Set<KernelRoute> = []
         for (site, prefixes) in prefixes {
             guard let device = exits[site].flatMap({ set.tunnels[$0] })?.device else { continue }

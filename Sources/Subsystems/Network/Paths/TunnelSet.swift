@@ -51,7 +51,9 @@ struct TunnelSet {
     private(set) var tunnels: [TunnelID: OpenTunnel] = [:]
 
     init(_ node: NodeID, kernel: any KernelNetwork, wireGuard: any WireGuard) {
-        (self.node, self.kernel, self.wireGuard) = (node, kernel, wireGuard)
+        self.node = node
+        self.kernel = kernel
+        self.wireGuard = wireGuard
     }
 
     var listeners: Set<UInt16> { Set(devices.map(\.port)) }
@@ -63,7 +65,8 @@ struct TunnelSet {
         let secret = try SecureRandom.bytes(SealingKey.byteCount)
         let key = try SealingKey(secret: secret).publicKey
         keys.append(key)
-        (secrets[key], made) = (secret, nil)
+        secrets[key] = secret
+        made = nil
     }
 
     mutating func dropOldKey() {
@@ -74,7 +77,11 @@ struct TunnelSet {
     /// Removes all keys and interfaces, also those of an earlier run.
     mutating func clear() throws {
         let names = try devices.map(\.name) + kernel.links().map(\.name)
-        (keys, secrets, devices, tunnels, made) = ([], [:], [], [:], nil)
+        keys = []
+        secrets = [:]
+        devices = []
+        tunnels = [:]
+        made = nil
         for name in Set(names) where name.hasPrefix(WireGuardNames.tunnelPrefix) { try wireGuard.stop(name) }
     }
 

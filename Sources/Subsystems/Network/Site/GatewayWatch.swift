@@ -35,7 +35,8 @@ final class GatewayWatch: Sendable {
     private let state: Mutex<State>
 
     init(_ context: NetworkContext, _ plan: NetworkPlan, posts: [Post]) throws {
-        (self.context, address) = (context, plan.own.address)
+        self.context = context
+        address = plan.own.address
         port = try context.kernel.frames(ofType: UInt16(Self.type[0]) << 8 | UInt16(Self.type[1]))
         let holds = try !context.kernel.movingAddresses(on: NetworkNames.site).isEmpty
         state = Mutex(State(own: plan.own, election: GatewayElection(address, holds: holds, now: .now)))
@@ -55,7 +56,9 @@ final class GatewayWatch: Sendable {
             // A new gateway is answered at its first heartbeat, before it thinks itself alone.
             if gateways != state.gateways { state.due = .now }
             let isNew = posts != state.posts
-            (state.own, state.gateways, state.posts) = (plan.own, gateways, posts)
+            state.own = plan.own
+            state.gateways = gateways
+            state.posts = posts
             state.lacksPost = posts.count <= plan.site(plan.own.site)?.gatewayAddresses.count ?? 0
             let heard = gateways.filter(\.isLive).map { ($0.node, state.heard[$0.node] ?? .now) }
             state.heard = Dictionary(uniqueKeysWithValues: heard)

@@ -26,7 +26,8 @@ struct Post: Equatable {
         var sum = message.count + 58
         for (index, byte) in (ends + message).enumerated() { sum += Int(byte) << (index % 2 == 0 ? 8 : 0) }
         while sum > 0xFFFF { sum = (sum & 0xFFFF) + (sum >> 16) }
-        (message[2], message[3]) = (~UInt8(sum >> 8), ~UInt8(sum & 0xFF))
+        message[2] = ~UInt8(sum >> 8)
+        message[3] = ~UInt8(sum & 0xFF)
         let fields: [[UInt8]] = [
             [0x33, 0x33, 0, 0, 0, 1], hardwareAddress, [0x86, 0xDD, 0x60, 0, 0, 0, 0, 32, 58, 255], ends, message,
         ]

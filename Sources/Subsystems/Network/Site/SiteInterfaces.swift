@@ -32,7 +32,10 @@ struct SiteInterfaces {
 
     /// All but what follows the containers.
     mutating func make(_ plan: NetworkPlan) throws {
-        let (settings, own, bridge, site) = (plan.settings, plan.own, NetworkNames.bridge, NetworkNames.site)
+        let settings = plan.settings
+        let own = plan.own
+        let bridge = NetworkNames.bridge
+        let site = NetworkNames.site
         try kernel.ensureLink(bridge, .bridge, mtu: settings.mtu, hardwareAddress: RoutedNetwork.hardwareAddress)
         if try kernel.link(bridge)?.alias == nil {
             try kernel.raiseLink(bridge, mtu: settings.mtu, alias: own.node.rawValue)

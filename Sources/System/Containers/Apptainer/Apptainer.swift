@@ -53,7 +53,8 @@ package struct Apptainer: Sendable {
         in folder: ContainerFolder,
         hasOwnProcesses: Bool = true
     ) throws(SystemError) -> (arguments: [String], file: String) {
-        let (process, name) = (specification.process, "/.godwit-start-\(UInt64.random(in: 0 ... .max))")
+        let process = specification.process
+        let name = "/.godwit-start-\(UInt64.random(in: 0 ... .max))"
         let words = process.env + [""] + InitProcess.forced(process.args)
         try FileSystem.create(folder.upper + name, mode: 0o600).write(
             words.flatMap { Array($0.utf8) + [0] },

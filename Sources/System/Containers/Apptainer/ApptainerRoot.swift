@@ -57,7 +57,10 @@ struct ApptainerRoot {
         return root.layout
     }
 
-    private init(folder: ContainerFolder, image: String) { (self.folder, self.image) = (folder, image) }
+    private init(folder: ContainerFolder, image: String) {
+        self.folder = folder
+        self.image = image
+    }
 
     private mutating func make(_ specification: RuntimeSpecification, _ outputs: [String]) throws {
         let process = specification.process

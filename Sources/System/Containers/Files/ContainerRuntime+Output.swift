@@ -183,7 +183,8 @@ extension ContainerRuntime {
 
     /// As whom a job without an account writes: the last on the path who is not root, or who has put a link there.
     private static func owner(of path: String) -> Account {
-        var (owner, place) = (Account(uid: 0, gid: 0), "")
+        var owner = Account(uid: 0, gid: 0)
+        var place = ""
         for name in path.split(separator: "/") {
             place += "/" + name
             guard let status = FileSystem.status(place), status.user != 0 else { continue }

@@ -33,7 +33,8 @@ extension ContainerRuntime {
     /// The job must be allowed to write the innermost folder that exists, so a missing shared folder is noticed.
     package func stageOut(_ source: String?, to path: String, under securityContext: SecurityContext?) async throws {
         let (folder, names) = await onThread {
-            var (folder, names) = (path, [String]())
+            var folder = path
+            var names = [String]()
             while folder != "/", FileSystem.status(folder, followingLinks: true)?.kind != .folder {
                 names.insert(FileSystem.name(of: folder), at: 0)
                 folder = FileSystem.parent(of: folder)

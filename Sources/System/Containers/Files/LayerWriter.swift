@@ -20,7 +20,10 @@ package struct ContainerFile: Sendable, Equatable {
     /// Whether the source of a copy is not needed afterwards.
     package var mayBeMoved = false
 
-    package init(_ content: Content, at target: String) { (self.content, self.target) = (content, target) }
+    package init(_ content: Content, at target: String) {
+        self.content = content
+        self.target = target
+    }
 }
 
 /// Puts files into the layers of a container that does not run yet.
@@ -62,7 +65,8 @@ struct LayerWriter: Sendable {
         case .bytes(let bytes, let mode): try makeFile(target, in: layer, mode: mode).write(bytes, path: file.target)
         case .copy(let source), .shared(let source):
             for entry in try FileSystem.tree(at: source) {
-                let (origin, path) = (source + entry.path, target + entry.path)
+                let origin = source + entry.path
+                let path = target + entry.path
                 if file.mayBeMoved, entry.status.kind == .file, try move(origin, to: path, in: layer) { continue }
                 try put(origin, entry.status, at: path, in: layer)
             }

@@ -36,7 +36,8 @@ package struct OutputPlan: Sendable, Codable, Equatable {
 
     /// `resolve` follows the container's links in a path, and gives nil unless the result is in `layer`.
     package init(paths: [String], layer: String, resolve: (String) throws -> String?) throws {
-        var (plain, matched) = ([Item](), [Item]())
+        var plain = [Item]()
+        var matched = [Item]()
         for path in paths {
             let names = path.split(separator: "/").map(String.init)
             // As in a shell, a file may have a wildcard in its name.
@@ -88,7 +89,9 @@ package struct OutputPlan: Sendable, Codable, Equatable {
     private mutating func matches(of pattern: [String], in root: String) throws -> [String] {
         guard FileSystem.status(root)?.kind == .folder else { return [] }
         // Each folder is read once, with all positions in the pattern that its entries may stand at.
-        var (found, open, visits) = ([String](), [(folder: "", positions: Set([0]))], 0)
+        var found = [String]()
+        var open = [(folder: "", positions: Set([0]))]
+        var visits = 0
         var unreadable: String?
         while case (let folder, var positions)? = open.popLast() {
             for position in pattern.indices.dropLast() where pattern[position] == "**" && positions.contains(position) {
@@ -123,7 +126,9 @@ package struct OutputPlan: Sendable, Codable, Equatable {
     /// Takes each file once, and lets none replace another or lie below another's link.
     private mutating func name(_ wanted: [Item]) {
         let sources = Set(wanted.map(\.source))
-        var (seen, folders, renamed) = (Set<String>(), Set<String>(), [Item]())
+        var seen = Set<String>()
+        var folders = Set<String>()
+        var renamed = [Item]()
         var taken: Set = [JobOutput.streamNames.output, JobOutput.streamNames.errors]
         for var item in wanted where seen.insert(item.source).inserted {
             if Self.ancestors(of: item.source).contains(where: sources.contains) { continue }

@@ -86,7 +86,8 @@ extension ContainerRuntime {
     /// The same rules with each inode counted as an amount of space.
     private func checkInodes(_ space: FileSystem.Space) async {
         func weight(_ files: Int64) -> ByteCount { .bytes(files * DiskUse.bytesPerFile) }
-        let (free, total) = (weight(space.freeFiles), weight(space.totalFiles))
+        let free = weight(space.freeFiles)
+        let total = weight(space.totalFiles)
         guard disk.withLock({ $0.inodes.isDue(free: free, total: total, now: .now) }) else { return }
         var uses: [ContainerID: DiskUse] = [:]
         for id in disk.withLock({ $0.inodes.containers }) {

@@ -53,10 +53,13 @@ extension ContainerRuntime {
         hasNetworkHook: Bool,
         isRestore: Bool = false
     ) throws {
-        let (folder, isShifted) = (try folder(of: id), specification.isShifted)
-        var (sources, root) = (stage(of: id, isShifted: isShifted), rootStage(of: id))
+        let folder = try folder(of: id)
+        let isShifted = specification.isShifted
+        var sources = stage(of: id, isShifted: isShifted)
+        var root = rootStage(of: id)
         if isShifted, let group = specification.linux.gidMappings?.first?.hostID {
-            (sources.group, root.group) = (group, group)
+            sources.group = group
+            root.group = group
         }
         // Restrictions that a mount has on the stage cannot be lifted by the CRIU inside a portable container.
         var staged = try paths.stage(

@@ -52,7 +52,8 @@ struct DiskWatch: Sendable {
         }
         let isFilling = written > .zero && free < FileSystem.Space.reserve(of: total)
         guard isNearLimit || isFilling || measured.map({ now - $0 >= Self.longestPause }) ?? true else { return false }
-        (written, measured) = (.zero, now)
+        written = .zero
+        measured = now
         return true
     }
 
@@ -61,7 +62,8 @@ struct DiskWatch: Sendable {
     /// On a disk that is nearly full, the user whose containers take most loses the largest of them. Those without a
     /// reservation go first, and none goes unless one grows.
     mutating func excesses(among uses: [ContainerID: ByteCount], free: ByteCount, total: ByteCount) -> [Excess] {
-        var (found, hasGrown) = ([Excess](), false)
+        var found = [Excess]()
+        var hasGrown = false
         for id in containers {
             guard let used = uses[id], var entry = entries[id] else { continue }
             hasGrown = hasGrown || used > entry.used

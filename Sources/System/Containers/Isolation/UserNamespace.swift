@@ -8,7 +8,10 @@ package struct ContainerIsolation: Sendable, Equatable, Codable {
     /// What its files and log may take; nil leaves it the free space, down to the node's reserve.
     package var diskLimit: ByteCount?
 
-    package init(owner: UserID, diskLimit: ByteCount?) { (self.owner, self.diskLimit) = (owner, diskLimit) }
+    package init(owner: UserID, diskLimit: ByteCount?) {
+        self.owner = owner
+        self.diskLimit = diskLimit
+    }
 }
 
 /// The user namespaces of isolated containers, in which root is an unused ID of the node.
@@ -73,7 +76,8 @@ extension RuntimeSpecification {
 
     /// Gives it a user namespace, in which it keeps the node's groups that its devices need.
     mutating func addUserNamespace(deviceGroups: Set<UInt32>, sharesNetwork: Bool = false) throws {
-        let (user, count) = (process.user, UserNamespace.idCount)
+        let user = process.user
+        let count = UserNamespace.idCount
         guard
             ([user.uid, user.gid] + (user.additionalGids ?? [])).allSatisfy({ $0 < count || deviceGroups.contains($0) })
         else {

@@ -119,7 +119,8 @@ package final class CUDAHelper: CUDADriver {
 
     private static func receive<Message: Decodable>(from socket: Int32, within timeout: Duration?) -> Message? {
         let milliseconds: Int32 = timeout.map { Int32(clamping: $0.nanoseconds / 1_000_000 + 1) } ?? -1
-        var (line, buffer) = ([UInt8](), [UInt8](repeating: 0, count: 4096))
+        var line = [UInt8]()
+        var buffer = [UInt8](repeating: 0, count: 4096)
         while line.last != UInt8(ascii: "\n"), line.count < 1 << 16 {
             var query = pollfd(fd: socket, events: Int16(POLLIN), revents: 0)
             let ready = unsafe poll(&query, 1, milliseconds)

@@ -49,7 +49,10 @@ package struct CUDAError: Error, Sendable, Codable, CustomStringConvertible {
     /// The driver's CUresult, if it gave one.
     var code: Int?
 
-    package init(_ description: String, code: Int? = nil) { (self.description, self.code) = (description, code) }
+    package init(_ description: String, code: Int? = nil) {
+        self.description = description
+        self.code = code
+    }
 
     /// Whether the driver refused an allocation.
     package var isOutOfMemory: Bool { code == Int(GODWIT_CUDA_OUT_OF_MEMORY) }

@@ -51,7 +51,8 @@ internal import CCUDA
         }
         let array = try Self.allocate(Self.count * 4, library)
         try library.call("cuMemsetD32_v2") { (fill: godwit_cuMemsetD32_v2) in fill(array, 0, Self.count) }
-        (self.library, self.array) = (library, array)
+        self.library = library
+        self.array = array
         unsafe self.function = function
     }
 
@@ -94,7 +95,8 @@ internal import CCUDA
     private static func device(_ uuid: String, _ library: CUDALibrary) throws -> Int32 {
         let wanted = unsafe unsafeBitCast(try CUDALibrary.uuid(uuid), to: UInt128.self)
         for ordinal: Int32 in 0..<256 {
-            var (device, found) = (Int32(0), godwit_cuda_uuid())
+            var device = Int32(0)
+            var found = godwit_cuda_uuid()
             do {
                 unsafe try library.call("cuDeviceGet") { (open: godwit_cuDeviceGet) in unsafe open(&device, ordinal) }
             } catch { break }

@@ -43,7 +43,9 @@ package struct GPUTransition: Sendable {
     private(set) var states: [Int32: CUDAProcessState] = [:]
 
     package init(_ processes: [Int32], to goal: Goal, timeouts: GPUTimeouts) {
-        (uninspected, self.goal, self.timeouts) = (processes.sorted(by: >), goal, timeouts)
+        uninspected = processes.sorted(by: >)
+        self.goal = goal
+        self.timeouts = timeouts
     }
 
     /// The next call; nil at the goal.

@@ -21,7 +21,8 @@ extension EC2Provider {
 
         /// Without an endpoint it is AWS's own for the region.
         package init(region: String, endpoint: String? = nil, credentials: CredentialSource) {
-            (self.region, self.credentials) = (region, credentials)
+            self.region = region
+            self.credentials = credentials
             self.endpoint = endpoint ?? "https://ec2.\(region).amazonaws.com\(region.hasPrefix("cn-") ? ".cn" : "")"
         }
     }

@@ -68,7 +68,8 @@ final class NovaClient: Sendable {
     private let cached = Mutex<Session?>(nil)
 
     init(_ configuration: OpenStackProvider.Configuration, http: any HTTPClient) {
-        (self.configuration, self.http) = (configuration, http)
+        self.configuration = configuration
+        self.http = http
     }
 
     func call(

@@ -70,7 +70,8 @@ struct OpenRC: Equatable {
 
     /// The first word as a shell reads it; nil where it would expand something, or read on in the next line.
     private static func word(_ text: Substring) -> String? {
-        var (rest, word) = (text, "")
+        var rest = text
+        var word = ""
         var quote: Character?
         while let character = rest.popFirst() {
             switch (character, quote) {

@@ -18,7 +18,10 @@ package struct SpotNotice: Sendable {
         )
     }
 
-    package init(address: String, http: any HTTPClient) { (self.address, self.http) = (address, http) }
+    package init(address: String, http: any HTTPClient) {
+        self.address = address
+        self.http = http
+    }
 
     /// The moment at which the machine is taken back; nil while none is announced.
     package func read() async throws(ProviderError) -> Timestamp? {

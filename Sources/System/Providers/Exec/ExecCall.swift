@@ -15,11 +15,16 @@ struct ExecCall {
 
     init(_ action: String, _ machine: MachineMark) throws(ProviderError) {
         try machine.requireName()
-        (self.action, arguments) = (action, [machine.name])
+        self.action = action
+        arguments = [machine.name]
         variables = ["NAME": machine.name, "TOKEN": machine.token, "OWNER": machine.owner]
     }
 
-    init(listing owner: String) { (action, arguments, variables) = ("list", [], ["OWNER": owner]) }
+    init(listing owner: String) {
+        action = "list"
+        arguments = []
+        variables = ["OWNER": owner]
+    }
 
     /// Tells what the machine is made of.
     mutating func add(_ launch: Launch, name: String) throws(ProviderError) {
@@ -43,7 +48,8 @@ struct ExecCall {
     /// Writes the secrets; returns all variables as `KEY=VALUE`.
     func prepare(in folder: String) throws(ProviderError) -> [String] {
         var variables = variables
-        (variables["ACTION"], variables["FOLDER"]) = (action, folder)
+        variables["ACTION"] = action
+        variables["FOLDER"] = folder
         do throws(SystemError) {
             if !secrets.isEmpty { try FileSystem.createFolder("\(folder)/\(secretsName)", mode: 0o700) }
             for (variable, file, text) in secrets {
@@ -68,7 +74,8 @@ struct ExecCall {
 
     /// `diskSize` and `disk-size` become `DISK_SIZE`.
     private static func variable(of key: String) -> String {
-        var (name, followsLowercase) = ("", false)
+        var name = ""
+        var followsLowercase = false
         for character in key {
             if character.isUppercase && followsLowercase { name += "_" }
             name += character.isASCII && (character.isLetter || character.isNumber) ? character.uppercased() : "_"

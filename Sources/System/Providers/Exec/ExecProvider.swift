@@ -33,7 +33,11 @@ package struct ExecProvider: Provider {
         folder: String,
         environment: [String] = ProcessRunner.environment
     ) {
-        (startProgram, stopProgram, listProgram, self.timeout, self.folder) = (start, stop, list, timeout, folder)
+        startProgram = start
+        stopProgram = stop
+        listProgram = list
+        self.timeout = timeout
+        self.folder = folder
         self.environment = Programs.environment(from: environment)
     }
 

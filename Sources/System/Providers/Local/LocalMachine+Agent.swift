@@ -14,7 +14,8 @@ extension LocalMachine {
 
     /// Starts its agent in its namespace, which must be there.
     mutating func startAgent(_ program: String, _ launch: Launch, settings: [String], after delay: Duration) throws {
-        let (identity, configuration) = ("\(folder)/node.pem", "\(folder)/agent.yaml")
+        let identity = "\(folder)/node.pem"
+        let configuration = "\(folder)/agent.yaml"
         // The agent replaces it by one with a key of its own.
         if !FileSystem.exists(identity) { try FileSystem.writeAtomically(launch.identity, to: identity, mode: 0o600) }
         let text = """

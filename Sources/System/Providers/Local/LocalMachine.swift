@@ -59,7 +59,8 @@ struct LocalMachine: Sendable {
     /// Notes a phase, so that it holds after a crash.
     mutating func enter(_ phase: Phase, process: ProcessIdentity?) throws {
         guard (record.phase, record.process) != (phase, process) else { return }
-        (record.phase, record.process) = (phase, process)
+        record.phase = phase
+        record.process = process
         try save()
     }
 

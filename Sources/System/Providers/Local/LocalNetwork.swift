@@ -10,7 +10,8 @@ struct LocalNetwork {
     private let isOwn: Bool
 
     init(subnet: IPv4Prefix, existingBridge: String?, folder: String) {
-        (self.subnet, isOwn) = (subnet, existingBridge == nil)
+        self.subnet = subnet
+        isOwn = existingBridge == nil
         // Fifteen characters are all that a name may have.
         bridge = existingBridge ?? "glb" + hexDigits(stableHash(folder), count: 12)
     }
@@ -51,7 +52,9 @@ struct LocalNetwork {
 
     /// Makes a machine's namespace and plugs it in.
     func connect(_ machine: LocalMachine) async throws {
-        let (namespace, address, port) = (machine.title, machine.record.address, "glm\(machine.record.id)")
+        let namespace = machine.title
+        let address = machine.record.address
+        let port = "glm\(machine.record.id)"
         // The port's address is high, since a bridge without its own takes the lowest of its ports. The machine's
         // follows from its IP address, so that what neighbours remember of an earlier one stays true.
         try await Self.ip([
@@ -93,7 +96,8 @@ struct LocalNetwork {
             timeout: .seconds(60)
         )
         if result.isSuccess { return result.outputText }
-        let (asked, answer) = (lines.joined(separator: "; "), printable(result.complaint))
+        let asked = lines.joined(separator: "; ")
+        let answer = printable(result.complaint)
         throw ProviderError(.uncertain, "ip, which needs root, ended with \(result.exit): \(answer) (\(asked))")
     }
 }

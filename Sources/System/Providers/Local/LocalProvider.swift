@@ -37,9 +37,12 @@ package struct LocalProvider: Provider {
         program: String = ownProgram,
         settings: [String] = []
     ) {
-        (self.folder, self.subnet, self.bridge) = (folder, subnet.network, bridge)
+        self.folder = folder
+        self.subnet = subnet.network
+        self.bridge = bridge
         self.range = range ?? IPv4Range(subnet.network.address, subnet.last)
-        (self.program, self.settings) = (program, settings)
+        self.program = program
+        self.settings = settings
     }
 
     package func start(_ machine: MachineMark, _ launch: Launch) async throws(ProviderError) {

@@ -24,7 +24,10 @@ package actor SlurmProvider: Provider {
         script: PilotScript = PilotScript(),
         now: @escaping @Sendable () -> Timestamp = { WallClock.now() }
     ) {
-        (self.queue, self.folder, self.script, self.now) = (queue, folder, script, now)
+        self.queue = queue
+        self.folder = folder
+        self.script = script
+        self.now = now
     }
 
     package func start(_ machine: MachineMark, _ launch: Launch) async throws(ProviderError) {

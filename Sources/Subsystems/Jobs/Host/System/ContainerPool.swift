@@ -21,10 +21,17 @@ struct ContainerPool {
 
         init(_ plan: ContainerPlan, image: ImageKey) {
             let job = plan.specification
-            (array, self.image, program) = (plan.array, image, job.command.first)
-            (variableNames, files, mounts) = (job.environment.map(\.name), plan.files, job.mounts)
-            (devices, cpuLimit, memoryLimit) = (plan.devices, plan.cpuLimit, plan.memoryLimit)
-            (terms, securityContext) = (job.terms, plan.securityContext)
+            array = plan.array
+            self.image = image
+            program = job.command.first
+            variableNames = job.environment.map(\.name)
+            files = plan.files
+            mounts = job.mounts
+            devices = plan.devices
+            cpuLimit = plan.cpuLimit
+            memoryLimit = plan.memoryLimit
+            terms = job.terms
+            securityContext = plan.securityContext
         }
     }
 

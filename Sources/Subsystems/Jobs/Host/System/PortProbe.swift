@@ -78,7 +78,8 @@ struct PortProbe: Sendable {
     private func connect(_ descriptor: Int32, until deadline: ContinuousClock.Instant) -> Int32? {
         var target = sockaddr_in()
         target.sin_family = sa_family_t(AF_INET)
-        (target.sin_port, target.sin_addr.s_addr) = (UInt16(clamping: port).bigEndian, address.rawValue.bigEndian)
+        target.sin_port = UInt16(clamping: port).bigEndian
+        target.sin_addr.s_addr = address.rawValue.bigEndian
         let result = unsafe withUnsafePointer(to: &target) { pointer in
             unsafe pointer.withMemoryRebound(to: sockaddr.self, capacity: 1) {
                 unsafe Glibc.connect(descriptor, $0, socklen_t(MemoryLayout<sockaddr_in>.size))
@@ -87,14 +88,17 @@ struct PortProbe: Sendable {
         if result == 0 { return nil }
         guard errno == EINPROGRESS else { return errno }
         guard Self.wait(descriptor, for: POLLOUT, until: deadline) else { return ETIMEDOUT }
-        var (code, length) = (Int32(0), socklen_t(MemoryLayout<Int32>.size))
+        var code = Int32(0)
+        var length = socklen_t(MemoryLayout<Int32>.size)
         guard unsafe getsockopt(descriptor, SOL_SOCKET, SO_ERROR, &code, &length) == 0 else { return errno }
         return code == 0 ? nil : code
     }
 
     /// The first bytes of the response.
     private func response(_ descriptor: Int32, until timeout: ContinuousClock.Instant) -> [UInt8] {
-        var (head, total, deadline) = ([UInt8](), 0, timeout)
+        var head = [UInt8]()
+        var total = 0
+        var deadline = timeout
         var buffer = [UInt8](repeating: 0, count: 16 << 10)
         while total < Self.responseByteLimit, Self.wait(descriptor, for: POLLIN, until: deadline) {
             let count = unsafe recv(descriptor, &buffer, buffer.count, 0)

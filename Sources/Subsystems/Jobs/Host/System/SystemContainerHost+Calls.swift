@@ -10,7 +10,8 @@ extension SystemContainerHost: CallHost {
     package var callsFolder: String { "\(runtime.configuration.stateFolder)/calls" }
 
     package func storeResult(of key: ContainerKey, for call: JobRecord) async throws -> [String] {
-        let (folder, files) = (outputFolder(of: key), call.specification.files)
+        let folder = outputFolder(of: key)
+        let files = call.specification.files
         let paths = files.output?.paths ?? []
         let plan: OutputPlan
         do {

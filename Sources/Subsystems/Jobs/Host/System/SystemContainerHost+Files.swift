@@ -59,7 +59,9 @@ extension SystemContainerHost {
     ) async -> OutputReport {
         var report = OutputReport()
         guard case let files = job.specification.files, files.hasOutput else { return report }
-        let (folder, names, id) = (outputFolder(of: key), job.outputSubfolders, "\(key)")
+        let folder = outputFolder(of: key)
+        let names = job.outputSubfolders
+        let id = "\(key)"
         do {
             try FileSystem.createFolder(folder, mode: 0o700)
             // An agent before this one may have come so far.
@@ -70,7 +72,8 @@ extension SystemContainerHost {
             // A task in a reused container has only its streams.
             let reused = reusedLogs(of: key)?.folder
             let plan = reused == nil ? try await takeOut(files.outputPaths, of: key, for: job) : nil
-            (report.missing, report.warnings) = (plan?.missing ?? [], plan?.warnings ?? [])
+            report.missing = plan?.missing ?? []
+            report.warnings = plan?.warnings ?? []
             // Output that cannot be stored is kept, whereas a copy that hangs could not even be cancelled.
             let staged = files.stagedNodePaths.filter(\.isWritten).map(\.path)
             try await waitUntilResponsive(staged + [job.specification.outputFolder].compactMap(\.self), for: job)
@@ -115,18 +118,24 @@ extension SystemContainerHost {
             if WritePermit.current?.isSuperseded == true { return report }
             let reason = error is CancellationError ? "it was cancelled meanwhile" : "\(error)"
             let description = WireKeptOutput.with {
-                ($0.id, $0.job, $0.incarnation) = (id, key.job.rawValue, key.incarnation.rawValue)
-                ($0.name, $0.user, $0.subfolders) = (job.specification.name, job.submitter.rawValue, names)
+                $0.id = id
+                $0.job = key.job.rawValue
+                $0.incarnation = key.incarnation.rawValue
+                $0.name = job.specification.name
+                $0.user = job.submitter.rawValue
+                $0.subfolders = names
                 $0.destination = job.outputPlace
                 $0.sites = job.specification.allowedSites?.map(\.rawValue) ?? []
-                ($0.reason, $0.keptUnixSeconds) = (String(reason.prefix(400)), Date.now.timeIntervalSince1970)
+                $0.reason = String(reason.prefix(400))
+                $0.keptUnixSeconds = Date.now.timeIntervalSince1970
             }
             do { try await supplier.requireRoom(for: key.job, keeping: folder) } catch {
                 report.failure = "\(reason)\(reason.hasSuffix(".") ? "" : ".") \(error)"
                 return report
             }
             await onThread { [keptOutputs] in try? keptOutputs.keep(folder, as: description) }
-            (report.failure, report.isKept) = (reason, keptOutputs.ids.contains(id))
+            report.failure = reason
+            report.isKept = keptOutputs.ids.contains(id)
         }
         return report
     }
@@ -167,7 +176,8 @@ extension SystemContainerHost {
     ///
     /// Some may not exist. It blocks its thread.
     package func folders(of user: UserID, jobs: [JobID]) -> [String] {
-        let (state, kept) = (runtime.configuration.stateFolder, keptOutputs)
+        let state = runtime.configuration.stateFolder
+        let kept = keptOutputs
         let own = (kept.ids + kept.resultIDs).filter { (try? kept.description(of: $0))?.user == user.rawValue }
         let images = jobs.compactMap(jobImages.image).map { "\(state)/images/\($0.key)" }
         let sharesDisk = FileSystem.status(state + "/checkpoints/.")?.device == FileSystem.status(state + "/.")?.device

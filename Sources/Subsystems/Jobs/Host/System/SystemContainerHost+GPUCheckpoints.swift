@@ -43,7 +43,8 @@ extension SystemContainerHost: GPUCheckpointHost {
 
     func suspendGPUs(of key: ContainerKey, for job: JobSpecification, memoryLimit: ByteCount?) async throws -> ByteCount
     {
-        let (id, file) = (id(key), gpuSuspensionFile(key))
+        let id = id(key)
+        let file = gpuSuspensionFile(key)
         let group = try runtime.group(of: id)
         guard !hasSuspendedGPUs(key) else { throw CUDAError("they are still being resumed") }
         try requireThawed(group)
@@ -54,7 +55,8 @@ extension SystemContainerHost: GPUCheckpointHost {
         }
         let helper = try await startedHelper()
         defer { helper.close() }
-        let (processes, indexes) = (try runtime.ownProcesses(of: id), runtime.devices(of: id))
+        let processes = try runtime.ownProcesses(of: id)
+        let indexes = runtime.devices(of: id)
         func measure() async throws -> GPUSnapshot {
             GPUSnapshot(of: processes, on: try await gpuSamples(indexes), driver: gpus.inventory.driverVersion)
         }
@@ -139,7 +141,8 @@ extension SystemContainerHost: GPUCheckpointHost {
         var suspension = stored
         suspension.helper = helper.process
         try suspension.write(to: gpuSuspensionFile(key))
-        let (group, indexes) = (try runtime.group(of: id(key)), runtime.devices(of: id(key)))
+        let group = try runtime.group(of: id(key))
+        let indexes = runtime.devices(of: id(key))
         let processes: [Int32] = try stored.processes ?? group.processes()
         var mapping: [String: String] = [:]
         if stored.processes == nil { mapping = try await gpuMapping(stored, onto: indexes, processes: processes) }
@@ -195,7 +198,8 @@ extension SystemContainerHost: GPUCheckpointHost {
 
     /// The copy is in host memory twice: in the process, and in its dump.
     private func requireHostMemory(for suspension: GPUSuspension) throws {
-        let (needed, free) = (suspension.hostMemory + suspension.snapshot.memory, try Machine.memory().available)
+        let needed = suspension.hostMemory + suspension.snapshot.memory
+        let free = try Machine.memory().available
         guard needed > free else { return }
         throw CUDAError(
             "saving \(suspension.snapshot.memory) of GPU memory needs \(needed) of host memory, and \(free) are free"

@@ -22,7 +22,9 @@ extension SystemContainerHost {
     /// Puts what a job has written at some paths into ``outputFolder(of:)``, without its secrets.
     func takeOut(_ paths: [String], of key: ContainerKey, for job: JobRecord) async throws -> OutputPlan {
         let secrets = (job.specification.files.secrets ?? []).compactMap(\.target)
-        let (target, mirrored, container) = (outputFolder(of: key), mirrorFolder(of: key, for: job), id(key))
+        let target = outputFolder(of: key)
+        let mirrored = mirrorFolder(of: key, for: job)
+        let container = id(key)
         return try await tryOnThread { [runtime] in
             try mirrored?.copyOut(paths, withholding: secrets, to: target)
                 ?? runtime.takeOut(

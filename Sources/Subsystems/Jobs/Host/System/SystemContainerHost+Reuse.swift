@@ -51,7 +51,8 @@ extension SystemContainerHost {
             try? await runtime.remove(id)
             throw error
         }
-        (container.environment, container.owner) = (request.environment, plan.isolation?.owner)
+        container.environment = request.environment
+        container.owner = plan.isolation?.owner
         pool.withLock { pool in
             pool.containers[id] = container
             pool.place(plan.key, in: id)
@@ -62,7 +63,9 @@ extension SystemContainerHost {
 
     /// False when the container did not take the task.
     private func send(_ plan: ContainerPlan, to container: ContainerPool.Container) -> Bool {
-        let (job, key, channel) = (plan.specification, plan.key, container.channel)
+        let job = plan.specification
+        let key = plan.key
+        let channel = container.channel
         let index = job.environment.last { $0.name == Self.indexVariable }?.value ?? ""
         let changed = zip(job.environment, container.environment).filter { $0 != $1 }.map(\.0)
         let prefix = container.prefix.map {
@@ -177,9 +180,8 @@ extension SystemContainerHost {
             }
             var whole: Containers.ContainerExit?
             if isOpen, case .exited(let exit) = adopted.state { whole = exit }
-            (found.state, found.endedAt) = (
-                .ended(Self.exit(ofTask: entry.exit, in: whole)), (entry.exit ?? whole)?.endedAt
-            )
+            found.state = .ended(Self.exit(ofTask: entry.exit, in: whole))
+            found.endedAt = (entry.exit ?? whole)?.endedAt
             pool.withLock { $0.processes[key] = .init(container: id) }
             return found
         }

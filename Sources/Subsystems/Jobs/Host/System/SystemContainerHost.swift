@@ -215,11 +215,14 @@ package final class SystemContainerHost: ContainerHost, LogSource {
         request.cpuLimit = plan.cpuLimit
         request.memoryLimit = plan.memoryLimit ?? plan.memoryShare
         request.killOrder = MemoryKillOrder(plan.specification, memoryLimit: plan.memoryLimit)
-        (request.network, request.isolation) = (try network(of: plan), plan.isolation)
+        request.network = try network(of: plan)
+        request.isolation = plan.isolation
         request.isFenced = plan.isFenced
         request.securityContext = plan.securityContext
-        (request.mounts, request.member) = (mounts(of: plan), plan.member)
-        (request.files, request.keepsMoreLogs) = (plan.files, plan.specification.files.output != nil)
+        request.mounts = mounts(of: plan)
+        request.member = plan.member
+        request.files = plan.files
+        request.keepsMoreLogs = plan.specification.files.output != nil
         request.earlierOutput = earlierOutput(of: plan)
         request.suppliedMounts += try await plan.volumeMounts()
         request.suppliedMounts += try await datasetMounts(of: plan.key.job, plan.specification)
@@ -265,7 +268,8 @@ package final class SystemContainerHost: ContainerHost, LogSource {
         }
         if plan.specification.isPortable {
             var request = try await startRequest(plan, image: image)
-            (request.checkpoint, request.files) = (root, files)
+            request.checkpoint = root
+            request.files = files
             request.tracking = tracking
             request.earlierOutput = earlierOutput(of: plan, images: folder)
             do { _ = try await runtime.start(request) } catch let error as ContainerError { throw error.restoreProblem }
@@ -282,14 +286,19 @@ package final class SystemContainerHost: ContainerHost, LogSource {
         request.memoryLimit = plan.memoryLimit
         request.killOrder = MemoryKillOrder(plan.specification, memoryLimit: plan.memoryLimit)
         request.stopSignal = plan.specification.container.stopSignal
-        (request.network, request.isolation) = (try network(of: plan), plan.isolation)
-        (request.staysLocked, request.devices) = (plan.staysLocked, containerDevices(of: plan))
+        request.network = try network(of: plan)
+        request.isolation = plan.isolation
+        request.staysLocked = plan.staysLocked
+        request.devices = containerDevices(of: plan)
         // Requests wait in the proxy while an instance wakes. Only its migration has connections to keep.
         request.holdsFrames = plan.staysLocked || plan.specification.service == nil
         request.isFenced = plan.isFenced
-        (request.pages, request.member) = (pages, plan.member)
-        (request.securityContext, request.mounts) = (plan.securityContext, mounts(of: plan))
-        (request.files, request.keepsMoreLogs) = (files, plan.specification.files.output != nil)
+        request.pages = pages
+        request.member = plan.member
+        request.securityContext = plan.securityContext
+        request.mounts = mounts(of: plan)
+        request.files = files
+        request.keepsMoreLogs = plan.specification.files.output != nil
         request.earlierOutput = earlierOutput(of: plan, images: folder)
         request.suppliedMounts += volumes + datasets
         request.tracking = tracking
