@@ -87,6 +87,8 @@ package struct JobRecord: Sendable, Codable, Equatable {
     @Rare package internal(set) var pause: JobHalt?
     /// Why its owner may not run it now; version 11.
     package internal(set) var lock: AccessLock?
+    /// When an administrator released the job although its owner was revoked.
+    @Rare package internal(set) var readmitted: Timestamp?
     /// The container that its node has frozen for a pause or a lock.
     package internal(set) var frozen: Incarnation?
     /// How long it has run; nil before it did, and before version 9.

@@ -42,15 +42,15 @@ extension ClusterState {
         guard !job.isMember else { return job.lock }
         if let owner = users[job.submitter] {
             if owner.isDisabled { return .ownerDisabled }
-            if let revoked = owner.revoked, submissionTime(of: job) <= revoked { return .ownerRevoked }
+            if let revoked = owner.revoked, admissionTime(of: job) <= revoked { return .ownerRevoked }
         }
         if shares.account(job.shareAccount)?.excludes(job.submitter) == true { return .membershipEnded }
         let queue = job.specification.terms.queue.flatMap(shares.queue)
         return queue?.formerAccounts?.contains(job.shareAccount) == true ? .queueClosed : nil
     }
 
-    private func submissionTime(of job: JobRecord) -> Timestamp {
-        job.parent.flatMap(self.job).map(submissionTime) ?? job.submitted
+    private func admissionTime(of job: JobRecord) -> Timestamp {
+        max(job.parent.flatMap(self.job).map(admissionTime) ?? job.submitted, job.readmitted ?? .epoch)
     }
 
     /// Adds to an account or queue what only the state may say: who has left it, and whether it is a group.
@@ -100,6 +100,7 @@ extension Command {
         switch self {
         case .user(.createKey), .user(.revokeKey), .user(.openSession), .user(.recordRequests): false
         case .user, .share(.setAccountShare), .share(.removeAccountShare), .share(.setQueue), .trust(.revoke): true
+        case .steer(.steer(let control, _)): control.verb == .release && control.isAdministrator
         default: false
         }
     }

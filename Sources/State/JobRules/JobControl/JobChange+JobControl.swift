@@ -25,6 +25,11 @@ extension JobChange {
                 throw refuse("only a job that runs is paused", "Keep it from starting with `godwit job hold \(name)`.")
             }
             halt(\.pause, steering)
+        case .release where record.lock == .ownerRevoked && steering.isAdministrator:
+            // The review of access at the end of this log entry removes the lock.
+            record.readmitted = time
+            record.hold = nil
+            tell(.released(steering))
         case .release:
             if record.hold == nil { try record.requireUnlocked() }
             if record.hold == nil, record.isPaused { throw refuse("it is paused", "Run `godwit job resume \(name)`.") }

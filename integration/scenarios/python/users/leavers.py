@@ -67,6 +67,20 @@ def revoked(cluster: Cluster) -> None:
     expect_equal("what is left", owned(admin, "rita"), set())
 
 
+def released(cluster: Cluster) -> None:
+    """An administrator releases a revoked user's jobs, one by one or all together."""
+    admin, rob = User(cluster, ADMINISTRATOR), User(cluster, "rob")
+    for name in ("first", "second"):
+        rob.run("job submit -", json.dumps({"name": name, "image": str(cluster.image()), "command": COMMAND}))
+        rob.await_state(name, "running")
+    admin.run("ca revoke user/rob")
+    admin.run("job release rob/first")
+    expect_equal("the locked jobs", admin.run("user show rob").count("locked"), 1)
+    admin.run("job release --user rob")
+    expect_equal("the locked jobs", admin.run("user show rob").count("locked"), 0)
+    admin.run("job cancel rob/first rob/second")
+
+
 def former_member(cluster: Cluster) -> None:
     """A removed member's schedule and function start nothing in the account, and both remedies work."""
     admin, gus = User(cluster, ADMINISTRATOR), User(cluster, "gus")
@@ -199,4 +213,4 @@ def revoked_agent(cluster: Cluster) -> None:
         eventually("no connection", lambda: "godwit-web" not in connections(), 5)
 
 
-CHECKS = [disabled, revoked, former_member, names, removed, audited, invitations, reservation, revoked_agent]
+CHECKS = [disabled, revoked, released, former_member, names, removed, audited, invitations, reservation, revoked_agent]
