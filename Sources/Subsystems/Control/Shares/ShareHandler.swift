@@ -56,7 +56,11 @@ struct ShareHandler: Sendable {
         var reply = await shares()
         if changesMembers { reply.warnings = Self.warnings(after: request, was: before, in: await replica.state) }
         if request.account.hasQuota {
-            reply.warnings += await deadlineWarnings { $0.shareAccount.rawValue == request.account.name }
+            let name = AccountID(rawValue: request.account.name)
+            let table = await replica.state.shares
+            reply.warnings += await deadlineWarnings {
+                $0.shareAccount == name || (name == ShareAccount.standard && table.account($0.shareAccount) == nil)
+            }
         }
         return reply
     }
@@ -119,6 +123,7 @@ struct ShareHandler: Sendable {
 
     private func label(_ request: WireNodeLabelRequest, _ call: RPCCall) async throws -> WireNodeLabelReply {
         let name = NodeID(rawValue: request.node)
+        let before = await replica.state.node(name)
         try await change { state in
             guard rooms(state)[name] != nil else { throw RPCFailure.noNode(request.node, state) }
             let labels = try state.shares.labels(of: name).setting(
@@ -130,6 +135,12 @@ struct ShareHandler: Sendable {
         }
         var reply = WireNodeLabelReply()
         reply.labels = await replica.state.shares.labels(of: name).wire
+        if let before, let after = await replica.state.node(name) {
+            reply.warnings = await deadlineWarnings {
+                UnschedulableReason.constraint(of: $0.specification, on: before) == nil
+                    && UnschedulableReason.constraint(of: $0.specification, on: after) != nil
+            }
+        }
         return reply
     }
 
@@ -152,7 +163,8 @@ struct ShareHandler: Sendable {
             return .reserve(new, by: call.user, time: now())
         }
         let state = await replica.state
-        let nodes = state.shares.reservation(ReservationID(rawValue: request.reservation.name))?.nodes ?? []
+        let reservation = state.shares.reservation(ReservationID(rawValue: request.reservation.name))
+        let nodes = reservation?.nodes ?? []
         let staying = nodes.flatMap(state.jobsLeft).filter {
             $0.instance == nil && $0.specification.checkpoint.recovery == .fail
         }
@@ -160,7 +172,19 @@ struct ShareHandler: Sendable {
         reply.warnings = staying.prefix(10).map {
             "Job '\($0.specification.name)' has `checkpoint.recovery: fail`, and is not stopped for this reservation."
         }
+        if let reservation { reply.warnings += Self.foreignWorkWarnings(in: reservation, state) }
         return reply
+    }
+
+    /// Names work that was admitted to a reservation which no longer lists its account.
+    private static func foreignWorkWarnings(in reservation: Reservation, _ state: ClusterState) -> [String] {
+        let foreign = state.work {
+            $0.specification.terms.reservation == reservation.name
+                && !reservation.accounts.contains($0.shareAccount)
+        }
+        return foreign.prefix(10).map {
+            "'\($0.specification.name)' of account '\($0.shareAccount)' uses this reservation until you cancel it."
+        }
     }
 
     private func requireNoDeadline(in new: Reservation, _ state: ClusterState) throws {

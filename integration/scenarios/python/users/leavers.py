@@ -186,12 +186,18 @@ def invitations(cluster: Cluster) -> None:
 
 
 def reservation(cluster: Cluster) -> None:
-    """A reservation names the job that it will not stop."""
+    """A reservation names the job that it will not stop, and work of an account that it no longer lists."""
     admin = User(cluster, ADMINISTRATOR)
     cluster.submit("fragile", "serve", checkpoint={"recovery": "fail"})
     node = User(cluster, USER).await_state("fragile", "running")["node"]
     expect("'fragile'" in warning(admin, f"queue reserve repair --node {node} --from 1d --for 1h"), "no warning")
     admin.run("queue unreserve repair")
+    course = f"queue reserve course --node {node} --from 1d --for 1h"
+    admin.run(f"{course} --account {USER}")
+    cluster.submit("exercise", "serve", reservation="course")
+    expect("'exercise'" in warning(admin, course), "no warning about the account that was taken off")
+    cluster.godwit("job", "cancel", "exercise")
+    admin.run("queue unreserve course")
 
 
 def revoked_agent(cluster: Cluster) -> None:
