@@ -71,7 +71,7 @@ def released(cluster: Cluster) -> None:
     """An administrator releases a revoked user's jobs, one by one or all together."""
     admin, rob = User(cluster, ADMINISTRATOR), User(cluster, "rob")
     for name in ("first", "second"):
-        rob.run("job submit -", json.dumps({"name": name, "image": str(cluster.image()), "command": COMMAND}))
+        rob.run("job submit -", json.dumps({"name": name, "image": cluster.image(), "command": ["/web", "serve"]}))
         rob.await_state(name, "running")
     admin.run("ca revoke user/rob")
     admin.run("job release rob/first")
