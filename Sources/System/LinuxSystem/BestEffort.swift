@@ -1,0 +1,37 @@
+internal import Synchronization
+
+/// The destination for failures of best-effort steps, for code that has no logger.
+package enum BestEffortLog {
+    /// Receives the name of a failed step, the ID of what it concerned, and the reason.
+    package typealias Handler = @Sendable (_ step: String, _ subject: String?, _ reason: String) -> Void
+
+    private static let handler = Mutex<Handler?>(nil)
+
+    /// Sets the handler for the whole process; without one, failures are discarded.
+    package static func bootstrap(_ newHandler: @escaping Handler) { handler.withLock { $0 = newHandler } }
+
+    fileprivate static func report(_ error: any Error, step: String, subject: (any CustomStringConvertible)?) {
+        let systemError = error as? SystemError
+        if error is CancellationError || systemError?.isAbsent == true { return }
+        // The path is left out, because it may name a user's file.
+        let reason = systemError.map { "\($0.reason) (\($0.symbol))" } ?? "\(error)"
+        let current = handler.withLock { $0 }
+        current?(step, subject?.description, reason)
+    }
+}
+
+/// Runs a step whose failure must not stop the caller, and logs the failure.
+///
+/// Cancellation and a file or process that is already gone are expected, and are not logged.
+package func bestEffort(_ step: String, of subject: (any CustomStringConvertible)? = nil, _ body: () throws -> Void) {
+    do { try body() } catch { BestEffortLog.report(error, step: step, subject: subject) }
+}
+
+/// Runs an asynchronous step whose failure must not stop the caller, and logs the failure.
+package func bestEffort(
+    _ step: String,
+    of subject: (any CustomStringConvertible)? = nil,
+    _ body: () async throws -> Void
+) async {
+    do { try await body() } catch { BestEffortLog.report(error, step: step, subject: subject) }
+}
