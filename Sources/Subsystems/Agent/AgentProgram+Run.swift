@@ -156,7 +156,13 @@ extension AgentProgram {
             }
         }
         MetricsSystem.bootstrap(registry)
-        return Logger(label: "godwitd")
+        let logger = Logger(label: "godwitd")
+        BestEffortLog.bootstrap { step, subject, reason in
+            var metadata: Logger.Metadata = ["step": "\(step)", "error": "\(reason)"]
+            if let subject { metadata["subject"] = "\(subject)" }
+            logger.warning("best-effort step failed", metadata: metadata)
+        }
+        return logger
     }
 
     private static func prepareFolders(_ configuration: AgentConfiguration) throws {
