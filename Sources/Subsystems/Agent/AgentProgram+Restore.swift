@@ -75,6 +75,10 @@ extension AgentProgram {
             write("Node \(node) will become a new cluster of one, from a backup made by node \(content.leader).\n")
             for line in recovery.summary(now: WallClock.now()) { write("  \(escapingControls(line))\n") }
             if !content.warning.isEmpty { write(escapingControls(content.warning) + "\n") }
+            write(
+                "Jobs that have ended since the backup will run again. Check volumes that have received restricted "
+                    + "data since then: they lose their restriction to sites.\n"
+            )
             // Its own address too: this machine may be the replacement for one that still runs.
             let own = recovery.state.node(node).map { [(node: node, address: $0.address)] } ?? []
             try await approve(recovery, own + recovery.others)
