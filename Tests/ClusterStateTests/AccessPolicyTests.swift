@@ -7,7 +7,7 @@ import Testing
 struct AccessPolicyTests {
     private let ada = UserID(rawValue: "ada")
     private let bob = UserID(rawValue: "bob")
-    private let account = Account(uid: 1000, gid: 100, groups: [44])
+    private let account = UnixUser(uid: 1000, gid: 100, groups: [44])
     private var state = ClusterState()
 
     init() {
@@ -90,7 +90,7 @@ struct AccessPolicyTests {
         let commands: [AccessCommand] = [
             .withdrawPath("/data", user: nil, by: ada, time: .epoch),
             .setAccount(nil, user: bob, by: ada, time: .epoch),
-            .setAccount(Account(uid: 1000, gid: 100), user: bob, by: ada, time: .epoch),
+            .setAccount(UnixUser(uid: 1000, gid: 100), user: bob, by: ada, time: .epoch),
         ]
         for command in commands {
             var after = state
@@ -104,7 +104,7 @@ struct AccessPolicyTests {
         for path in ["", "data", "/a/../b", "/a\0", "/" + String(repeating: "a", count: 1024)] {
             #expect(refusal(.allowPath(AllowedPath(path), by: ada, time: .epoch)) == .invalid)
         }
-        #expect(refusal(.setAccount(Account(uid: .max, gid: 1), user: bob, by: ada, time: .epoch)) == .invalid)
+        #expect(refusal(.setAccount(UnixUser(uid: .max, gid: 1), user: bob, by: ada, time: .epoch)) == .invalid)
         #expect(refusal(.withdrawPath("/data", user: bob, by: ada, time: .epoch)) == .notFound)
         #expect(state == before)
     }
@@ -120,7 +120,7 @@ struct AccessPolicyTests {
         change(.setGates([.paths], closed: false, by: ada, time: .epoch))
         #expect(denial(script) != nil)
         change(.setGates([.paths], closed: true, by: ada, time: .epoch))
-        change(.setAccount(Account(uid: 0, gid: 0), user: bob, by: ada, time: .epoch))
+        change(.setAccount(UnixUser(uid: 0, gid: 0), user: bob, by: ada, time: .epoch))
         #expect(denial(script) != nil)
     }
 

@@ -191,7 +191,7 @@ struct UserTests {
     }
 
     @Test mutating func `A new user inherits nothing from a local user`() {
-        let account = Account(uid: 1000, gid: 1000)
+        let account = UnixUser(uid: 1000, gid: 1000)
         bench.apply(.access(.setAccount(account, user: Self.bo, by: Bench.user, time: Bench.at(0))))
         let named = ShareAccount(name: AccountID(rawValue: "bo2-lab"))
         bench.apply(.share(.setAccountShare(named, by: Bench.user, time: Bench.at(0))))
@@ -215,7 +215,7 @@ struct UserTests {
         logIn()
         #expect(bench.state.shares.account(Self.physics)?.members == [Self.bo])
         #expect(bench.state.shares.account(AccountID(rawValue: "bo-lab"))?.quota.jobs == 2)
-        #expect(bench.state.access.account(of: Self.bo) == Account(uid: 2000, gid: 2000))
+        #expect(bench.state.access.account(of: Self.bo) == UnixUser(uid: 2000, gid: 2000))
         #expect(users[Self.bo]?.membership?.setup == .pending)
         bench.apply(.access(.setAccount(nil, user: Self.bo, by: Bench.user, time: Bench.at(1))))
         #expect(logIn("2").flatMap { bench.state.access.account(of: $0.user) }?.uid == 2001)

@@ -8,7 +8,7 @@ import Testing
 final class FolderDeliveryTests: Sendable {
     private let root = "/tmp/godwit-delivery-\(UInt64.random(in: 0 ... .max))"
     /// The answers to the permit's questions; the last one is repeated.
-    private let standings = Mutex<[WritePermit.Standing]>([])
+    private let ownerships = Mutex<[WritePermit.Ownership]>([])
 
     init() throws {
         for (path, text) in ["new/a": "new", "new/b": "new", "out/r/a": "old", "out/r/b": "old", "out/r/c": "old"] {
@@ -20,13 +20,13 @@ final class FolderDeliveryTests: Sendable {
     deinit { try? FileSystem.removeAll(root) }
 
     /// Returns the content of all files at the destination, hidden ones included.
-    private func deliver(asWhole: Bool, while answers: [WritePermit.Standing]) async throws -> [String] {
-        standings.withLock { $0 = answers }
-        let permit = WritePermit(name: "job-1") { self.standings.withLock { $0.count > 1 ? $0.removeFirst() : $0[0] } }
+    private func deliver(asWhole: Bool, while answers: [WritePermit.Ownership]) async throws -> [String] {
+        ownerships.withLock { $0 = answers }
+        let permit = WritePermit(name: "job-1") { self.ownerships.withLock { $0.count > 1 ? $0.removeFirst() : $0[0] } }
         do {
             _ = try await permit.run { [root] in
                 try await tryOnThread {
-                    var delivery = FolderDelivery(account: Account(uid: 0, gid: 0), permit: permit)
+                    var delivery = FolderDelivery(unixUser: UnixUser(uid: 0, gid: 0), permit: permit)
                     try delivery.deliver(root + "/new", to: root + "/out", below: ["r"], asWhole: asWhole)
                 }
             }

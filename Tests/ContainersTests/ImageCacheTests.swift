@@ -106,7 +106,7 @@ import Testing
             let own = try await node.images.prepare(source)
             #expect(try await node.images.prepare(source, pinned: theirs.pin).key == theirs.key)
             var access = ImageAccess()
-            access.doubtsPin = true
+            access.distrustsPin = true
             #expect(try await node.images.prepare(source, pinned: own.pin, access: access).key == own.key)
             let error = await #expect(throws: ContainerError.self) {
                 try await node.images.prepare(source, pinned: theirs.pin, access: access)

@@ -291,7 +291,7 @@ struct NetworkTests {
                         try await to.runtime.announce(next)
                         try await to.runtime.unlockNetwork(of: next)
                         if let memory {
-                            let arrival = await to.runtime.arrival(of: next)?.end()
+                            let arrival = await to.runtime.postCopyServer(of: next)?.end()
                             if case .complete? = arrival?.0 {} else { Issue.record("\(String(describing: arrival))") }
                             try await memory.complete()
                         }

@@ -110,7 +110,7 @@ final class FilePages: PageSource {
             let (request, pages) = try await dumped(node, megabytes: 24)
             #expect(pages.byteCount >= .mebibytes(48))
             let running = try await node.runtime.restore(request)
-            let arrival = try #require(node.runtime.arrival(of: running.id))
+            let arrival = try #require(node.runtime.postCopyServer(of: running.id))
             #expect(arrival.bytesServed < pages.byteCount && !arrival.hasEnded)
             #expect(try await node.line(of: running.id) { $0.hasPrefix("count") } != nil)
             #expect(FileSystem.exists("\(node.folder)/state/containers/a-2/pages"))
@@ -149,7 +149,7 @@ final class FilePages: PageSource {
             try place(node, "verify-child")
             let exit = try await node.runtime.exit(of: running.id)
             #expect(exit.isMemoryLost && exit.cause == .signal(SIGKILL))
-            let arrival = try #require(node.runtime.arrival(of: running.id))
+            let arrival = try #require(node.runtime.postCopyServer(of: running.id))
             #expect(arrival.failure is FilePages.Gone && pages.isClosed)
             let wrong = try node.runtime.logs(of: running.id).tail(1000).lines.filter { $0.text.hasSuffix("wrong") }
             #expect(wrong.isEmpty)
@@ -185,7 +185,7 @@ final class FilePages: PageSource {
             try place(node, "stop")
             let exit = try await node.runtime.exit(of: running.id)
             #expect(exit.cause == .code(7) && !exit.isMemoryLost)
-            let arrival = try #require(node.runtime.arrival(of: running.id))
+            let arrival = try #require(node.runtime.postCopyServer(of: running.id))
             if case .failed(let error) = await arrival.end().result { Issue.record(error) }
             #expect(pages.isClosed)
         }
@@ -198,7 +198,7 @@ final class FilePages: PageSource {
                 let running = try await node.runtime.restore(request)
                 // The first page may be asked for only after the first process runs.
                 #expect(try await node.runtime.exit(of: running.id).isMemoryLost)
-                throw try #require(node.runtime.arrival(of: running.id)?.failure)
+                throw try #require(node.runtime.postCopyServer(of: running.id)?.failure)
             }
             #expect(pages.isClosed)
             // CRIU was killed with the container's root, and hierarchies of cgroups, mounted in folders of its own.
@@ -227,7 +227,7 @@ final class FilePages: PageSource {
             var request = Containers.RestoreRequest(id: ContainerID(rawValue: "a-2"), image: node.image, folder: folder)
             (request.pages, request.isFenced) = (memory, true)
             let second = try await node.runtime.restore(request)
-            let arrival = try #require(node.runtime.arrival(of: second.id))
+            let arrival = try #require(node.runtime.postCopyServer(of: second.id))
             for file in ["verify", "verify-child"] {
                 try FileSystem.writeAtomically("", to: "\(node.folder)/state/containers/a-2/bundle/rootfs/data/\(file)")
             }

@@ -240,7 +240,7 @@ extension TestNode {
     fileprivate func securityContext(uid: UInt32 = 1234) -> SecurityContext {
         SecurityContext(
             user: UserID(rawValue: "bob"),
-            account: Account(uid: uid, gid: uid == 0 ? 0 : 1235, groups: [44]),
+            unixUser: UnixUser(uid: uid, gid: uid == 0 ? 0 : 1235, groups: [44]),
             paths: [AllowedPath(allowed, isWritable: true), AllowedPath(image.rootFolder)]
         )
     }

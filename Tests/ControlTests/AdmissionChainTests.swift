@@ -61,7 +61,7 @@ struct AdmissionChainTests {
             }
             #expect(failure?.code == .forbidden && failure?.message.contains("no Unix user") == true)
 
-            let account = Account(uid: 1000, gid: 100)
+            let account = UnixUser(uid: 1000, gid: 100)
             let commands: [AccessCommand] = [
                 .setAccount(account, user: Self.ada, by: Self.ada, time: .epoch),
                 .setScripts(ScriptRules(image: nil, runsOnNodes: true), by: Self.ada, time: .epoch),

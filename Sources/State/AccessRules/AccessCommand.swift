@@ -12,7 +12,7 @@ package enum AccessCommand: SubsystemCommand {
     /// Takes back what was said of a path for one user, or for all.
     case withdrawPath(String, user: UserID?, by: UserID, time: Timestamp)
     /// Says which account a user's name stands for; nil for none.
-    case setAccount(Account?, user: UserID, by: UserID, time: Timestamp)
+    case setAccount(UnixUser?, user: UserID, by: UserID, time: Timestamp)
     /// Opens an address for forwarding, or closes it again.
     case setAddress(OpenAddress, isOpen: Bool, by: UserID, time: Timestamp)
     /// Says which nodes may vote; empty for any.

@@ -47,7 +47,7 @@ package struct AccessPolicy: Sendable, Codable, Equatable {
     /// Sorted by path, then by user.
     package private(set) var paths: [AllowedPath] = []
     /// By the names of users.
-    package private(set) var accounts: [String: Account] = [:]
+    package private(set) var accounts: [String: UnixUser] = [:]
     /// The nodes that may vote, sorted; empty when any may.
     package private(set) var voters: [NodeID] = []
     /// Left out of the stored form until one is opened.
@@ -88,7 +88,7 @@ package struct AccessPolicy: Sendable, Codable, Equatable {
     package mutating func givePrivacyUp() { isPrivate = nil }
 
     /// The account that a user's name stands for.
-    package func account(of user: UserID) -> Account? { accounts[user.rawValue] }
+    package func account(of user: UserID) -> UnixUser? { accounts[user.rawValue] }
 
     /// Where users may forward to, the oldest first.
     package var openAddresses: [OpenAddress] { addresses ?? [] }
@@ -229,7 +229,7 @@ package struct AccessPolicy: Sendable, Codable, Equatable {
         return "Path \(paths.remove(at: index).path) is no longer listed for \(Self.name(user))."
     }
 
-    private mutating func set(_ account: Account?, of user: UserID) throws(Refusal) -> String {
+    private mutating func set(_ account: UnixUser?, of user: UserID) throws(Refusal) -> String {
         guard let account else {
             guard accounts.removeValue(forKey: user.rawValue) != nil else {
                 throw Refusal(.notFound, "User \(user) has no Unix user; `godwit access show` has the list.")
@@ -239,7 +239,7 @@ package struct AccessPolicy: Sendable, Codable, Equatable {
         guard account.isValid else {
             throw Refusal(
                 .invalid,
-                "A Unix user has IDs up to \(Int32.max), and at most \(Account.groupLimit) supplementary groups."
+                "A Unix user has IDs up to \(Int32.max), and at most \(UnixUser.groupLimit) supplementary groups."
             )
         }
         guard accounts.count < Self.entryLimit || self.account(of: user) != nil else {

@@ -4,7 +4,7 @@ package import JobModel
 package struct SecurityContext: Sendable, Hashable {
     /// Who submitted the job.
     package let user: UserID
-    package let account: Account
+    package let unixUser: UnixUser
     let paths: [AllowedPath]
     /// Whether the user's name has come to stand for another account, or none, since the job was accepted.
     var isOutdated = false
@@ -12,29 +12,29 @@ package struct SecurityContext: Sendable, Hashable {
     var mayRunOnNodeFiles = false
 
     /// `paths` are those that are allowed to this user.
-    package init(user: UserID, account: Account, paths: [AllowedPath]) {
+    package init(user: UserID, unixUser: UnixUser, paths: [AllowedPath]) {
         self.user = user
-        self.account = account
+        self.unixUser = unixUser
         self.paths = paths
     }
 
     /// Refuses a job that names a path which is not allowed, or wants to be another than the account.
     package func check(_ job: JobSpecification) throws(AccessDenial) {
-        guard account != .forOwnNodes else {
+        guard unixUser != .forOwnNodes else {
             throw AccessDenial(
                 "The job may use paths only on the nodes of \(user).",
                 remedy: "Keep it there with the constraint `labels: {\(NodeOwner.labelKey): \(user)}`."
             )
         }
         guard !isOutdated else {
-            let groups = account.groups.map { " --group \($0)" }.joined() + (account.isRoot ? " --allow-root" : "")
+            let groups = unixUser.groups.map { " --group \($0)" }.joined() + (unixUser.isRoot ? " --allow-root" : "")
             throw AccessDenial(
-                "The job was accepted for the Unix user \(account), to which \(user) is no longer mapped.",
+                "The job was accepted for the Unix user \(unixUser), to which \(user) is no longer mapped.",
                 remedy: "Submit it again, or ask an administrator for "
-                    + "`godwit access unix-users set \(user) \(account)\(groups)`."
+                    + "`godwit access unix-users set \(user) \(unixUser)\(groups)`."
             )
         }
-        if job.runsOnNodeFiles, !mayRunOnNodeFiles || account.isRoot {
+        if job.runsOnNodeFiles, !mayRunOnNodeFiles || unixUser.isRoot {
             throw AccessDenial(
                 "Jobs of \(user) may not use the node's own programs.",
                 remedy:
@@ -53,9 +53,9 @@ package struct SecurityContext: Sendable, Hashable {
                 remedy: "Leave `capabilities.add` out, or ask an administrator for the admin role."
             )
         }
-        if job.seesNode, let wanted = job.user, !["\(account.uid)", "\(account)"].contains(wanted) {
+        if job.seesNode, let wanted = job.user, !["\(unixUser.uid)", "\(unixUser)"].contains(wanted) {
             throw AccessDenial(
-                "A job of \(user) with a mount or root file system of the node runs as \(account), not as '\(wanted)'.",
+                "A job of \(user) with a mount or root file system of the node runs as \(unixUser), not as '\(wanted)'.",
                 remedy: "Leave `user` out, or ask an administrator for another Unix user or the admin role."
             )
         }
@@ -128,7 +128,7 @@ extension AccessPolicy {
     /// Judges the job of a user who is no administrator.
     ///
     /// - Returns: the account that the job is bound to for its life; nil when it needs none.
-    package func admit(_ job: JobSpecification, of user: UserID) throws(AccessDenial) -> Account? {
+    package func admit(_ job: JobSpecification, of user: UserID) throws(AccessDenial) -> UnixUser? {
         guard isClosed(.paths) || job.runsOnNodeFiles else { return nil }
         // With every other transport skopeo reads files or stores of the node, as root.
         if case .registry(let reference) = job.image, !reference.hasPrefix("docker://"), job.hasContainer {
@@ -142,14 +142,14 @@ extension AccessPolicy {
         let first = job.pathsOnNode.first ?? staged ?? job.outputFolder ?? job.files.trigger?.folder
         guard let path = job.runsOnNodeFiles ? "the node's own programs" : first else { return nil }
         if !job.runsOnNodeFiles, owner(user) != nil, job.isMirrored || job.isForNodes(of: user) { return .forOwnNodes }
-        guard let account = account(of: user) else {
+        guard let unixUser = account(of: user) else {
             throw AccessDenial(
                 "The job uses \(path), and \(user) has no Unix user on the nodes.",
                 remedy: "An administrator gives one with `godwit access unix-users set \(user) UID:GID`."
             )
         }
-        try securityContext(of: user, boundTo: account).check(job)
-        return account
+        try securityContext(of: user, boundTo: unixUser).check(job)
+        return unixUser
     }
 
     /// Judges the import of a checkpoint by a user who is no administrator.
@@ -162,21 +162,21 @@ extension AccessPolicy {
     }
 
     /// What holds now for a job that was bound to an account.
-    package func securityContext(of user: UserID, boundTo account: Account) -> SecurityContext {
-        guard account != .forOwnNodes else { return SecurityContext(user: user, account: account, paths: []) }
+    package func securityContext(of user: UserID, boundTo unixUser: UnixUser) -> SecurityContext {
+        guard unixUser != .forOwnNodes else { return SecurityContext(user: user, unixUser: unixUser, paths: []) }
         guard isClosed(.paths) else {
-            return SecurityContext(user: user, account: account, paths: [AllowedPath("/", isWritable: true)])
+            return SecurityContext(user: user, unixUser: unixUser, paths: [AllowedPath("/", isWritable: true)])
         }
         var securityContext = SecurityContext(
             user: user,
-            account: account,
+            unixUser: unixUser,
             paths: paths.filter { $0.user ?? user == user }
         )
         securityContext.mayRunOnNodeFiles = scripts?.runsOnNodes == true
         let present = self.account(of: user)
         securityContext.isOutdated =
-            present?.uid != account.uid || present?.gid != account.gid
-            || !Set(account.groups).isSubset(of: present?.groups ?? [])
+            present?.uid != unixUser.uid || present?.gid != unixUser.gid
+            || !Set(unixUser.groups).isSubset(of: present?.groups ?? [])
         return securityContext
     }
 }

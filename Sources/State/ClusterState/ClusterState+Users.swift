@@ -241,7 +241,7 @@ extension ClusterState {
         if let range = provider.unixUsers {
             let uid = try unixID(for: login, in: range, claim: provider.uidClaim)
             record.assignedUID = uid
-            let account = Account(uid: uid, gid: mappings.compactMap(\.unixGroup).first ?? uid)
+            let account = UnixUser(uid: uid, gid: mappings.compactMap(\.unixGroup).first ?? uid)
             _ = try access.apply(.setAccount(account, user: name, by: Self.leader, time: login.time), audit: &auditLog)
         }
         return record

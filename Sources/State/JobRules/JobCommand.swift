@@ -158,7 +158,7 @@ package struct Submission: Sendable, Codable, Equatable {
     package var idempotencyKey: String?
     package var admission: AdmissionSummary?
     /// With whose rights it uses paths of a node; nil when it uses none, or is free to use any; version 8.
-    package var account: Account?
+    package var account: UnixUser?
     /// The key with which the job's containers act as its owner; version 10.
     @Rare package var token: UserKey?
     /// What the leader has found out about its ties to other jobs; version 9.
@@ -174,7 +174,7 @@ package struct Submission: Sendable, Codable, Equatable {
         time: Timestamp,
         idempotencyKey: String? = nil,
         admission: AdmissionSummary? = nil,
-        account: Account? = nil
+        account: UnixUser? = nil
     ) {
         self.id = id
         self.specification = specification

@@ -23,7 +23,7 @@ package struct JobRecord: Sendable, Codable, Equatable {
     /// What admission control said when the job came; nil when nobody asked.
     @Rare package internal(set) var admission: AdmissionSummary?
     /// With whose rights it uses paths of a node; nil when it uses none, or is free to use any.
-    @Rare package internal(set) var account: Account?
+    @Rare package internal(set) var account: UnixUser?
     /// The key with which its containers act as its owner; version 10.
     @Rare package internal(set) var token: UserKey?
     /// Nil for a job that has nothing to do with others.

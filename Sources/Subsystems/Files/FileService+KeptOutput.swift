@@ -293,7 +293,7 @@ extension FileService {
                 if order.user.isEmpty || order.user == kept.user, kept.isNamed(order.id) { reply.outputs.append(kept) }
             }
         case .deliver:
-            let account = order.account.isEmpty ? nil : try JSONDecoder().decode(Account.self, from: order.account)
+            let account = order.account.isEmpty ? nil : try JSONDecoder().decode(UnixUser.self, from: order.account)
             let access = await replica.state.access
             let isOwn = await replica.state.node(node)?.owner?.user.rawValue == order.user
             let securityContext = (isOwn ? nil : account).map {

@@ -21,10 +21,10 @@ extension FileService: JobSupplier {
         access.user = job.submitter
         access.pull = files.pull ?? .newer
         if job.specification.isPortable, await !replica.isView {
-            access.doubtsPin = await replica.state.nodes.contains { $0.owner != nil } || !policy.ownerRules.isEmpty
+            access.distrustsPin = await replica.state.nodes.contains { $0.owner != nil } || !policy.ownerRules.isEmpty
         }
         await connect(&access, for: job.isolatedAccount)
-        if job.specification.isIsolated { access.requireRoom = roomCheck(of: job.submitter) }
+        if job.specification.isIsolated { access.requireSpace = roomCheck(of: job.submitter) }
         if let name = files.registryLogin { access.login = (name, { try await self.secret(name, of: job) }) }
         // A node that only lends the image is not given the login.
         if access.login != nil, access.pull == .newer, !job.needsSupplies(on: node) { access.pull = .missing }
@@ -34,7 +34,7 @@ extension FileService: JobSupplier {
                 { try await self.bringing("its image", to: job) { try await self.copy(digest, of: job, $0).content } }
             )
         } else {
-            access.borrow = { try await self.borrow(for: job, pinned: $0, $1) }
+            access.fetchFromPeer = { try await self.borrow(for: job, pinned: $0, $1) }
         }
         return access
     }

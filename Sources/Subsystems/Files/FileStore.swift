@@ -181,7 +181,7 @@ package final class FileStore: Sendable {
     func unpacked(_ entry: Entry) async throws -> String {
         try await form("unpacked", of: entry) { path in
             try requireRoom(for: FileSystem.status(entry.content)?.size.rawValue ?? 0, of: entry.owner)
-            try await withRoomCheck({ try self.requireRoom(for: 0, of: entry.owner) }) {
+            try await withSpaceCheck({ try self.requireRoom(for: 0, of: entry.owner) }) {
                 let result = try await Extractor(into: path, timeout: Self.timeLimit).unpackInput(
                     HeldFile(entry.content)
                 )

@@ -22,13 +22,13 @@ extension NodeController {
         // All room is claimed before the first end is reported, after which waiting jobs begin.
         let (own, strays, gone) = claimRoom(of: found, state)
         let limit = Self.adoptionsAtOnce
-        try await strays.mapAtOnce(limit: limit) { await self.endStray($0, state.job($0.key.job)) }
-        try await own.mapAtOnce(limit: limit) { own in
+        try await strays.concurrentMap(limit: limit) { await self.endStray($0, state.job($0.key.job)) }
+        try await own.concurrentMap(limit: limit) { own in
             await CurrentJob.$id.withValue(own.record.id) {
                 await self.runner(for: own.record.id).adopt(own.container, own.record, stored: stored)
             }
         }
-        try await gone.mapAtOnce(limit: limit) { await self.runner(for: $0.id).reportGone($0, stored: stored) }
+        try await gone.concurrentMap(limit: limit) { await self.runner(for: $0.id).reportGone($0, stored: stored) }
         if let absence {
             logger.error("checkpoints.absent", metadata: ["reason": "\(absence)"])
         } else {

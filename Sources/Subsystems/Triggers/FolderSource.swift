@@ -46,7 +46,7 @@ final class FolderSource: Sendable {
 
     /// Lists as `account`, or as the agent; it returns when cancelled, even if the file system hangs.
     func list(
-        as account: Account?,
+        as account: UnixUser?,
         opening open: @escaping @Sendable () throws -> HeldFile?
     ) async throws -> SourceListing {
         try memory.withLock { memory in
@@ -96,7 +96,7 @@ final class FolderSource: Sendable {
         return events.contains { $0.kind != .unwatched }
     }
 
-    private func walk(_ root: HeldFile?, as account: Account?) throws -> SourceListing {
+    private func walk(_ root: HeldFile?, as account: UnixUser?) throws -> SourceListing {
         guard let root, root.status?.kind == .folder else {
             throw ListingError(
                 "there is no folder \(path); create it, or name the nodes that have it in the function's `constraints`"

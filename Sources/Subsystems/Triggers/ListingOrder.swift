@@ -7,7 +7,7 @@ struct ListingOrder: Sendable, Codable {
     var function: JobID
     var owner: UserID
     /// Nil for an owner who may use any path.
-    var account: Account?
+    var account: UnixUser?
     var trigger: FunctionTrigger
     /// See `JobRecord.isolatedAccount`.
     var isolatedAccount: AccountID?

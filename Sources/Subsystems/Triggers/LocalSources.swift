@@ -48,7 +48,7 @@ final class LocalSources: Sendable {
             group.addTask(name: "trigger.list") { [self] in
                 switch source(of: order) {
                 case .folder(let folder):
-                    try await folder.list(as: context?.account) { try self.open(order.trigger.folder ?? "", context) }
+                    try await folder.list(as: context?.unixUser) { try self.open(order.trigger.folder ?? "", context) }
                 case .storage(let place):
                     try await list(
                         BucketListing(of: place, secret: login, named: order.trigger.login ?? ""),

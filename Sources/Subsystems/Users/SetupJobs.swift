@@ -28,7 +28,7 @@ struct SetupJobs: Sendable {
     }
 
     /// Returns the job's ID; a second call for the same user finds the first job.
-    func submit(_ job: LoginProvider.SetupJob, for user: UserRecord, unixUser: Account?) async throws -> JobID {
+    func submit(_ job: LoginProvider.SetupJob, for user: UserRecord, unixUser: UnixUser?) async throws -> JobID {
         let environment = [
             ("LOGIN_USER", user.name.rawValue), ("LOGIN_UID", unixUser.map { "\($0.uid)" } ?? ""),
             ("LOGIN_GID", unixUser.map { "\($0.gid)" } ?? ""),

@@ -13,7 +13,7 @@ extension BundleBuilder {
         user: RuntimeSpecification.Process.User
     ) throws {
         let writable = request.mounts.filter { !$0.isReadOnly }.map { $0.source + "/." }
-        guard let account, !writable.isEmpty else { return }
+        guard let unixUser, !writable.isEmpty else { return }
         // The dot tells a path in a mount from one in a root folder that lies below the mount's source.
         var mounts = mounts
         for index in mounts.indices where writable.contains(mounts[index].source + "/.") {
@@ -35,7 +35,7 @@ extension BundleBuilder {
                 } catch {
                     throw ContainerError(
                         .pathRefused,
-                        "Unix user \(account) can neither reach nor create \(path) in the job's mounts.",
+                        "Unix user \(unixUser) can neither reach nor create \(path) in the job's mounts.",
                         remedy: "Create it on the node, or choose another working directory or mount target."
                     )
                 }

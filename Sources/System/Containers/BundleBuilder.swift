@@ -14,7 +14,7 @@ struct BundleBuilder {
     /// Whether programs are to run below godwit-init.
     var hasInit = false
     /// As whom it runs, without a way to become another; nil leaves that to the job and its image.
-    var account: Account?
+    var unixUser: UnixUser?
     /// Godwit's own, hidden where the node's folders show them.
     var privatePaths: [String] = []
     /// Whether it gets a user namespace.
@@ -58,10 +58,10 @@ struct BundleBuilder {
                 remedy: "Write an absolute path in the container."
             )
         }
-        let granted = account == nil ? request.setup.capabilities : []
+        let granted = unixUser == nil ? request.setup.capabilities : []
         let bounding = granted.map { "CAP_" + $0 }
         let capabilities = user.uid == 0 ? bounding : []
-        let ofNode = image.key.isOfNode ? NodeFiles.mounts : []
+        let ofNode = image.key.isOfNode ? NodeRootImage.mounts : []
         let hidden = privatePaths.filter { path in ofNode.contains { path.hasPrefix($0.destination + "/") } }
         let binds = try (request.mounts + request.suppliedMounts.map(\.mount)).map(bind)
         let mounts = try ofNode + standardMounts(request) + Self.nested(binds + devices.mounts)
@@ -164,19 +164,19 @@ struct BundleBuilder {
     }
 
     private func user(of request: StartRequest) throws -> (user: RuntimeSpecification.Process.User, home: String) {
-        guard let account else { return try ImageUsers(request.image).resolve(request.user ?? request.image.user) }
-        return (.init(uid: account.uid, gid: account.gid, additionalGids: account.groups), "/")
+        guard let unixUser else { return try ImageUsers(request.image).resolve(request.user ?? request.image.user) }
+        return (.init(uid: unixUser.uid, gid: unixUser.gid, additionalGids: unixUser.groups), "/")
     }
 
     /// Looks at the container's files with no more rights than it will have: what is found is told in errors.
     func looking<Value>(into image: PreparedImage, _ body: (_ root: String) throws -> Value) throws -> Value {
-        guard let account else { return try body(image.rootFolder) }
+        guard let unixUser else { return try body(image.rootFolder) }
         // Read once, and the account may not be able to.
         _ = ContainerFiles.own
-        if image.key.isOfFolder { return try account.withRights { try body(image.rootFolder) } }
+        if image.key.isOfFolder { return try unixUser.withRights { try body(image.rootFolder) } }
         // The folders above an unpacked image are closed.
         let root = try HeldFile(image.rootFolder)
-        return try withExtendedLifetime(root) { try account.withRights { try body(root.path) } }
+        return try withExtendedLifetime(root) { try unixUser.withRights { try body(root.path) } }
     }
 
     /// Fits a dumped container's configuration to its new folder and cgroup, without limits.

@@ -13,7 +13,7 @@ struct ContainerFolder: Sendable, Equatable {
     var configuration: String { "\(path)/bundle/config.json" }
     /// What runc is given instead of the bundle when the job has mounts; see ``HeldPaths``.
     var stagedBundle: String { "\(path)/staged" }
-    /// The script through which CRIU waits for an ``AccountInspection``.
+    /// The script through which CRIU waits for an ``PrivilegeInspection``.
     var inspection: String { "\(path)/inspection" }
     var rootMount: String { "\(path)/bundle/rootfs" }
     var upper: String { "\(path)/layer/upper" }

@@ -3,17 +3,17 @@ internal import JobModel
 internal import Glibc
 internal import LinuxSystem
 
-// Holds a container before its first instruction, for an `AccountInspection`, a check of its `MountedFiles`, or its
+// Holds a container before its first instruction, for an `PrivilegeInspection`, a check of its `MountedFiles`, or its
 // tracker.
 extension ContainerRuntime {
     /// Lets a container run that runc has only created, if it passes.
     func startInspected(
         _ created: RunningContainer,
-        as account: Account?,
+        as unixUser: UnixUser?,
         _ user: RuntimeSpecification.Process.User
     ) async throws {
-        if let account {
-            let inspection = try AccountInspection(of: created.process.pid, as: account)
+        if let unixUser {
+            let inspection = try PrivilegeInspection(of: created.process.pid, as: unixUser)
             try inspection.requireIdentity(user)
             try inspection.requireDirectory()
         }
@@ -37,12 +37,12 @@ extension ContainerRuntime {
     /// Restores a container; CRIU asks through a script when all files are open, and gives up unless it hears yes.
     func restoreInspected(
         _ request: RestoreRequest,
-        as account: Account?,
+        as unixUser: UnixUser?,
         _ folder: ContainerFolder,
         _ cgroup: Cgroup
     ) async throws -> RunningContainer {
         let mounted = MountedFiles.read(in: request.folder + "/images")
-        guard account != nil || mounted != nil || request.tracking != nil else {
+        guard unixUser != nil || mounted != nil || request.tracking != nil else {
             return try await launchRestore(request, folder, cgroup)
         }
         let script = folder.inspection
@@ -53,7 +53,7 @@ extension ContainerRuntime {
         let inspecting = Task(name: "inspect \(request.id)") {
             while !FileSystem.exists("\(script).asked") { try await Task.sleep(for: .milliseconds(2)) }
             do {
-                try await tryOnThread { try Self.inspect(cgroup, folder, as: account, mounted) }
+                try await tryOnThread { try Self.inspect(cgroup, folder, as: unixUser, mounted) }
                 if request.tracking != nil { try await attachTracker(in: folder, to: Self.firstProcess(in: cgroup)) }
             } catch {
                 try FileSystem.writePlain([], to: script + ".no")
@@ -103,7 +103,7 @@ extension ContainerRuntime {
     private static func inspect(
         _ cgroup: Cgroup,
         _ folder: ContainerFolder,
-        as account: Account?,
+        as unixUser: UnixUser?,
         _ mounted: MountedFiles?
     ) throws {
         let own = FileSystem.linkTarget("/proc/self/ns/mnt")
@@ -112,9 +112,9 @@ extension ContainerRuntime {
         guard !restored.isEmpty else { throw SystemError("find the restored processes in", cgroup.path, code: ESRCH) }
         // The processes hold their locks again, so what is unchanged now stays so.
         try mounted?.verify(ProcessFile.all(of: restored, folder.readSpecification()))
-        guard let account else { return }
+        guard let unixUser else { return }
         for pid in restored {
-            let inspection = try AccountInspection(of: pid, as: account)
+            let inspection = try PrivilegeInspection(of: pid, as: unixUser)
             try inspection.requireDirectory()
             try inspection.requireFiles(besides: "\(folder.criuWork)/restore.log")
         }

@@ -17,7 +17,7 @@ struct PageFetch: Sendable {
 extension ContainerRuntime {
     /// The memory that a container still waits for, or waited for; nil when it never did, or an earlier agent restored
     /// it.
-    package func arrival(of id: ContainerID) -> PostCopyServer? { arrivals.withLock { $0[id] } }
+    package func postCopyServer(of id: ContainerID) -> PostCopyServer? { arrivals.withLock { $0[id] } }
 
     /// Whether a container whose restore failed may have run for a moment; known until the container is removed.
     package func mayHaveRun(_ id: ContainerID) -> Bool { ranInVain.withLock { $0.contains(id) } }

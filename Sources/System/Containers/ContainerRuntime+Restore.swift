@@ -42,13 +42,13 @@ extension ContainerRuntime {
             if $0.source.hasPrefix(configuration.stateFolder + "/") { return true }
             return request.securityContext == nil || named.contains($0.source)
                 // A folder that was open to the user at the start, and may be no more.
-                || request.image.key.isOfNode && !NodeFiles.mounts.map(\.source).contains($0.source)
+                || request.image.key.isOfNode && !NodeRootImage.mounts.map(\.source).contains($0.source)
         }
         let paths = try HeldPaths(
             image: request.image,
             mounts: mounts,
             supplied: request.suppliedMounts,
-            by: pathGuard(request.securityContext)
+            by: userFolders.pathGuard(request.securityContext)
         )
         let map = try layerMap(restoring: specification)
         return try await undoing(request.id) {
@@ -99,7 +99,7 @@ extension ContainerRuntime {
             if map != nil { try openImages(in: request.folder) }
             func run() async throws -> RunningContainer {
                 try await failingOnForeignLock(in: request.id) {
-                    try await restoreInspected(request, as: paths.account, folder, cgroup)
+                    try await restoreInspected(request, as: paths.unixUser, folder, cgroup)
                 }
             }
             let running: RunningContainer

@@ -103,22 +103,22 @@ package final class ContainerRuntime: Sendable {
             image: request.image,
             mounts: request.mounts,
             supplied: request.suppliedMounts,
-            by: pathGuard(request.securityContext)
+            by: userFolders.pathGuard(request.securityContext)
         )
-        bundle.account = paths.account
+        bundle.unixUser = paths.unixUser
         bundle.cdiFolders = configuration.cdiFolders
         bundle.privatePaths = [configuration.stateFolder, configuration.runtimeFolder] + configuration.privatePaths
         // One that runs as a Unix user of the node has no root, and needs its own ID for the node's files.
         var map: IDMap?
         if request.setup.isPortable == true {
-            let hostUser = PortableContainer.hostUser(of: request, account: paths.account)
+            let hostUser = PortableContainer.hostUser(of: request, unixUser: paths.unixUser)
             (bundle.portable, map) = ((hostUser, try portableCRIU()), try layerMap(root: hostUser))
-        } else if request.isolation != nil, paths.account == nil, Privileges.current.isRoot {
+        } else if request.isolation != nil, paths.unixUser == nil, Privileges.current.isRoot {
             map = try layerMapIfSupported()
             bundle.hasUserNamespace = map != nil
         }
         // In a user namespace runc has no more rights than the account.
-        let inspected = bundle.portable == nil ? paths.account : nil
+        let inspected = bundle.portable == nil ? paths.unixUser : nil
         let isHeld = inspected != nil || request.tracking != nil
         let specification = try bundle.specification(for: unlimited)
         let hasNetworkHook = specification.makesNetwork && request.network != nil
@@ -371,7 +371,15 @@ package final class ContainerRuntime: Sendable {
         }
     }
 
-    // MARK: Asking
+    // MARK: Queries
+
+    /// Access to users' folders under this runtime's configuration.
+    package var userFolders: UserFolders { UserFolders(configuration) }
+
+    /// The files that an exited container has written.
+    package func output(of id: ContainerID) throws -> ContainerOutput {
+        ContainerOutput(folder: try existingFolder(of: id))
+    }
 
     /// Reads the container's output.
     package func logs(of id: ContainerID) throws -> LogReader {

@@ -1,12 +1,12 @@
-package import AccessRules
-package import JobModel
+internal import AccessRules
+internal import JobModel
 internal import Glibc
-package import LinuxSystem
+internal import LinuxSystem
 
 /// The files of the node that show in one container, held from their check until runc has mounted them.
 struct HeldPaths {
     /// As whom the container runs; nil leaves that to the job.
-    let account: Account?
+    let unixUser: UnixUser?
     private let root: HeldFile?
     private var sources: [[UInt8]: HeldFile] = [:]
     private let isRecursive: Bool
@@ -21,7 +21,7 @@ struct HeldPaths {
         root = image.key.isOfFolder ? try pathGuard.require(image.rootFolder, for: .image) : nil
         let seesNode = root != nil || !mounts.isEmpty || image.key.isOfNode
         // An agent without root runs every job as its own user.
-        account = !seesNode || !Privileges.current.isRoot ? nil : pathGuard.securityContext?.account
+        unixUser = !seesNode || !Privileges.current.isRoot ? nil : pathGuard.securityContext?.unixUser
         isRecursive = pathGuard.isRecursive
         for own in supplied { sources[Array(own.mount.source.utf8)] = own.folder }
         // Of a source that is named twice the last is kept, so that must be the one that was judged for writing.
@@ -94,32 +94,6 @@ struct MountStage {
     }
 
     func clear() { Mounts.removeMountPoints(in: path) }
-}
-
-extension ContainerRuntime {
-    /// Refuses mounts that a job may not have on this node.
-    package func requireMounts(_ mounts: [JobSpecification.Mount], under securityContext: SecurityContext?) throws {
-        for mount in mounts {
-            _ = try pathGuard(securityContext).open(mount.source, for: .mount(isWritten: !mount.isReadOnly))
-        }
-    }
-
-    /// Opens the source of a mount that a job may write.
-    package func openWritable(
-        _ mount: JobSpecification.Mount,
-        under securityContext: SecurityContext?
-    ) throws -> HeldFile {
-        try pathGuard(securityContext).require(mount.source, for: .mount(isWritten: true))
-    }
-
-    /// Opens a folder that a job may read; nil if there is none.
-    package func openFolder(_ path: String, under securityContext: SecurityContext?) throws -> HeldFile? {
-        try pathGuard(securityContext).open(path, for: .mount(isWritten: false))
-    }
-
-    func pathGuard(_ securityContext: SecurityContext?) -> PathGuard {
-        PathGuard(configuration: configuration, securityContext: securityContext)
-    }
 }
 
 extension RuntimeSpecification {

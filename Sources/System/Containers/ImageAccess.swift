@@ -21,13 +21,13 @@ package struct ImageAccess: Sendable {
     /// The digest of the archive that the user has sent, and what gives its path here.
     package var upload: (digest: String, file: @Sendable () async throws -> String)?
     /// Gets it from another node, or this one of several; throws the error that it is given when none has it.
-    package var borrow: (@Sendable (PinnedImage?, ContainerError) async throws -> PreparedImage)?
+    package var fetchFromPeer: (@Sendable (PinnedImage?, ContainerError) async throws -> PreparedImage)?
     /// Asks for the digest of a reference more cheaply than skopeo does, with the content of the file of logins.
     package var probe: (@Sendable (String, [UInt8]?) async -> DigestAnswer)?
     /// Says why the node may not connect to an IP address and port for this job, or nil.
     package var connectionRefusal: (@Sendable (String, UInt16) -> String?)?
     /// Throws when the job's owner may store no more on this node.
-    package var requireRoom: (@Sendable () async throws -> Void)?
+    package var requireSpace: (@Sendable () async throws -> Void)?
     /// The image rule that allows the image; nil when none is needed.
     package var rule: ImageRule?
     /// Why the image rules refuse it.
@@ -37,7 +37,7 @@ package struct ImageAccess: Sendable {
     package init() {}
 
     /// Whether a checkpoint's word on its image may be forged, and so must not select another user's from the cache.
-    package var doubtsPin = false
+    package var distrustsPin = false
 
     /// Whether the image must be signed, so that only what this node has checked itself will do.
     package var needsSignature: Bool { rule?.key != nil }

@@ -67,8 +67,8 @@ package actor ImageCache {
             default: break
             }
             do {
-                guard let borrow = access.borrow, !access.needsSignature else { throw error }
-                return try await withRoomCheck(access.requireRoom) { try await borrow(pinned, error) }
+                guard let fetchFromPeer = access.fetchFromPeer, !access.needsSignature else { throw error }
+                return try await withSpaceCheck(access.requireSpace) { try await fetchFromPeer(pinned, error) }
             } catch let error as ContainerError {
                 // Last, since another node may reach the registry.
                 guard case .registry(let reference) = source, pinned == nil, access.pull != .always,
@@ -85,9 +85,9 @@ package actor ImageCache {
         _ securityContext: SecurityContext?,
         _ access: ImageAccess
     ) async throws -> PreparedImage {
-        if case .registry(let reference) = source, access.needsSignature || access.doubtsPin {
+        if case .registry(let reference) = source, access.needsSignature || access.distrustsPin {
             if let pinned, let image = copy(of: reference, access), image.key == pinned.key.origin { return image }
-        } else if let pinned, !access.doubtsPin, let image = stored(pinned.key) ?? stored(pinned.key.origin) {
+        } else if let pinned, !access.distrustsPin, let image = stored(pinned.key) ?? stored(pinned.key.origin) {
             // An agent before this one did not keep the digest with the image.
             return image.registryDigest == nil ? noting(pinned.registryDigest, of: image) : image
         }
@@ -123,7 +123,7 @@ package actor ImageCache {
         if let running = preparing[identity] { return try await running.value }
         let task = Task(name: "prepare image") {
             // Outside this actor, since the source's file server may hang.
-            try await withRoomCheck(access.requireRoom) {
+            try await withSpaceCheck(access.requireSpace) {
                 try await ThreadExecutor.run { try await self.make(source, by: pathGuard, access) }
             }
         }
@@ -250,14 +250,14 @@ package actor ImageCache {
         _ access: ImageAccess
     ) async throws -> PreparedImage {
         // To know the key of another's image is no right to read it.
-        var owner = pathGuard.securityContext.map { "-of-\($0.account.uid)" } ?? ""
+        var owner = pathGuard.securityContext.map { "-of-\($0.unixUser.uid)" } ?? ""
         if access.upload != nil { owner = "-by-\(access.user?.rawValue ?? "")" }
         switch source {
-        case .rootFolder("/") where pathGuard.securityContext?.account.isRoot == false:
-            let key = NodeFiles.key
+        case .rootFolder("/") where pathGuard.securityContext?.unixUser.isRoot == false:
+            let key = NodeRootImage.key
             if let image = await stored(key) { return image }
             return try await store(key) { root, _ in
-                try NodeFiles.makeRoot(root)
+                try NodeRootImage.makeRoot(root)
                 return PreparedImage(key: key, rootFolder: root)
             }
         case .rootFolder(let path):

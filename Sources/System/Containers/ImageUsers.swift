@@ -14,13 +14,13 @@ struct ImageUsers {
     func resolve(_ text: String?) throws -> (user: RuntimeSpecification.Process.User, home: String) {
         guard let text, !text.isEmpty else { return (.init(uid: 0, gid: 0), home(of: 0) ?? "/root") }
         let parts = text.split(separator: ":", maxSplits: 1, omittingEmptySubsequences: false).map(String.init)
-        let accounts = entries("passwd")
+        let unixUsers = entries("passwd")
         var user = RuntimeSpecification.Process.User(uid: 0, gid: 0)
-        let account = accounts.first { $0[0] == parts[0] } ?? accounts.first { $0.count > 2 && $0[2] == parts[0] }
+        let unixUser = unixUsers.first { $0[0] == parts[0] } ?? unixUsers.first { $0.count > 2 && $0[2] == parts[0] }
         if let number = UInt32(parts[0]) {
             user.uid = number
-            user.gid = account.flatMap { $0.count > 3 ? UInt32($0[3]) : nil } ?? 0
-        } else if let account, account.count > 3, let uid = UInt32(account[2]), let gid = UInt32(account[3]) {
+            user.gid = unixUser.flatMap { $0.count > 3 ? UInt32($0[3]) : nil } ?? 0
+        } else if let unixUser, unixUser.count > 3, let uid = UInt32(unixUser[2]), let gid = UInt32(unixUser[3]) {
             user.uid = uid
             user.gid = gid
         } else {
@@ -37,14 +37,14 @@ struct ImageUsers {
             } else {
                 throw unknown("group", parts[1], "group")
             }
-        } else if let name = account?[0] {
+        } else if let name = unixUser?[0] {
             let others = groups.compactMap { group -> UInt32? in
                 guard group.count > 3, group[3].split(separator: ",").contains(name[...]) else { return nil }
                 return UInt32(group[2])
             }
             if !others.isEmpty { user.additionalGids = others.sorted() }
         }
-        return (user, account.flatMap { $0.count > 5 ? $0[5] : nil } ?? "/")
+        return (user, unixUser.flatMap { $0.count > 5 ? $0[5] : nil } ?? "/")
     }
 
     private func home(of uid: UInt32) -> String? {

@@ -35,7 +35,7 @@ enum PageWait {
 extension ContainerRuntime {
     /// Waits until a container's memory has arrived, and returns how long the container waited for pages meanwhile.
     package func pageWait(of id: ContainerID) async -> Duration {
-        guard let arrival = arrival(of: id), let group = try? group(of: id) else { return .zero }
+        guard let arrival = postCopyServer(of: id), let group = try? group(of: id) else { return .zero }
         return await PageWait.measure(group, during: arrival)
     }
 }

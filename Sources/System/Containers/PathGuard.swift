@@ -77,8 +77,8 @@ struct PathGuard: Sendable {
 
     private func reach(_ path: String, for use: Use) throws -> HeldFile? {
         do {
-            guard let account = securityContext?.account else { return try HeldFile(path) }
-            return try account.withRights {
+            guard let unixUser = securityContext?.unixUser else { return try HeldFile(path) }
+            return try unixUser.withRights {
                 let file = try HeldFile(path)
                 if use == .image { try file.require(file.status?.kind == .folder ? R_OK | X_OK : R_OK) }
                 return file
@@ -90,7 +90,7 @@ struct PathGuard: Sendable {
             }
             throw ContainerError(
                 .pathRefused,
-                "The Unix user \(securityContext.account), to which \(securityContext.user) is mapped, may not "
+                "The Unix user \(securityContext.unixUser), to which \(securityContext.user) is mapped, may not "
                     + "read \(path).",
                 remedy:
                     "Its owner can allow that, or an administrator adds a group with `godwit access unix-users set`."
@@ -127,7 +127,7 @@ struct PathGuard: Sendable {
     }
 }
 
-extension Account {
+extension UnixUser {
     /// Uses files as this account does.
     func withRights<Result>(_ body: () throws -> Result) throws -> Result {
         try FileSystem.withRights(user: uid, group: gid, groups: groups, body)

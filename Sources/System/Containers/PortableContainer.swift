@@ -31,10 +31,10 @@ package enum PortableContainer {
     }
 
     /// The user of the node that is root in it: the one that the job would otherwise run as, but never the real root.
-    static func hostUser(of request: StartRequest, account: Account?) -> UInt32 {
+    static func hostUser(of request: StartRequest, unixUser: UnixUser?) -> UInt32 {
         guard Privileges.current.isRoot else { return 0 }
         let named = request.isolation == nil ? request.user.flatMap { UInt32($0.prefix { $0 != ":" }) } : nil
-        return (account?.uid ?? named).flatMap { (1..<UserNamespace.firstID).contains($0) ? $0 : nil }
+        return (unixUser?.uid ?? named).flatMap { (1..<UserNamespace.firstID).contains($0) ? $0 : nil }
             ?? UserNamespace.firstID
     }
 }

@@ -186,7 +186,7 @@ package struct RestoreRequest: Sendable {
     package var isolation: ContainerIsolation?
     /// Where the memory comes from that is not in the folder; nil when all of it is there.
     ///
-    /// The container then runs before it has arrived: see ``ContainerRuntime/arrival(of:)``.
+    /// The container then runs before it has arrived: see ``ContainerRuntime/postCopyServer(of:)``.
     package var pages: (any PageSource)?
     package var member: ContainerMember?
     /// Its GPUs, which replace those of the dumped container.

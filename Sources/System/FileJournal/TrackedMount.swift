@@ -24,7 +24,7 @@ package struct TrackedMount: Sendable {
         _ source: HeldFile,
         target: String,
         otherTargets: [String],
-        user: UnixUser?,
+        user: FileCredentials?,
         journals: JobJournals,
         sharedFolder: String? = nil
     ) throws {

@@ -78,7 +78,7 @@ extension FileSystem.Space {
 /// Runs `body`, and cancels it when `check` throws, which is called ten times a second.
 ///
 /// For programs that unpack: a small archive can hold more than any disk.
-package func withRoomCheck<Value: Sendable>(
+package func withSpaceCheck<Value: Sendable>(
     _ check: (@Sendable () async throws -> Void)?,
     during body: @escaping @Sendable () async throws -> Value
 ) async throws -> Value {

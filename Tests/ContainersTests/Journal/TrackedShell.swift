@@ -135,7 +135,7 @@ final class TrackedShell {
             HeldFile(data),
             target: data,
             otherTargets: [],
-            user: user.map { UnixUser(user: $0, group: $0, groups: []) },
+            user: user.map { FileCredentials(user: $0, group: $0, groups: []) },
             journals: store["job"],
             sharedFolder: isVolume ? data + ".recovery" : nil
         )

@@ -117,7 +117,7 @@ struct JobCancel: GodwitCommand {
     private func cancel(_ jobs: [(id: String, name: String)], in context: CommandContext) async throws -> ExitStatus {
         let answers = try await options.withConnection(in: context) { connection in
             try await options.withProgress("cancelling", in: context) {
-                try await jobs.mapAtOnce { job -> Result<String, CommandFailure> in
+                try await jobs.concurrentMap { job -> Result<String, CommandFailure> in
                     do {
                         return .success(try await connection.call(.jobCancel, request(job.id)).state)
                     } catch let failure as CommandFailure { return .failure(failure) }

@@ -37,7 +37,7 @@ struct JobFilter: ParsableArguments {
         if let since { page.jobs.removeAll { $0.submittedUnixSeconds < since } }
         guard !label.isEmpty else { return page }
         // A list has no labels: each job is asked for.
-        page.jobs = try await page.jobs.mapAtOnce { try await hasLabels($0.id, on: connection) ? $0 : nil }
+        page.jobs = try await page.jobs.concurrentMap { try await hasLabels($0.id, on: connection) ? $0 : nil }
             .compactMap { $0 }
         return page
     }

@@ -81,7 +81,7 @@ struct JobLogs: GodwitCommand {
             return .success
         }
         reader.nameWidth = jobs.map { printable($0).count }.max()
-        let statuses = try await jobs.mapAtOnce(limit: follow ? jobs.count : 1) { [reader] job -> ExitStatus in
+        let statuses = try await jobs.concurrentMap(limit: follow ? jobs.count : 1) { [reader] job -> ExitStatus in
             do { try await reader.print(job, in: context) } catch let failure as CommandFailure {
                 // When nobody reads any more the others are cancelled, which is no news.
                 try Task.checkCancellation()

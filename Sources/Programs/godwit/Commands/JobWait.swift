@@ -32,7 +32,7 @@ struct JobWait: GodwitCommand {
     func run(in context: CommandContext) async throws -> ExitStatus {
         // All names first: a wrong one is told at once, and a name may pass to another job during the wait.
         let found = try await options.withConnection(in: context) { connection in
-            try await jobs.mapAtOnce { try await Self.find($0, on: connection) }.flatMap { $0 }
+            try await jobs.concurrentMap { try await Self.find($0, on: connection) }.flatMap { $0 }
         }
         let follower = JobFollower(options: options)
         guard let limit = options.timeout, !found.allSatisfy(\.hasEnded) else {
@@ -59,7 +59,7 @@ struct JobWait: GodwitCommand {
         guard indices.count <= 1000 else {
             throw CommandFailure(.usage, "a range has at most 1000 tasks here; wait for the whole array")
         }
-        let found = try await (0..<indices.count).map { "\(parent)[\(indices[$0])]" }.mapAtOnce { task in
+        let found = try await (0..<indices.count).map { "\(parent)[\(indices[$0])]" }.concurrentMap { task in
             do { return try await find(task, on: connection) } catch let failure as CommandFailure
                 where failure.status == .notFound
             {

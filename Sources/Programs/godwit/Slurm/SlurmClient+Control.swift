@@ -19,7 +19,7 @@ extension SlurmClient {
         var failures: [CommandFailure] = []
         for round in command.targets(among: try await jobs(command.selection)) where !round.isEmpty {
             failures += try await connected { connection in
-                try await round.mapAtOnce { job -> CommandFailure? in
+                try await round.concurrentMap { job -> CommandFailure? in
                     do {
                         _ = try await connection.call(.jobCancel, .with { ($0.job.nameOrID, $0.noWait) = (job, true) })
                         return nil

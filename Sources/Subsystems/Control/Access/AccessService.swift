@@ -96,7 +96,7 @@ struct AccessService: Sendable {
     func setAccount(_ request: WireAccessAccountRequest, _ call: RPCCall) async throws -> WireAccessReply {
         let wanted = request.account
         let user = try Self.user(request.account.user)
-        let account = request.remove ? nil : Account(uid: wanted.uid, gid: wanted.gid, groups: wanted.groups)
+        let account = request.remove ? nil : UnixUser(uid: wanted.uid, gid: wanted.gid, groups: wanted.groups)
         guard account?.isRoot != true || request.allowRoot else {
             throw RPCFailure(
                 .invalid,

@@ -45,7 +45,7 @@ struct UnknownDataHandler: Sendable {
 
     func list(_ request: WireUnknownListRequest, _ call: RPCCall) async throws -> WireUnknownReply {
         let nodes = await replica.state.nodes.filter { $0.state == .active || $0.state == .lost && $0.owner == nil }
-        let replies = try await nodes.mapAtOnce(limit: OtherNodes.limit) { await list(request.id, on: $0) }
+        let replies = try await nodes.concurrentMap(limit: OtherNodes.limit) { await list(request.id, on: $0) }
         // A follower may not have heard of a new volume yet.
         let folders = await replica.state.volumes.folderNames
         var items: [String: WireUnknownItem] = [:]

@@ -194,7 +194,7 @@ struct ServiceHandler: Sendable {
     private func changedKeys(
         from template: JobRecord,
         to new: JobSpecification,
-        account: Account?
+        account: UnixUser?
     ) async throws -> [String] {
         var old = try await jobs.secrets.unsealed(template)
         // A version has no dependencies: those count only when the service is created.

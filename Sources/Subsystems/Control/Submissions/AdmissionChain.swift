@@ -77,10 +77,10 @@ package struct AdmissionChain: Sendable {
         _ specification: JobSpecification,
         _ entry: Entry,
         _ call: RPCCall
-    ) async throws -> (job: JobSpecification, account: Account?) {
+    ) async throws -> (job: JobSpecification, account: UnixUser?) {
         let owner = entry.owner ?? call.user
         var job = specification
-        var account = Account?.none
+        var account = UnixUser?.none
         // A new cluster holds its version back for agents of 0.4.0, which must not join once it has private work.
         if await replica.visibility.isRestricted, let raise = await replica.state.versionRaise {
             _ = try await replica.commit(raise)

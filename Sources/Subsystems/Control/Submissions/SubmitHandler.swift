@@ -57,7 +57,7 @@ struct SubmitHandler: Sendable {
         _ specification: JobSpecification,
         _ request: WireJobSubmitRequest,
         by user: UserID,
-        as account: Account?,
+        as account: UnixUser?,
         token: UserKey?
     ) async throws -> WireJobSubmitReply {
         if let reply = try await repetition(of: specification, key: request.idempotencyKey, by: user) { return reply }

@@ -21,7 +21,7 @@ import Transport
 struct GuardedFolder: Sendable {
     let held: HeldFile
     /// Nil is the agent's own.
-    let account: Account?
+    let account: UnixUser?
 
     /// Runs blocking work with that user's rights.
     func withRights<Value: Sendable>(_ body: @escaping @Sendable () throws -> Value) async throws -> Value {
@@ -163,7 +163,7 @@ extension ContentService {
         }
         listed = listed.withDigests(from: known)
         progress.note(0, of: listed.unhashedSize)
-        return try await listed.mapAtOnce(limit: Self.objectsAtOnce) { entry in
+        return try await listed.concurrentMap(limit: Self.objectsAtOnce) { entry in
             guard entry.isFile, entry.content.isEmpty else { return entry }
             var hashed = entry
             hashed.content = try await Persistence().run {
@@ -186,7 +186,7 @@ extension ContentService {
         let manifest = try await entry(of: version).manifest()
         try await keep(manifest, of: keeping(version)) { target, missing, requireRoom in
             progress.note(0, of: missing.size(in: manifest) + missing.offset)
-            try await missing.indices.mapAtOnce(limit: Self.objectsAtOnce) { index in
+            try await missing.indices.concurrentMap(limit: Self.objectsAtOnce) { index in
                 try await Persistence().run {
                     try requireRoom(DiskUse(bytes: manifest.entries[index].size, files: 1))
                     try await Self.download(index, from: bucket, into: target)
@@ -276,7 +276,7 @@ extension WireDatasetScanReply {
 }
 
 extension AccessPolicy {
-    fileprivate func requireAccount(of user: UserID) throws -> Account {
+    fileprivate func requireAccount(of user: UserID) throws -> UnixUser {
         if let account = account(of: user) { return account }
         throw RPCFailure(
             .forbidden,

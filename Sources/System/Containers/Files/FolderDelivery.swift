@@ -5,7 +5,7 @@ internal import LinuxSystem
 
 /// Copies files of the agent's into a user's folder, with that user's rights; it blocks its thread.
 struct FolderDelivery {
-    let account: Account
+    let unixUser: UnixUser
     /// The modification time of the copies; a repetition leaves those alone that have it.
     var modified: Timestamp?
     var permit: WritePermit?
@@ -22,7 +22,7 @@ struct FolderDelivery {
         let target = ([root] + names).joined(separator: "/")
         if let file = FileSystem.status(source), file.kind == .file {
             if !names.isEmpty { try copy(source, .file, mode: file.mode, to: target) }
-        } else if asWhole, !names.isEmpty, try account.withRights({ FileSystem.status(target)?.kind }) != .file {
+        } else if asWhole, !names.isEmpty, try unixUser.withRights({ FileSystem.status(target)?.kind }) != .file {
             try replace(target, with: source)
         } else {
             if !names.isEmpty { try copy(source, .folder, mode: 0o755, to: target) }
@@ -33,7 +33,7 @@ struct FolderDelivery {
 
     /// With this mode whatever the agent's umask; one that is there stays as it is.
     func makeFolder(_ path: String, mode: UInt32) throws {
-        try account.withRights {
+        try unixUser.withRights {
             if FileSystem.status(path, followingLinks: true)?.kind == .folder { return }
             try FileSystem.createFolder(path)
             let folder = try OwnedDescriptor(opening: path, O_RDONLY | O_DIRECTORY | O_NOFOLLOW)
@@ -53,18 +53,18 @@ struct FolderDelivery {
     /// Fills a hidden folder, which then takes the target's place in one step.
     private func replace(_ target: String, with source: String) throws {
         let draft = draftPath(of: source, beside: target)
-        func removeDraft() throws { try account.withRights { try FileSystem.removeAll(draft) } }
+        func removeDraft() throws { try unixUser.withRights { try FileSystem.removeAll(draft) } }
         try removeDraft()
         do {
             // Its owner may have closed the earlier folder to others.
-            let earlier = try account.withRights { FileSystem.status(target) }
+            let earlier = try unixUser.withRights { FileSystem.status(target) }
             try makeFolder(draft, mode: earlier.flatMap { $0.kind == .folder ? $0.mode | 0o700 : nil } ?? 0o755)
             // This fails for a group that the user is not in, who then gets the group of a new folder.
-            if let earlier { try account.withRights { _ = unsafe lchown(draft, .max, earlier.group) } }
-            var hidden = FolderDelivery(account: account, modified: modified)
+            if let earlier { try unixUser.withRights { _ = unsafe lchown(draft, .max, earlier.group) } }
+            var hidden = FolderDelivery(unixUser: unixUser, modified: modified)
             try hidden.merge(source, into: draft)
             try permit?.requireBlocking()
-            try account.withRights { try FileSystem.swap(draft, with: target) }
+            try unixUser.withRights { try FileSystem.swap(draft, with: target) }
         } catch {
             try? removeDraft()
             throw error
@@ -79,20 +79,20 @@ struct FolderDelivery {
 
     /// The agent deletes its own copy next.
     private func synchronize(_ folders: [String]) throws {
-        try account.withRights { for folder in folders { try FileSystem.synchronizeFolder(of: folder + "/x") } }
+        try unixUser.withRights { for folder in folders { try FileSystem.synchronizeFolder(of: folder + "/x") } }
     }
 
     /// A file appears whole or not at all, and takes the place of a link instead of following it.
     private mutating func copy(_ source: String, _ kind: FileSystem.Status.Kind, mode: UInt32, to path: String) throws {
-        let there = try account.withRights { FileSystem.status(path) }
+        let there = try unixUser.withRights { FileSystem.status(path) }
         if kind == .other || kind == .folder && there?.kind == .folder { return }
         if kind == .folder {
             try permit?.requireBlocking()
-            if there?.kind == .symbolicLink { try account.withRights { _ = unsafe unlink(path) } }
+            if there?.kind == .symbolicLink { try unixUser.withRights { _ = unsafe unlink(path) } }
             return try makeFolder(path, mode: mode & 0o755 | 0o700)
         }
         let draft = draftPath(of: source, beside: path)
-        try account.withRights { _ = unsafe unlink(draft) }
+        try unixUser.withRights { _ = unsafe unlink(draft) }
         if let there, there.kind == .file, there.modified == modified, there.size == FileSystem.status(source)?.size {
             return
         }
@@ -101,24 +101,24 @@ struct FolderDelivery {
                 try write(source, to: draft, mode: mode, named: path)
             } else {
                 let target = FileSystem.linkTarget(source) ?? ""
-                try account.withRights { try FileSystem.link(draft, to: target) }
+                try unixUser.withRights { try FileSystem.link(draft, to: target) }
             }
             try permit?.requireBlocking()
-            let existed = try account.withRights {
+            let existed = try unixUser.withRights {
                 let existed = FileSystem.status(path) != nil
                 guard unsafe rename(draft, path) == 0 else { throw SystemError.last("replace", path) }
                 return existed
             }
             if existed { overwritten += 1 }
         } catch {
-            try account.withRights { _ = unsafe unlink(draft) }
+            try unixUser.withRights { _ = unsafe unlink(draft) }
             throw error
         }
     }
 
     private func write(_ source: String, to draft: String, mode: UInt32, named path: String) throws {
         let file = try OwnedDescriptor(opening: source, O_RDONLY | O_NOFOLLOW)
-        try account.withRights {
+        try unixUser.withRights {
             let copy = try FileSystem.create(draft, mode: mode & 0o755 | 0o600)
             try file.copy(to: copy, path: path)
             if let (seconds, rest) = modified?.rawValue.quotientAndRemainder(dividingBy: 1_000_000_000) {

@@ -7,7 +7,7 @@ internal import Synchronization
 /// copy. Without a permit, as when a user has kept output stored, nothing waits.
 package final class WritePermit: Sendable {
     /// What the node knows of the container's job.
-    package enum Standing: Sendable {
+    package enum Ownership: Sendable {
         case owned
         /// It has no lease, so the job may have run elsewhere.
         case unknown
@@ -22,13 +22,13 @@ package final class WritePermit: Sendable {
 
     /// Differs between the attempts of a job.
     let name: String
-    private let standing: @Sendable () async -> Standing
+    private let ownership: @Sendable () async -> Ownership
     private let isCancelled = Atomic(false)
     private let wasSuperseded = Atomic(false)
 
-    package init(name: String, standing: @escaping @Sendable () async -> Standing) {
+    package init(name: String, ownership: @escaping @Sendable () async -> Ownership) {
         self.name = name
-        self.standing = standing
+        self.ownership = ownership
     }
 
     /// Whether it has refused a write for good.
@@ -50,7 +50,7 @@ package final class WritePermit: Sendable {
     /// Waits until the node has a lease, and throws unless the job is still this container's.
     package func require() async throws {
         while true {
-            switch await standing() {
+            switch await ownership() {
             case .owned: return
             case .superseded:
                 wasSuperseded.store(true, ordering: .relaxed)

@@ -44,10 +44,10 @@ extension ContainerRuntime {
     }
 
     /// Throws if a mount is another folder here than where the dump was made; it blocks its thread.
-    package func requireSameMounts(_ mounts: [JobSpecification.Mount], as account: Account?, images: String) throws {
+    package func requireSameMounts(_ mounts: [JobSpecification.Mount], as unixUser: UnixUser?, images: String) throws {
         guard let bytes = try? FileSystem.read("\(images)/\(MountListings.name)", limit: 8 << 20) else { return }
         let earlier = try JSONDecoder().decode(MountListings.self, from: Data(bytes))
-        let present = try account?.withRights { MountListings(mounts) } ?? MountListings(mounts)
+        let present = try unixUser?.withRights { MountListings(mounts) } ?? MountListings(mounts)
         guard let source = present.replacedSource(since: earlier) else { return }
         throw ContainerError(
             .restoreObstructed,

@@ -10,7 +10,7 @@ struct MountTree: Sendable {
     static let pathOnly: Int32 = 0o10_000_000
 
     let top: OpenFile
-    var user: UnixUser?
+    var user: FileCredentials?
     /// Paths that the job's other mounts cover.
     var hidden: Set<MountPath> = []
 
@@ -143,7 +143,7 @@ struct MountTree: Sendable {
 }
 
 /// The Unix user that a job runs as.
-package struct UnixUser: Sendable, Codable {
+package struct FileCredentials: Sendable, Codable {
     let user: UInt32
     let group: UInt32
     let groups: [UInt32]
@@ -155,7 +155,7 @@ package struct UnixUser: Sendable, Codable {
     }
 }
 
-extension UnixUser? {
+extension FileCredentials? {
     /// Uses files as this user, or else as the agent.
     func withRights<Result>(_ body: () throws -> Result) throws -> Result {
         guard let self else { return try body() }

@@ -18,11 +18,11 @@ final class FileEvents {
 
     private let own: OpenFile
     private let foreign: OpenFile
-    private let user: UnixUser?
+    private let user: FileCredentials?
     private var buffer = [godwit_file_event](repeating: godwit_file_event(), count: Int(GODWIT_EVENT_BATCH))
 
     /// Throws without root.
-    init(user: UnixUser?) throws {
+    init(user: FileCredentials?) throws {
         self.user = user
         own = try Self.makeGroup()
         foreign = try Self.makeGroup()

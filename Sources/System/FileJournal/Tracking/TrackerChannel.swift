@@ -7,7 +7,7 @@ struct TrackerSettings: Codable {
     struct Mount: Codable {
         var target: String
         var journal: JournalFolder
-        var user: UnixUser?
+        var user: FileCredentials?
         var hidden: [String]
     }
 

@@ -56,10 +56,10 @@ extension SystemContainerHost: FileRollbackHost {
             let targets = named.map(\.target) + job.volumes.map(\.target) + (job.datasets ?? []).map(\.target)
             let own = journals[plan.key.job.rawValue]
             let user = plan.securityContext.map {
-                UnixUser(user: $0.account.uid, group: $0.account.gid, groups: $0.account.groups)
+                FileCredentials(user: $0.unixUser.uid, group: $0.unixUser.gid, groups: $0.unixUser.groups)
             }
             let folders = try named.filter { !$0.isReadOnly }.compactMap { mount -> TrackedMount? in
-                let source = try runtime.openWritable(mount, under: plan.securityContext)
+                let source = try runtime.userFolders.openWritable(mount, under: plan.securityContext)
                 return try TrackedMount(source, target: mount.target, otherTargets: targets, user: user, journals: own)
             }
             let volumes = try zip(job.volumes, plan.volumes.get()).filter { !$0.0.isReadOnly }.compactMap {

@@ -27,9 +27,8 @@ extension SystemContainerHost {
         let container = id(key)
         return try await tryOnThread { [runtime] in
             try mirrored?.copyOut(paths, withholding: secrets, to: target)
-                ?? runtime.takeOut(
+                ?? runtime.output(of: container).takeOut(
                     paths,
-                    of: container,
                     withholding: secrets,
                     to: target,
                     staging: job.specification.files.stageOut

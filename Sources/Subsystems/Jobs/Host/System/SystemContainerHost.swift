@@ -179,7 +179,7 @@ package final class SystemContainerHost: ContainerHost, LogSource {
 
     /// Opens a folder that a job may read; nil if there is none.
     package func openFolder(_ path: String, under securityContext: SecurityContext?) throws -> HeldFile? {
-        try runtime.openFolder(path, under: securityContext)
+        try runtime.userFolders.openFolder(path, under: securityContext)
     }
 
     package func missing(of paths: [String]) async -> String? { await PathProbe.shared.firstMissing(of: paths) }
@@ -250,7 +250,7 @@ package final class SystemContainerHost: ContainerHost, LogSource {
         let volumes: [SuppliedMount]
         let tracking: FileTracking?
         do {
-            try runtime.requireSameMounts(plan.specification.mounts, as: plan.securityContext?.account, images: folder)
+            try runtime.requireSameMounts(plan.specification.mounts, as: plan.securityContext?.unixUser, images: folder)
             volumes = try await plan.volumeMounts()
             tracking = try await self.tracking(of: plan, images: folder)
         } catch { throw RestoreProblem.unavailable(reason: "\(error)") }
@@ -318,7 +318,7 @@ package final class SystemContainerHost: ContainerHost, LogSource {
 
     /// Waits until a container's post-copy has ended; nil if it has none.
     package func memoryArrival(of key: ContainerKey) async -> PostCopyResult? {
-        guard let arrival = runtime.arrival(of: id(key)) else { return nil }
+        guard let arrival = runtime.postCopyServer(of: id(key)) else { return nil }
         let pageWait = await runtime.pageWait(of: id(key))
         let (result, duration) = await arrival.end()
         let end: PostCopyResult.End =

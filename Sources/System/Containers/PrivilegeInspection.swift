@@ -6,14 +6,14 @@ internal import LinuxSystem
 ///
 /// runc and CRIU prepare it as root, by names that the job's user controls: they enter its working directory, look its
 /// groups up in the image, and open its files again.
-struct AccountInspection {
-    private let account: Account
+struct PrivilegeInspection {
+    private let unixUser: UnixUser
     private let process: String
     private let root: HeldFile
     private let mounts: Set<UInt64>
 
-    init(of pid: Int32, as account: Account) throws {
-        (self.account, process) = (account, "/proc/\(pid)")
+    init(of pid: Int32, as unixUser: UnixUser) throws {
+        (self.unixUser, process) = (unixUser, "/proc/\(pid)")
         root = try HeldFile("\(process)/root")
         let lines = try FileSystem.readText("\(process)/mountinfo").split(separator: "\n")
         mounts = Set(lines.compactMap { UInt64($0.prefix { $0 != " " }) })
@@ -32,7 +32,7 @@ struct AccountInspection {
         else {
             throw ContainerError(
                 .pathRefused,
-                "The image would run the job with a uid or gid other than those of Unix user \(account).",
+                "The image would run the job with a uid or gid other than those of Unix user \(unixUser).",
                 remedy: "Remove numeric names from its /etc/passwd and /etc/group."
             )
         }
@@ -76,7 +76,7 @@ struct AccountInspection {
         }
         throw ContainerError(
             .pathRefused,
-            "The job would have \(name) open, which Unix user \(account) cannot open in its container.",
+            "The job would have \(name) open, which Unix user \(unixUser) cannot open in its container.",
             remedy: "Its owner can allow that; if it replaced one of the job's files, restore the original."
         )
     }
@@ -86,8 +86,8 @@ struct AccountInspection {
         if status.kind == .file && file.isNameless || status.kind == .other && name == "/dev/null" { return true }
         guard mounts.contains(mount) else { return false }
         // An owner could change the mode.
-        if status.user == account.uid { return true }
-        return try account.withRights {
+        if status.user == unixUser.uid { return true }
+        return try unixUser.withRights {
             guard let found = try? HeldFile(root.path + name), let same = found.status else { return false }
             return (same.device, same.inode) == (status.device, status.inode) && (try? found.require(rights)) != nil
         }

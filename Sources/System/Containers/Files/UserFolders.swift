@@ -1,56 +1,39 @@
 package import AccessRules
 package import JobModel
-internal import FoundationEssentials
 internal import Glibc
 package import LinuxSystem
 
-// What a container has written, on its way to a folder of the user's.
-extension ContainerRuntime {
-    /// Moves what a container that has ended wrote at some paths and patterns into a folder on the same disk; may be
-    /// repeated.
-    ///
-    /// The files at `secrets` are deleted first, so that no pattern selects them. `staging` takes the place of `paths`.
-    package func takeOut(
-        _ paths: [String],
-        of id: ContainerID,
-        withholding secrets: [String],
-        to target: String,
-        staging: [StagedOutput]? = nil
-    ) throws -> OutputPlan {
-        let folder = try existingFolder(of: id)
-        // After a restart of the machine only the writable layer is there.
-        let root = try Mounts.isMountPoint(folder.rootMount) ? folder.rootMount : folder.upper
-        // No link is left in it, and no process could make one.
-        let files = ContainerFiles(root: root, mounts: [], user: .init(uid: 0, gid: 0))
-        func resolve(_ path: String) throws -> String? {
-            guard let inner = files.place(of: path)?.dropFirst(root.count),
-                [.file, .folder].contains(FileSystem.status(folder.upper + inner)?.kind),
-                try HeldFile(folder.upper + inner).realPath == HeldFile(folder.upper).realPath.map({ $0 + inner })
-            else { return nil }
-            return String(inner)
+/// Reads and writes users' folders on this node on behalf of a job: output delivery, staging and mount checks.
+///
+/// Every path is checked against the job's security context, and is then used through an open descriptor with the
+/// permissions of the job's Unix user, so that it cannot be swapped after the check.
+package struct UserFolders: Sendable {
+    private let configuration: ContainersConfiguration
+
+    package init(_ configuration: ContainersConfiguration) { self.configuration = configuration }
+
+    /// Refuses mounts that a job may not have on this node.
+    package func requireMounts(_ mounts: [JobSpecification.Mount], under securityContext: SecurityContext?) throws {
+        for mount in mounts {
+            _ = try pathGuard(securityContext).open(mount.source, for: .mount(isWritten: !mount.isReadOnly))
         }
-        // A repetition would not find what has moved already, so it follows the first plan.
-        let saved = folder.path + "/output-plan.json"
-        let plan: OutputPlan
-        if let bytes = try? FileSystem.read(saved, limit: 1 << 30) {
-            plan = try JSONDecoder().decode(OutputPlan.self, from: Data(bytes))
-        } else {
-            ApptainerRoot.strip(folder)
-            for secret in try secrets.compactMap(resolve) where FileSystem.status(folder.upper + secret)?.kind == .file
-            {
-                try FileSystem.removeAll(folder.upper + secret)
-            }
-            plan =
-                try staging.map { try OutputPlan(staging: $0, layer: folder.upper, resolve: resolve) }
-                ?? OutputPlan(paths: paths, layer: folder.upper, resolve: resolve)
-            // A full disk is no reason to lose the output.
-            try? FileSystem.writeAtomically([UInt8](JSONEncoder().encode(plan)), to: saved, mode: 0o600)
-        }
-        for item in plan.items where FileSystem.status(folder.upper + item.source) != nil {
-            try FileSystem.createFolder(FileSystem.parent(of: "\(target)/\(item.name)"))
-            try FileSystem.move(folder.upper + item.source, to: "\(target)/\(item.name)")
-        }
-        return plan
+    }
+
+    /// Opens the source of a mount that a job may write.
+    package func openWritable(
+        _ mount: JobSpecification.Mount,
+        under securityContext: SecurityContext?
+    ) throws -> HeldFile {
+        try pathGuard(securityContext).require(mount.source, for: .mount(isWritten: true))
+    }
+
+    /// Opens a folder that a job may read; nil if there is none.
+    package func openFolder(_ path: String, under securityContext: SecurityContext?) throws -> HeldFile? {
+        try pathGuard(securityContext).open(path, for: .mount(isWritten: false))
+    }
+
+    func pathGuard(_ securityContext: SecurityContext?) -> PathGuard {
+        PathGuard(configuration: configuration, securityContext: securityContext)
     }
 
     /// Copies the content of a folder of the agent's into one of the user's; nil only makes that one.
@@ -81,22 +64,22 @@ extension ContainerRuntime {
                     remedy: "Make it there, or name nodes that have it in `constraints`."
                 )
             }
-            let account = securityContext?.account ?? Self.owner(of: path)
-            var delivery = FolderDelivery(account: account, modified: modified, permit: permit)
+            let unixUser = securityContext?.unixUser ?? Self.owner(of: path)
+            var delivery = FolderDelivery(unixUser: unixUser, modified: modified, permit: permit)
             var held = path
             do {
                 try delivery.makeFolder(path, mode: 0o755)
                 let target = try pathGuard.require(path, for: .mount(isWritten: true))
                 defer { withExtendedLifetime(target) {} }
                 held = target.path
-                try account.withRights { try target.require(W_OK | X_OK) }
+                try unixUser.withRights { try target.require(W_OK | X_OK) }
                 if let source { try delivery.deliver(source, to: held, below: names, asWhole: asWhole) }
                 return delivery.overwritten
             } catch let error as SystemError {
                 let place = hidesNames ? "a file in \(path)" : error.path.replacing(held, with: path)
                 throw ContainerError(
                     .pathRefused,
-                    "The account \(account) cannot \(error.operation) \(place): \(error.reason).",
+                    "The account \(unixUser) cannot \(error.operation) \(place): \(error.reason).",
                     remedy: "Fix that, or name another folder in `output`."
                 )
             }
@@ -113,7 +96,7 @@ extension ContainerRuntime {
         return try await tryOnThread {
             guard let root = try pathGuard.open(path, for: .mount(isWritten: true)) else { return [] }
             defer { withExtendedLifetime(root) {} }
-            return try (securityContext?.account ?? Self.owner(of: path)).withRights {
+            return try (securityContext?.unixUser ?? Self.owner(of: path)).withRights {
                 let folder = "\(root.path)/\(name)"
                 return FileSystem.status(folder)?.kind == .folder ? try FileSystem.tree(at: folder) : []
             }
@@ -135,7 +118,7 @@ extension ContainerRuntime {
             defer { withExtendedLifetime(root) {} }
             let entries = try FileSystem.tree(at: source)
             let own = Set(entries.map(\.path))
-            return try (securityContext?.account ?? Self.owner(of: path)).withRights {
+            return try (securityContext?.unixUser ?? Self.owner(of: path)).withRights {
                 try entries.filter { $0.status.kind == .folder }
                     .flatMap { folder in
                         try FileSystem.list(root.path + folder.path + "/.").map { "\(folder.path)/\($0)" }
@@ -164,7 +147,7 @@ extension ContainerRuntime {
             }
             do {
                 let copy = try FileSystem.create(target, mode: 0o644)
-                try (securityContext?.account ?? Account(uid: 0, gid: 0)).withRights {
+                try (securityContext?.unixUser ?? UnixUser(uid: 0, gid: 0)).withRights {
                     let file = try HeldFile("\(root.path)/\(name)")
                     defer { withExtendedLifetime((root, file)) {} }
                     guard file.status?.kind == .file, file.realPath == "\(real == "/" ? "" : real)/\(name)" else {
@@ -182,13 +165,13 @@ extension ContainerRuntime {
     }
 
     /// As whom a job without an account writes: the last on the path who is not root, or who has put a link there.
-    private static func owner(of path: String) -> Account {
-        var owner = Account(uid: 0, gid: 0)
+    private static func owner(of path: String) -> UnixUser {
+        var owner = UnixUser(uid: 0, gid: 0)
         var place = ""
         for name in path.split(separator: "/") {
             place += "/" + name
             guard let status = FileSystem.status(place), status.user != 0 else { continue }
-            owner = Account(uid: status.user, gid: status.group)
+            owner = UnixUser(uid: status.user, gid: status.group)
             if status.kind == .symbolicLink { break }
         }
         return owner

@@ -1,7 +1,7 @@
 extension Array where Element: Sendable {
     /// What `body` makes of each element, in their order, with at most `limit` under way at once.
     @discardableResult
-    package func mapAtOnce<Answer: Sendable>(
+    package func concurrentMap<Answer: Sendable>(
         limit: Int = 32,
         _ body: @escaping @Sendable (Element) async throws -> Answer
     ) async throws -> [Answer] {

@@ -4,7 +4,7 @@ internal import Glibc
 internal import LinuxSystem
 
 // Copies between the node's folders and the agent's, with the rights of a job's user.
-extension ContainerRuntime {
+extension UserFolders {
     /// Copies a file or folder of the user's to the agent's `target`; `willCopy` gets the size of each entry.
     ///
     /// Links are followed wherever the job may read, since they would lead nowhere in the container.
@@ -56,7 +56,7 @@ private struct TreeCopier {
     let willCopy: (Int64) throws -> Void
     var entryCount = 0
 
-    private var account: Account { pathGuard.securityContext?.account ?? Account(uid: 0, gid: 0) }
+    private var unixUser: UnixUser { pathGuard.securityContext?.unixUser ?? UnixUser(uid: 0, gid: 0) }
 
     /// `above` has the real paths of the folders that are being copied.
     mutating func copy(_ source: HeldFile, to target: String, above: [String]) throws {
@@ -74,19 +74,19 @@ private struct TreeCopier {
         do {
             guard status.kind == .folder else {
                 let copy = try FileSystem.create(target, mode: status.mode & 0o111 == 0 ? 0o644 : 0o755)
-                return try account.withRights {
+                return try unixUser.withRights {
                     try OwnedDescriptor(opening: source.path, O_RDONLY).copy(to: copy, path: target)
                 }
             }
             try FileSystem.createFolder(target)
-            for name in try account.withRights({ try FileSystem.list(source.path + "/.") }) {
+            for name in try unixUser.withRights({ try FileSystem.list(source.path + "/.") }) {
                 guard let entry = try open(name, in: source, at: path) else { continue }
                 try copy(entry, to: "\(target)/\(name)", above: above + [path])
             }
         } catch let error as SystemError {
             throw ContainerError(
                 .pathRefused,
-                "The Unix user \(account) cannot copy \(path): \(error.reason).",
+                "The Unix user \(unixUser) cannot copy \(path): \(error.reason).",
                 remedy: ""
             )
         }
@@ -95,10 +95,10 @@ private struct TreeCopier {
     /// Nil for a link that leads nowhere; only links and mount points need the guard's slow check.
     private func open(_ name: String, in folder: HeldFile, at path: String) throws -> HeldFile? {
         let place = "\(folder.path)/\(name)"
-        let entry = try? account.withRights { try HeldFile(place) }
+        let entry = try? unixUser.withRights { try HeldFile(place) }
         if let entry, entry.realPath == "\(path)/\(name)", entry.mount == folder.mount { return entry }
         if let linked = try pathGuard.open("\(path)/\(name)", for: .mount(isWritten: false)) { return linked }
-        guard try account.withRights({ FileSystem.status(place) }) == nil else { return nil }
+        guard try unixUser.withRights({ FileSystem.status(place) }) == nil else { return nil }
         throw ContainerError(.pathRefused, "\(path)/\(name) was removed meanwhile, or is not UTF-8.", remedy: "")
     }
 }

@@ -3,7 +3,7 @@ internal import LinuxSystem
 /// The node's own programs as an image: a few links, with folders of the node mounted between them for reading.
 ///
 /// `/` itself cannot be a layer, since the writable one lies below it.
-enum NodeFiles {
+enum NodeRootImage {
     private static let places = ["/bin", "/etc", "/lib", "/lib32", "/lib64", "/libx32", "/opt", "/sbin", "/usr"]
 
     /// Those that are links into another one, as with a merged `/usr`.

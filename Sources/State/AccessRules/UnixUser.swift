@@ -1,10 +1,10 @@
 /// Whom a user's name stands for on the nodes: by numbers, since names may differ from node to node.
-package struct Account: Sendable, Codable, Hashable, CustomStringConvertible {
+package struct UnixUser: Sendable, Codable, Hashable, CustomStringConvertible {
     /// Most further groups of one account.
     package static let groupLimit = 64
 
     /// Stands in a job that uses paths of its submitter's own nodes, and gives it none of any other node.
-    package static let forOwnNodes = Account(uid: UInt32(Int32.max), gid: UInt32(Int32.max))
+    package static let forOwnNodes = UnixUser(uid: UInt32(Int32.max), gid: UInt32(Int32.max))
 
     /// As the nodes number their users.
     package let uid: UInt32
