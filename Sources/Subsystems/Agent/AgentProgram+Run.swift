@@ -160,7 +160,7 @@ extension AgentProgram {
         BestEffortLog.bootstrap { step, subject, reason in
             var metadata: Logger.Metadata = ["step": "\(step)", "error": "\(reason)"]
             if let subject { metadata["subject"] = "\(subject)" }
-            logger.warning("best-effort step failed", metadata: metadata)
+            logger.warning("step.failed", metadata: metadata)
         }
         return logger
     }

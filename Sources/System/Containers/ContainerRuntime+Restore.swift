@@ -48,7 +48,7 @@ extension ContainerRuntime {
             image: request.image,
             mounts: mounts,
             supplied: request.suppliedMounts,
-            by: userFolders.pathGuard(request.securityContext)
+            by: userFiles.pathGuard(request.securityContext)
         )
         let map = try layerMap(restoring: specification)
         return try await undoing(request.id) {

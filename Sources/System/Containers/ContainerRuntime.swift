@@ -103,7 +103,7 @@ package final class ContainerRuntime: Sendable {
             image: request.image,
             mounts: request.mounts,
             supplied: request.suppliedMounts,
-            by: userFolders.pathGuard(request.securityContext)
+            by: userFiles.pathGuard(request.securityContext)
         )
         bundle.unixUser = paths.unixUser
         bundle.cdiFolders = configuration.cdiFolders
@@ -374,7 +374,7 @@ package final class ContainerRuntime: Sendable {
     // MARK: Queries
 
     /// Access to users' folders under this runtime's configuration.
-    package var userFolders: UserFolders { UserFolders(configuration) }
+    package var userFiles: UserFiles { UserFiles(configuration) }
 
     /// The files that an exited container has written.
     package func output(of id: ContainerID) throws -> ContainerOutput {

@@ -5,7 +5,7 @@ internal import LinuxSystem
 /// The files that an exited container has left in its writable layer.
 ///
 /// Output is stored in two steps. This type moves the selected files into a folder of the agent, so that they outlive
-/// the container. ``UserFolders`` then copies them to their destination.
+/// the container. ``UserFiles`` then copies them to their destination.
 package struct ContainerOutput: Sendable {
     let folder: ContainerFolder
 

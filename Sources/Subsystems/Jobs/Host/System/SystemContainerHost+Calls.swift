@@ -46,14 +46,14 @@ extension SystemContainerHost: CallHost {
         from folder: String,
         to target: String,
         under securityContext: SecurityContext?
-    ) async throws { try await runtime.userFolders.copyIn(name, from: folder, to: target, under: securityContext) }
+    ) async throws { try await runtime.userFiles.copyIn(name, from: folder, to: target, under: securityContext) }
 
     /// What the folder of a call's result holds so far, read with the same rights.
     package func earlierResult(
         _ name: String,
         in path: String,
         under securityContext: SecurityContext?
-    ) async throws -> [FileSystem.TreeEntry] { try await runtime.userFolders.content(of: name, in: path, under: securityContext) }
+    ) async throws -> [FileSystem.TreeEntry] { try await runtime.userFiles.content(of: name, in: path, under: securityContext) }
 
     /// Copies a call's result into a folder of this node, with the same rights; returns how many files it overwrote.
     package func deliverResult(
@@ -64,7 +64,7 @@ extension SystemContainerHost: CallHost {
         asWhole: Bool,
         under securityContext: SecurityContext?
     ) async throws -> Int {
-        try await runtime.userFolders.deliver(
+        try await runtime.userFiles.deliver(
             source,
             to: path,
             below: names,

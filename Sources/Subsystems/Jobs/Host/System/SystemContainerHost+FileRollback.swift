@@ -59,7 +59,7 @@ extension SystemContainerHost: FileRollbackHost {
                 FileCredentials(user: $0.unixUser.uid, group: $0.unixUser.gid, groups: $0.unixUser.groups)
             }
             let folders = try named.filter { !$0.isReadOnly }.compactMap { mount -> TrackedMount? in
-                let source = try runtime.userFolders.openWritable(mount, under: plan.securityContext)
+                let source = try runtime.userFiles.openWritable(mount, under: plan.securityContext)
                 return try TrackedMount(source, target: mount.target, otherTargets: targets, user: user, journals: own)
             }
             let volumes = try zip(job.volumes, plan.volumes.get()).filter { !$0.0.isReadOnly }.compactMap {

@@ -22,7 +22,7 @@ extension SystemContainerHost {
         // One that this node lacks, or that the account cannot reach, is not the job's fault.
         return own
             + securityContext.openFolders(beside: own).filter { folder in
-                do { try runtime.userFolders.requireMounts([folder], under: securityContext) } catch {
+                do { try runtime.userFiles.requireMounts([folder], under: securityContext) } catch {
                     logger.notice("job.folder.skipped", metadata: ["job": "\(plan.key.job)", "reason": "\(error)"])
                     return false
                 }
@@ -33,7 +33,7 @@ extension SystemContainerHost {
     /// Checks the output folder first: a failure is cheaper now than after hours of work.
     package func supplies(for plan: ContainerPlan) async throws -> JobSupplies {
         if let folder = plan.specification.outputFolder {
-            try await runtime.userFolders.deliver(nil, to: folder, under: plan.securityContext)
+            try await runtime.userFiles.deliver(nil, to: folder, under: plan.securityContext)
         }
         if plan.specification.datasets != nil { try await datasets.fetchDatasets(of: plan.key.job) }
         return try await supplier.supplies(of: plan.key.job, environment: plan.specification.environment)
@@ -88,7 +88,7 @@ extension SystemContainerHost {
                 }
                 switch output.destination {
                 case .folder(let path):
-                    try await runtime.userFolders.deliver(folder, to: path, below: names, under: securityContext)
+                    try await runtime.userFiles.deliver(folder, to: path, below: names, under: securityContext)
                     report.warnings += await leftoverWarnings(of: job, beside: folder, under: securityContext)
                 case .dataset:
                     // Other jobs would read an incomplete version at once.
@@ -149,7 +149,7 @@ extension SystemContainerHost {
         // The other members of a gang store below the first one's folder.
         guard job.retriesUsed > 0, !job.isMember, !job.specification.files.outputPaths.isEmpty,
             let since = job.firstStarted,
-            let found = try? await runtime.userFolders.leftovers(
+            let found = try? await runtime.userFiles.leftovers(
                 beside: folder,
                 in: job.outputPlace,
                 since: since,
@@ -169,7 +169,7 @@ extension SystemContainerHost {
         below names: [String],
         under securityContext: SecurityContext?
     ) async throws {
-        try await runtime.userFolders.deliver(keptOutputs.folder(of: id), to: path, below: names, under: securityContext)
+        try await runtime.userFiles.deliver(keptOutputs.folder(of: id), to: path, below: names, under: securityContext)
     }
 
     /// The folders on the state's disk with a user's kept output, and with images, inputs and checkpoints of `jobs`.

@@ -134,7 +134,7 @@ extension SystemContainerHost: MigrationHost {
         try runtime.requireRestorable()
         try securityContext?.check(specification)
         try await isolatingBlocks(of: specification) { [runtime] in
-            try runtime.userFolders.requireMounts(specification.mounts, under: securityContext)
+            try runtime.userFiles.requireMounts(specification.mounts, under: securityContext)
         }
         for mount in specification.mounts where try await PathProbe.shared.state(of: mount.source) == .missing {
             throw ContainerError(

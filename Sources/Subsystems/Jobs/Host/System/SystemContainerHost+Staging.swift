@@ -8,10 +8,10 @@ extension SystemContainerHost {
         to target: String,
         under securityContext: SecurityContext?,
         willCopy: @escaping @Sendable (Int64) throws -> Void
-    ) async throws { try await runtime.userFolders.stageIn(path, to: target, under: securityContext, willCopy: willCopy) }
+    ) async throws { try await runtime.userFiles.stageIn(path, to: target, under: securityContext, willCopy: willCopy) }
 
     /// Copies a file or folder of the agent's to a path of this node; nil only checks the rights.
     package func stageOut(_ source: String?, to path: String, under securityContext: SecurityContext?) async throws {
-        try await runtime.userFolders.stageOut(source, to: path, under: securityContext)
+        try await runtime.userFiles.stageOut(source, to: path, under: securityContext)
     }
 }

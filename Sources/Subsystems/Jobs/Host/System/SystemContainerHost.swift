@@ -179,7 +179,7 @@ package final class SystemContainerHost: ContainerHost, LogSource {
 
     /// Opens a folder that a job may read; nil if there is none.
     package func openFolder(_ path: String, under securityContext: SecurityContext?) throws -> HeldFile? {
-        try runtime.userFolders.openFolder(path, under: securityContext)
+        try runtime.userFiles.openFolder(path, under: securityContext)
     }
 
     package func missing(of paths: [String]) async -> String? { await PathProbe.shared.firstMissing(of: paths) }

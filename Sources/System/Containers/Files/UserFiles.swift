@@ -7,7 +7,7 @@ package import LinuxSystem
 ///
 /// Every path is checked against the job's security context, and is then used through an open descriptor with the
 /// permissions of the job's Unix user, so that it cannot be swapped after the check.
-package struct UserFolders: Sendable {
+package struct UserFiles: Sendable {
     private let configuration: ContainersConfiguration
 
     package init(_ configuration: ContainersConfiguration) { self.configuration = configuration }

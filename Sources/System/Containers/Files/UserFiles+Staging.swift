@@ -4,7 +4,7 @@ internal import Glibc
 internal import LinuxSystem
 
 // Copies between the node's folders and the agent's, with the rights of a job's user.
-extension UserFolders {
+extension UserFiles {
     /// Copies a file or folder of the user's to the agent's `target`; `willCopy` gets the size of each entry.
     ///
     /// Links are followed wherever the job may read, since they would lead nowhere in the container.
