@@ -1,0 +1,62 @@
+/// What executes a job's program; a node chooses the job's driver by it.
+///
+/// The switches have no default, so the compiler lists what a new way of running must answer.
+package enum JobExecution: Sendable {
+    /// A container on the job's node.
+    case container
+    /// A batch system such as Slurm, to which the node submits a script.
+    case mirrored
+    /// A running service, to which the node sends the input of a function call.
+    case warmCall
+
+    /// Whether the job has a container of its own, and so an image.
+    package var hasContainer: Bool {
+        switch self {
+        case .container: true
+        case .mirrored, .warmCall: false
+        }
+    }
+
+    /// Whether the work takes CPU and memory in the cluster, so that the limits and features of nodes apply to it.
+    package var usesClusterResources: Bool {
+        switch self {
+        case .mirrored: false
+        case .container, .warmCall: true
+        }
+    }
+
+    /// Whether another system controls the program.
+    ///
+    /// The program then outlives its node, and the cluster can neither pause, migrate nor isolate it.
+    package var isExternallyManaged: Bool {
+        switch self {
+        case .mirrored: true
+        case .container, .warmCall: false
+        }
+    }
+
+    /// The job's message while it is starting.
+    package var startingMessage: String {
+        switch self {
+        case .container: "Its container is being created."
+        case .mirrored: "Is being submitted to the batch system."
+        case .warmCall: "Its service is working on it."
+        }
+    }
+
+    /// The first words of the message about a failed start; a warm call is starting until it has its result.
+    package var startFailureSummary: String {
+        switch self {
+        case .container, .mirrored: "It could not be started"
+        case .warmCall: "It got no result"
+        }
+    }
+}
+
+extension JobSpecification {
+    /// What executes the program.
+    package var execution: JobExecution {
+        if isMirrored { return .mirrored }
+        return isWarm ? .warmCall : .container
+    }
+}

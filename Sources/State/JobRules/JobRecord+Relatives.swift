@@ -1,0 +1,21 @@
+package import JobModel
+
+// The records that act for a job, so that callers need not know its role.
+extension JobRecord {
+    /// The array of a task; nil for other records.
+    package var arrayID: JobID? { role.isTask ? parent : nil }
+
+    /// The gang of a member; nil for other records.
+    package var gangID: JobID? { role == .member ? parent : nil }
+
+    /// The parent through which it is found, if it has no job number of its own.
+    package var indexingParent: JobID? { role.hasOwnNumber ? nil : parent }
+
+    /// The record whose container represents the job: the first member of a gang, or else the job itself.
+    package var mainPartID: JobID { role.isGang ? id.child(0) : id }
+}
+
+extension JobTable {
+    /// The records that have a job's containers and checkpoint files: the members of a gang, or else the job itself.
+    package func parts(of job: JobRecord) -> [JobRecord] { job.role.isGang ? members(of: job.id) : [job] }
+}

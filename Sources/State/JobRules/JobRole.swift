@@ -1,0 +1,297 @@
+import JobModel
+
+/// What a job record stands for, and how it relates to other records.
+///
+/// All work is stored as ``JobRecord``, and the role is computed from the record's fields. Shared code asks for one of
+/// the abilities below. None of their switches has a default, so the compiler lists what a new role must answer. Compare
+/// roles only to hand a record to the code of its own kind.
+///
+/// The role combines with `JobType` and `JobExecution`, which the specification alone decides. A call, for example, may
+/// run in a container, in a batch system or in a service.
+package enum JobRole: Sendable, CaseIterable {
+    /// An ordinary job, which may be a step of a workflow or a run of a schedule.
+    case job
+    /// One index of an array.
+    case task
+    /// One invocation of a function.
+    case call
+    /// One replica of a service, or the container of a work space.
+    case instance
+    /// One container of a gang.
+    case member
+    /// A multi-node job: it has the states of a job, but its members have the nodes and containers.
+    case gang
+    /// A gang that is one index of an array.
+    case gangTask
+    /// The parent of tasks, which may itself be a step of a workflow or a run of a schedule.
+    case array
+    /// The parent of runs, each of which is a job, a gang, an array or a workflow.
+    case schedule
+    /// The parent of steps that depend on each other.
+    case workflow
+    /// The parent of the versions and instances of a service or work space.
+    case service
+    /// The parent of calls.
+    case function
+    /// A step of a scheduled workflow, which is copied for each run.
+    case stepTemplate
+    /// A version of a service, which is copied for each instance.
+    case serviceVersion
+
+    /// Whether it is a gang, inside an array or not.
+    package var isGang: Bool { self == .gang || self == .gangTask }
+    /// Whether it is a task of an array, on one node or several.
+    package var isTask: Bool { self == .task || self == .gangTask }
+    /// Whether it exists only to be copied.
+    package var isTemplate: Bool { self == .stepTemplate || self == .serviceVersion }
+}
+
+// MARK: Running
+
+extension JobRole {
+    /// Whether it starts and runs; other records stay queued while their children or copies do the work.
+    package var isRunnable: Bool {
+        switch self {
+        case .array, .schedule, .workflow, .service, .function, .stepTemplate, .serviceVersion: false
+        case .job, .task, .call, .instance, .member, .gang, .gangTask: true
+        }
+    }
+
+    /// Whether a node's agent runs this record itself, so that it holds that node's resources.
+    package var runsOnNode: Bool {
+        switch self {
+        case .job, .task, .call, .instance, .member: true
+        case .gang, .gangTask, .array, .schedule, .workflow, .service, .function, .stepTemplate, .serviceVersion: false
+        }
+    }
+
+    /// Whether it is placed, retried, locked and checkpointed by itself, and not together with its siblings.
+    package var hasOwnLifecycle: Bool {
+        switch self {
+        case .member: false
+        case .job, .task, .call, .instance, .gang, .gangTask, .array, .schedule, .workflow, .service, .function,
+            .stepTemplate, .serviceVersion:
+            true
+        }
+    }
+
+    /// Whether the entries of its checkpoint catalog stand for files; a gang's only refer to those of its members.
+    package var ownsCheckpointFiles: Bool {
+        switch self {
+        case .gang, .gangTask: false
+        case .job, .task, .call, .instance, .member, .array, .schedule, .workflow, .service, .function, .stepTemplate,
+            .serviceVersion:
+            true
+        }
+    }
+
+    /// Whether its program never finishes, so that it is pointless to wait for its end.
+    package var runsUntilStopped: Bool {
+        switch self {
+        case .instance: true
+        case .job, .task, .call, .member, .gang, .gangTask, .array, .schedule, .workflow, .service, .function,
+            .stepTemplate, .serviceVersion:
+            false
+        }
+    }
+
+    /// Whether its parent starts a replacement when it can neither migrate nor be restored.
+    package var isReplacedByParent: Bool {
+        switch self {
+        case .instance: true
+        case .job, .task, .call, .member, .gang, .gangTask, .array, .schedule, .workflow, .service, .function,
+            .stepTemplate, .serviceVersion:
+            false
+        }
+    }
+
+    /// Whether its output is a result for a caller, which is stored before the job counts as completed.
+    package var returnsResult: Bool {
+        switch self {
+        case .call: true
+        case .job, .task, .instance, .member, .gang, .gangTask, .array, .schedule, .workflow, .service, .function,
+            .stepTemplate, .serviceVersion:
+            false
+        }
+    }
+}
+
+// MARK: Scheduling
+
+extension JobRole {
+    /// Whether admission control judges its deadline separately; an array is admitted for all of its tasks.
+    package var hasOwnAdmission: Bool {
+        switch self {
+        case .task, .gangTask: false
+        case .job, .call, .instance, .member, .gang, .array, .schedule, .workflow, .service, .function, .stepTemplate,
+            .serviceVersion:
+            true
+        }
+    }
+
+    /// Whether it is guaranteed CPU without having a deadline.
+    package var hasCPUGuarantee: Bool {
+        switch self {
+        case .instance: true
+        case .job, .task, .call, .member, .gang, .gangTask, .array, .schedule, .workflow, .service, .function,
+            .stepTemplate, .serviceVersion:
+            false
+        }
+    }
+
+    /// Whether it feeds many similar children into the queue, which share an estimate of their run time.
+    package var queuesChildren: Bool {
+        switch self {
+        case .array, .function: true
+        case .job, .task, .call, .instance, .member, .gang, .gangTask, .schedule, .workflow, .service, .stepTemplate,
+            .serviceVersion:
+            false
+        }
+    }
+
+    /// Whether new jobs are made from its specification at any time, until it is removed.
+    package var startsJobsRepeatedly: Bool {
+        switch self {
+        case .schedule, .function, .stepTemplate: true
+        case .job, .task, .call, .instance, .member, .gang, .gangTask, .array, .workflow, .service, .serviceVersion:
+            false
+        }
+    }
+
+    /// Whether it is pinned to versions of its data sets; the children of other records choose them anew.
+    package var pinsDatasets: Bool {
+        switch self {
+        case .schedule, .workflow, .service, .function, .stepTemplate: false
+        case .job, .task, .call, .instance, .member, .gang, .gangTask, .array, .serviceVersion: true
+        }
+    }
+}
+
+// MARK: What users see
+
+extension JobRole {
+    /// Whether lists and counts show it separately; users see a gang as one job.
+    package var countsAsJob: Bool {
+        switch self {
+        case .member: false
+        case .job, .task, .call, .instance, .gang, .gangTask, .array, .schedule, .workflow, .service, .function,
+            .stepTemplate, .serviceVersion:
+            true
+        }
+    }
+
+    /// Whether a list of jobs may contain it; `service history` lists the versions of a service.
+    package var isListed: Bool {
+        switch self {
+        case .serviceVersion: false
+        case .job, .task, .call, .instance, .member, .gang, .gangTask, .array, .schedule, .workflow, .service,
+            .function, .stepTemplate:
+            true
+        }
+    }
+
+    /// Whether its parent records its outcome and reports for it, because there may be very many like it.
+    package var isSummarizedByParent: Bool {
+        switch self {
+        case .task, .gangTask: true
+        case .job, .call, .instance, .member, .gang, .array, .schedule, .workflow, .service, .function, .stepTemplate,
+            .serviceVersion:
+            false
+        }
+    }
+
+    /// Whether it is indexed by its own job number, and not found through its parent.
+    package var hasOwnNumber: Bool {
+        switch self {
+        case .task, .gangTask, .member: false
+        case .job, .call, .instance, .gang, .array, .schedule, .workflow, .service, .function, .stepTemplate,
+            .serviceVersion:
+            true
+        }
+    }
+
+    /// Whether the archive finds its children through it; see ``hasOwnNumber``.
+    package var indexesChildren: Bool {
+        switch self {
+        case .array, .gang, .gangTask: true
+        case .job, .task, .call, .instance, .member, .schedule, .workflow, .service, .function, .stepTemplate,
+            .serviceVersion:
+            false
+        }
+    }
+
+    /// Whether a listing of the queue has an entry for it; an array stands for all of its waiting tasks.
+    package var hasQueueEntry: Bool {
+        switch self {
+        case .job, .call, .instance, .member, .gang, .array: true
+        case .task, .gangTask, .schedule, .workflow, .service, .function, .stepTemplate, .serviceVersion: false
+        }
+    }
+
+    /// Whether users see it as running even while it has no children.
+    package var isAlwaysActive: Bool {
+        switch self {
+        case .service, .function: true
+        case .job, .task, .call, .instance, .member, .gang, .gangTask, .array, .schedule, .workflow, .stepTemplate,
+            .serviceVersion:
+            false
+        }
+    }
+
+    /// Whether its end is reported as `notify` asks; otherwise its parent or its children report.
+    package var notifiesOfEnd: Bool {
+        switch self {
+        case .task, .gangTask, .schedule, .function, .stepTemplate, .serviceVersion: false
+        case .job, .call, .instance, .member, .gang, .array, .workflow, .service: true
+        }
+    }
+
+    /// The word for it in messages.
+    package var noun: String {
+        switch self {
+        case .job, .gang, .stepTemplate: "job"
+        case .task, .gangTask: "task"
+        case .call: "call"
+        case .instance: "instance"
+        case .member: "member"
+        case .array: "array"
+        case .schedule: "schedule"
+        case .workflow: "workflow"
+        case .service: "service"
+        case .function: "function"
+        case .serviceVersion: "version"
+        }
+    }
+}
+
+// MARK: The role of a record
+
+extension JobRecord {
+    /// What this record stands for; takes constant time.
+    package var role: JobRole {
+        // Parents, templates and members have a gang's settings too, so the flow decides first.
+        switch flow?.role ?? .job {
+        case .job where specification.gang != nil: .gang
+        case .task where specification.gang != nil: .gangTask
+        case .stepTemplate where specification.service != nil: .serviceVersion
+        case let role: role
+        }
+    }
+}
+
+extension Flow {
+    /// The role as far as it is known without the specification.
+    fileprivate var role: JobRole {
+        if member != nil { return .member }
+        if instance != nil { return .instance }
+        if call != nil { return .call }
+        if isTemplate == true { return .stepTemplate }
+        if service != nil { return .service }
+        if function != nil { return .function }
+        if tasks != nil { return .array }
+        if turns != nil { return .schedule }
+        if steps != nil { return .workflow }
+        // Only this variable tells a stored task from a run of a schedule. `task(at:)` appends it last.
+        return variables?.last?.name == JobRecord.indexVariable ? .task : .job
+    }
+}
