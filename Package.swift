@@ -126,6 +126,7 @@ let layers: [[Target]] = [
         "System",
         shared: ["ClusterModel"],
         [
+            module("Waiting"),
             module("LinuxSystem", ["ResourceSamples", "CLinux"]),
             module("Digests", ["COpenSSL", "LinuxSystem"]),
             module("DatasetFiles", ["CLinux", "LinuxSystem", "Digests"]),
@@ -165,7 +166,7 @@ let layers: [[Target]] = [
     ),
     layer(
         "Runtime",
-        shared: ["ClusterModel"],
+        shared: ["ClusterModel", "Waiting", "LinuxSystem"],
         [
             module("HTTPServer", ["TLS", http, lifecycle, nio]),
             module("Telemetry", [logging, metrics]),
@@ -188,7 +189,7 @@ let layers: [[Target]] = [
         shared: [
             "ClusterModel", "JobModel", "ClusterState", "Raft", "AgentConfiguration", "LinuxSystem", "TLS", "Transport",
             "ControlMessages", "Methods", "Telemetry", "Replication", "SubsystemCore", "Peers", lifecycle, logging,
-            metrics, nio, protobuf,
+            metrics, nio, protobuf, "Waiting",
         ],
         [
             module("Gossip", ["WireFormat", "ResourceSamples", "SWIM"]),
@@ -252,7 +253,7 @@ let layers: [[Target]] = [
     ),
     layer(
         "Client",
-        shared: ["ClusterModel"],
+        shared: ["ClusterModel", "Waiting"],
         [
             module("SlurmCLI", ["JobModel"]),
             module("ForeignJobs", ["JobModel", "JobFile", "SlurmCLI"]),

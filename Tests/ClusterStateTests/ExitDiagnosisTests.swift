@@ -53,9 +53,9 @@ struct ExitDiagnosisTests {
     }
 
     @Test func delaysDoubleUpToTheirMaximum() {
-        let delays = (0...6).map { Backoff.delay(attempt: $0, first: .seconds(3), maximum: .seconds(20)) }
+        let delays = (0...6).map { Backoff(first: .seconds(3), maximum: .seconds(20)).delay(attempt: $0) }
         #expect(delays == [.zero, .seconds(3), .seconds(6), .seconds(12), .seconds(20), .seconds(20), .seconds(20)])
-        #expect(Backoff.delay(attempt: .max, first: .seconds(1), maximum: .seconds(300)) == .seconds(300))
-        #expect(Backoff.delay(attempt: 3, first: .zero, maximum: .seconds(300)) == .zero)
+        #expect(Backoff(first: .seconds(1), maximum: .seconds(300)).delay(attempt: .max) == .seconds(300))
+        #expect(Backoff(first: .zero, maximum: .seconds(300)).delay(attempt: 3) == .zero)
     }
 }

@@ -9,6 +9,7 @@ import SwiftProtobuf
 import TLS
 import Testing
 import Transport
+import Waiting
 
 @testable import AgentTestSupport
 @testable import Control

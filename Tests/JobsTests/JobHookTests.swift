@@ -2,6 +2,7 @@ import JobModel
 import ClusterState
 import ResourceSamples
 import Testing
+import Waiting
 
 @testable import AgentTestSupport
 @testable import Jobs

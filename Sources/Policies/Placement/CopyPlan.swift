@@ -163,7 +163,7 @@ package struct CopyPlan: Sendable {
         func mayAsk(_ node: NodeID, for entry: CatalogEntry) -> Bool {
             guard let decline = entry.copies?.decline(of: node) else { return true }
             return now >= decline.last
-                + Backoff.delay(attempt: decline.count, first: plan.declinePause, maximum: plan.declinePauseLimit)
+                + Backoff(first: plan.declinePause, maximum: plan.declinePauseLimit).delay(attempt: decline.count)
         }
 
         /// Which copy is given up first: of a node that is being drained, then of the one that keeps most.

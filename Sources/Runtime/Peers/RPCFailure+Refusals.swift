@@ -3,6 +3,7 @@ package import ClusterState
 import Replication
 import Storage
 package import Transport
+import Waiting
 
 extension RPCFailure {
     /// Says that there is no such node, and which one was probably meant.
@@ -37,6 +38,7 @@ extension RPCFailure {
                 error.code == .full ? .exhausted : .unavailable,
                 "the change was not made, nothing is lost: \(error)"
             )
+        case let error as TooManyWaiters: self.init(.unavailable, "the change was not made, nothing is lost: \(error)")
         default: return nil
         }
     }

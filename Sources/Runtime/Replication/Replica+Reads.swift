@@ -1,3 +1,4 @@
+package import ClusterState
 import JobModel
 import CoreMetrics
 package import Raft
@@ -35,6 +36,26 @@ extension Replica {
             try? await Task.sleep(for: .milliseconds(10))
         }
         return false
+    }
+
+    /// Polls this node's state until it meets a condition, and returns that state; nil after `timeout`.
+    ///
+    /// A follower applies an entry a moment after the leader, so a request may refer to something that is not here yet.
+    /// Only the intervals count towards the timeout, which gives an overloaded node more time to catch up.
+    @discardableResult
+    package nonisolated func wait(
+        within timeout: Duration,
+        every interval: Duration = .milliseconds(20),
+        until condition: (ClusterState) async throws -> Bool
+    ) async throws -> ClusterState? {
+        var waited = Duration.zero
+        while true {
+            let state = await self.state
+            if try await condition(state) { return state }
+            guard waited < timeout else { return nil }
+            try await Task.sleep(for: interval)
+            waited += interval
+        }
     }
 
     func answerReads() {

@@ -1,16 +1,5 @@
 package import JobModel
 
-/// How long to wait before a try.
-package enum Backoff {
-    /// `first`, doubled with each attempt after the first, at most `maximum`; attempts count from 1.
-    package static func delay(attempt: Int, first: Duration, maximum: Duration) -> Duration {
-        guard attempt >= 1, first > .zero else { return .zero }
-        var delay = first
-        for _ in 1..<max(2, min(attempt, 64)) where attempt > 1 && delay < maximum { delay += delay }
-        return min(delay, maximum)
-    }
-}
-
 /// What a container's end means, in words for its owner.
 package struct ExitDiagnosis: Sendable, Equatable {
     /// What happened and what to do: plain sentences, ending with a full stop.

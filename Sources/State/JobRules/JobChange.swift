@@ -342,7 +342,7 @@ extension JobChange {
             return finish(.retriesUsed(retries.limit, after: diagnosis.sentence))
         }
         record.retriesUsed += 1
-        let delay = Backoff.delay(attempt: record.retriesUsed, first: retries.backoff, maximum: retries.maximumBackoff)
+        let delay = Backoff(first: retries.backoff, maximum: retries.maximumBackoff).delay(attempt: record.retriesUsed)
         if retryFromCheckpoint(after: diagnosis.sentence, ran: ran, in: delay) { return }
         fallBack(to: record.iterationBase)
         record.resumption = nil
@@ -373,7 +373,7 @@ extension JobChange {
         let delay =
             record.quickLosses < 2
             ? Duration.zero
-            : Backoff.delay(attempt: record.quickLosses - 1, first: .seconds(1), maximum: .seconds(300))
+            : Backoff(first: .seconds(1), maximum: .seconds(300)).delay(attempt: record.quickLosses - 1)
         let notBefore = delay > .zero ? time + delay : nil
         if let entry {
             goOn(from: entry, because: diagnosis, notBefore: notBefore, ranSince: began)

@@ -5,6 +5,7 @@ import Jobs
 import LinuxSystem
 import Replication
 import Synchronization
+import Waiting
 
 // Holds the owners of isolated jobs to their ``StorageShare``.
 extension FileService {

@@ -14,6 +14,7 @@ import ServiceLifecycle
 package import Services
 import Synchronization
 import Transport
+import Waiting
 
 /// Brings jobs their files, secrets and images, and takes their output to storage.
 package final class FileService: Service {

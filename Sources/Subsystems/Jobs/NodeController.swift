@@ -6,6 +6,7 @@ package import QoS
 package import Replication
 import ResourceSamples
 package import Telemetry
+package import Waiting
 
 /// The isolation that a node's controller, its runners and their hooks share.
 ///

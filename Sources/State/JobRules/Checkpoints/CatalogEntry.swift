@@ -23,7 +23,7 @@ package struct RestoreObstacle: Sendable, Codable, Equatable {
     package var code: Reason.Code?
 
     /// The wait before the next try: 2 s after the first, doubled with each, at most a minute.
-    package var pause: Duration { Backoff.delay(attempt: tries, first: .seconds(2), maximum: .seconds(60)) }
+    package var pause: Duration { Backoff(first: .seconds(2), maximum: .seconds(60)).delay(attempt: tries) }
 }
 
 /// Where the next start continues.

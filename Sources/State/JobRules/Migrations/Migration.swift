@@ -111,7 +111,7 @@ package struct FailedMigrations: Sendable, Codable, Equatable {
 
     /// Until when nobody but a user asks for another one.
     package var pauseEnd: Timestamp {
-        last + Backoff.delay(attempt: count, first: .seconds(5), maximum: .seconds(300))
+        last + Backoff(first: .seconds(5), maximum: .seconds(300)).delay(attempt: count)
     }
 }
 

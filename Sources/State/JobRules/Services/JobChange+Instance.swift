@@ -57,7 +57,7 @@ extension JobChange {
             record.flow?.instance?.lastFailure = why
         }
         record.quickLosses = (ran ?? .zero) >= Self.forgivenAfter || exit == .shutdown ? 1 : record.quickLosses + 1
-        let delay = Backoff.delay(attempt: record.quickLosses - 1, first: .seconds(1), maximum: Self.longestBackoff)
+        let delay = Backoff(first: .seconds(1), maximum: Self.longestBackoff).delay(attempt: record.quickLosses - 1)
         let notBefore = delay > .zero ? time + delay : nil
         record.resumption = nil
         let restores = record.specification.checkpoint.recovery == .restore

@@ -10,6 +10,7 @@ import SubsystemCore
 import SwiftProtobuf
 import Synchronization
 import Transport
+import Waiting
 
 // The merged output of a job on several nodes.
 extension OutputHandler {

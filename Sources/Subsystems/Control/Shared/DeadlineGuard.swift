@@ -4,6 +4,7 @@ import ControlMessages
 import JobModel
 import Jobs
 import Replication
+import Waiting
 
 /// Keeps changes to jobs from breaking the admitted deadlines of others.
 struct DeadlineGuard: Sendable {

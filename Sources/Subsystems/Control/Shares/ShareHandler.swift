@@ -8,6 +8,7 @@ import Placement
 import Replication
 import SubsystemCore
 import Transport
+import Waiting
 
 /// Shows and changes accounts, queues, reservations and node labels.
 struct ShareHandler: Sendable {

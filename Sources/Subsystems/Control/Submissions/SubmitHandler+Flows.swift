@@ -9,6 +9,7 @@ import Replication
 import SubsystemCore
 import SwiftProtobuf
 import Transport
+import Waiting
 
 // Arrays, schedules, workflows and jobs with dependencies.
 extension SubmitHandler {

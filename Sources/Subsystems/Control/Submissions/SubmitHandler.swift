@@ -11,6 +11,7 @@ import SubsystemCore
 import SwiftProtobuf
 import Telemetry
 import Transport
+import Waiting
 
 /// Answers `job submit` and `job plan`.
 struct SubmitHandler: Sendable {

@@ -8,6 +8,7 @@ import Logging
 import Replication
 import ServiceLifecycle
 import Synchronization
+import Waiting
 
 // Makes the store follow the catalog: replicas are fetched, withdrawn versions purged, and the cache is bounded.
 extension ContentService: Service {

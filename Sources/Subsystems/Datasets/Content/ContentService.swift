@@ -15,6 +15,7 @@ package import SubsystemCore
 import Synchronization
 import TLS
 import Transport
+import Waiting
 
 /// Stores the files of data sets, moves them between nodes, and gives them to jobs and users.
 package final class ContentService: Sendable {

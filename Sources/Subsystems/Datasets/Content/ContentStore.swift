@@ -6,6 +6,7 @@ import Glibc
 import Jobs
 import LinuxSystem
 import Synchronization
+import Waiting
 
 /// The manifests and files that this node has, each version in a folder `NAME/DIGEST` that only the agent can enter.
 ///

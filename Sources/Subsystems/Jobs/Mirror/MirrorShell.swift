@@ -2,6 +2,7 @@ import BatchSystem
 import ClusterState
 import JobModel
 import LinuxSystem
+import Waiting
 
 /// Carries out the effects of a ``MirrorCore`` until its batch job has ended.
 @NodeActor struct MirrorShell {

@@ -3,6 +3,7 @@ package import BatchSystem
 package import JobModel
 import LinuxSystem
 import Synchronization
+import Waiting
 
 /// What the mirrored jobs of one node share: the batch system, and their folders.
 package final class Mirroring: Sendable {

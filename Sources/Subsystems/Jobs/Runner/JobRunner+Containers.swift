@@ -6,6 +6,7 @@ import Metrics
 import ResourceSamples
 import Telemetry
 import Transport
+import Waiting
 
 import struct Containers.ContainerIsolation
 

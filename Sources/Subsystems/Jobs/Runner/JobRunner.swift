@@ -5,6 +5,7 @@ import Logging
 import QoS
 import Replication
 import Telemetry
+import Waiting
 
 /// Everything that a node holds of one job, and the job's life cycle there.
 ///

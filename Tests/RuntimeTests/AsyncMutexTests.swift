@@ -1,9 +1,8 @@
-import Storage
 import Synchronization
 import Testing
 
 @testable import AgentTestSupport
-@testable import Jobs
+@testable import Waiting
 
 /// One caller is let in at a time, in order, and none is lost.
 @Suite(.timeLimit(.minutes(5)))
@@ -77,7 +76,7 @@ struct AsyncMutexTests {
         await gate.reached()
         let second = Task { try await queue.run {} }
         await until { queue.waitingCount == 1 }
-        await #expect(throws: StorageError.self) { try await queue.run {} }
+        await #expect(throws: TooManyWaiters.self) { try await queue.run {} }
         gate.open()
         try await first.value
         try await second.value
