@@ -85,8 +85,8 @@ struct ObjectionTests {
             )
         )
         let (mixed, upgraded) = (Self.cluster(10, 9).state, Self.cluster(10, 10).state)
-        #expect(mixed.objection(to: command) != nil && !mixed.knowsShutdowns)
-        #expect(upgraded.objection(to: command) == nil && upgraded.knowsShutdowns)
+        #expect(mixed.objection(to: command) != nil && !mixed.mayUse(.shutdownExits))
+        #expect(upgraded.objection(to: command) == nil && upgraded.mayUse(.shutdownExits))
     }
 
     @Test func manyNodesAreCounted() {

@@ -121,7 +121,7 @@ extension Bench {
         _ schedule: JobSpecification.Schedule,
         _ change: (inout JobSpecification) -> Void = { _ in }
     ) throws -> JobID {
-        if let raise = state.versionRaise { apply(raise) }
+        if let raise = state.versionRaise(for: .extendedSchedules) { apply(raise) }
         var job = Self.specification(name, change)
         job.schedule = schedule
         var submission = Submission(

@@ -33,7 +33,7 @@ package struct DrainPlan: Sendable {
             for job in jobs where room > 0 && job.mayMoveAway(at: now) {
                 let views = nodes ?? NodeView.all(of: state, suspects: suspects, now: now)
                 nodes = views
-                if state.knowsMigrations, migration.movesLive(job, among: views, now: now) { continue }
+                if state.has(.migrations), migration.movesLive(job, among: views, now: now) { continue }
                 let candidate = PlacementCandidate(job, now: now).leaving(record)
                 guard Self.canResume(candidate, from: record.site, among: views) else { continue }
                 commands.append(.migration(.moveAway(job: job.id, time: now)))

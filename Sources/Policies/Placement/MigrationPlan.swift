@@ -154,7 +154,7 @@ package struct MigrationPlan: Sendable {
     ///   - now: goes into the commands.
     /// - Returns: `abortMigration` and `beginMigration`, oldest job first.
     package func commands(_ state: ClusterState, suspects: Set<NodeID> = [], now: Timestamp) -> [Command] {
-        guard state.knowsMigrations else { return [] }
+        guard state.has(.migrations) else { return [] }
         var jobs = state.activeJobs
         var views: [NodeView]?
         var commands: [Command] = jobs.compactMap { job in

@@ -36,7 +36,7 @@ package struct SitePlan: Sendable {
         at moment: ContinuousClock.Instant,
         now: Timestamp
     ) -> [Command] {
-        guard state.version >= 8, !state.isSettling else { return [] }
+        guard state.has(.sites), !state.isSettling else { return [] }
         var commands = Self.settlements(state, liveness, voters).map(Command.site)
         let members = state.members
         let first = members.first?.site

@@ -26,7 +26,7 @@ package struct SpacePlan: Sendable {
         bound: ByteCount,
         now: Timestamp
     ) -> [Command] {
-        guard state.version >= 6, Double(used.rawValue) > beginning * Double(bound.rawValue) else { return [] }
+        guard state.has(.checkpointRelease), Double(used.rawValue) > beginning * Double(bound.rawValue) else { return [] }
         let surplus = state.activeJobs.filter { !$0.isGang }.flatMap { job in
             job.catalog.filter { $0.state == .complete && $0.holders.contains(node) && !job.isNeeded($0) }
                 .filter { state.gang(of: job)?.needsCheckpoint($0.generation) != true }

@@ -28,7 +28,7 @@ package struct TimingPlan: Sendable {
         at moment: ContinuousClock.Instant,
         now: Timestamp
     ) -> Command? {
-        guard state.version >= 8 else { return nil }
+        guard state.has(.adaptiveElectionTimeout) else { return nil }
         let longest = roundTrips.compactMap(\.self).max() ?? .zero
         let present = max(builtIn, state.sites.electionTimeout.wanted)
         let steps = Int((longest * 5 / .milliseconds(50)).rounded(.up))

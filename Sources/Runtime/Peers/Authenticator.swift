@@ -62,7 +62,7 @@ package struct Authenticator: Authenticating {
         self.now = now
     }
 
-    package var recordsActs: Bool { get async { await replica.attributesCommands } }
+    package var recordsActs: Bool { get async { await replica.mayUse(.attributedCommands) } }
 
     // MARK: Who calls
 
@@ -139,7 +139,7 @@ package struct Authenticator: Authenticating {
     package func forwardable(_ request: RPCRequest, _ method: MethodFacts, to node: NodeID) async throws -> RPCRequest {
         guard request.peer.right == .readOwn else { return request }
         let state = await replica.state
-        guard !state.limitsReadKeys, (state.node(node)?.speaks ?? 0) < 11 else { return request }
+        guard !state.mayUse(.limitedReadKeys), state.node(node)?.knows(.limitedReadKeys) != true else { return request }
         // That node knows only `read`. Without privacy this shows more only of data sets, which any agent can list.
         let isPublic = !state.access.isClosed(.privacy) && method.place != .leaderElseHere
         if isPublic || method.scope == .own || method.number == .functionNotify { return request.with(.read) }

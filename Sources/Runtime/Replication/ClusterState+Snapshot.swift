@@ -7,7 +7,7 @@ extension ClusterState {
     private static let jobsPerPart = 256
 
     /// Whether it has so many jobs that it is written in parts.
-    var isLarge: Bool { version >= 9 && jobCount > Self.jobsPerPart }
+    var isLarge: Bool { has(.snapshotParts) && jobCount > Self.jobsPerPart }
 
     init(snapshot bytes: [UInt8]) throws {
         guard var parts = PackedParts(reading: bytes), let rest = try parts.next(ClusterState.self) else {

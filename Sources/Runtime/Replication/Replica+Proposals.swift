@@ -64,7 +64,7 @@ extension Replica {
     package func requireRoom(for command: Command) throws { _ = try entry(of: command, number: 0, spare: 16 << 10) }
 
     private func entry(of command: Command, number: UInt64, spare: Int = 0) throws -> [UInt8] {
-        let mayPack = state.objection(toVersion: 10) == nil
+        let mayPack = state.mayUse(.compressedEntries)
         let logged = LoggedCommand(proposer: member, number: number, command: command)
         let bytes = try logged.encoded(mayPack: mayPack, spare: spare)
         guard bytes.count + spare > raft.proposalByteLimit else { return bytes }
@@ -131,7 +131,7 @@ extension Replica {
 
     /// Commands that reach the leader together share entries, once every member reads those.
     private func entries(of commands: [[UInt8]]) -> [[UInt8]] {
-        commands.count > 1 && state.version >= 10 ? SharedEntry.pack(commands) : commands
+        commands.count > 1 && state.has(.sharedEntries) ? SharedEntry.pack(commands) : commands
     }
 
     private func append(

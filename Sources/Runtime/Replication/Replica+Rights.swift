@@ -10,9 +10,6 @@ extension Replica {
         return membership.isVoter(RaftMemberID(rawValue: record.member))
     }
 
-    /// As the state says; asked for every act, and whoever holds a copy of the state makes the next change copy tables.
-    package var attributesCommands: Bool { state.attributesCommands }
-
     /// Refuses an act whose signature has had its effect; here for the same reason.
     package func requireUnspent(_ act: Act) throws(Refusal) { try state.requireUnspent(act) }
 
@@ -27,7 +24,7 @@ extension Replica {
         role: NodeRole
     ) throws(Refusal) -> LogPlace? {
         guard node.isLeader else { return nil }
-        let isBelieved = !state.attributesCommands || votes(other)
+        let isBelieved = !state.mayUse(.attributedCommands) || votes(other)
         let admitted = isBelieved ? proposals : try attributed(proposals, to: other, site, role)
         return try? take(admitted)
     }

@@ -78,8 +78,6 @@ package actor Replica {
     /// When a majority last answered this member as its leader: until then it knew everything.
     var ledUntil: ContinuousClock.Instant?
 
-    /// The version of the state from which all agents know how a group rests.
-    private static let restVersion = 9
     /// Proposals that may wait; more are refused at once.
     let queueLimit = 10_000
     /// The end of the log when this agent began; the one before it has acted on nothing beyond that.
@@ -153,7 +151,7 @@ package actor Replica {
         let agreed = state.sites.electionTimeout
         node.stretch(waiting: max(agreed.longer, restlessTimeout), leading: agreed.shorter)
         node.yieldsToRivals = state.sites.firstJoined != nil
-        node.mayRest = state.version >= Self.restVersion
+        node.mayRest = state.has(.quiescence)
         while let ready = node.ready() {
             if !ready.prompt.isEmpty { link.send(ready.prompt) }
             // A heartbeat is worth no task. To apply may take long, and must not hold up who brings the next message.

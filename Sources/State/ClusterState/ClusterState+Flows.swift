@@ -17,10 +17,4 @@ extension ClusterState {
 
     /// The records that a run of a schedule is copied from: the schedule, or the jobs of its workflow.
     package func templates(of schedule: JobRecord) -> [JobRecord] { jobTable.templates(of: schedule) }
-
-    /// What a single node proposes before it relies on the rules of version 10; nil when there is no need.
-    package var versionRaise: Command? { setsOwnVersion && version < 10 ? .flow(.raiseVersion) : nil }
-
-    /// The same for the rules of version 11.
-    package var version11Raise: Command? { setsOwnVersion && version < 11 ? .flow(.raiseToVersion11) : nil }
 }

@@ -51,7 +51,7 @@ extension ClusterState {
         if network.settings == nil { perimeter.removeGuests() }
         var acceptance = Acceptance()
         acceptance.changedNodes = concerned.map(\.node).filter { nodeTable.offer(network.offer(of: $0), on: $0) }
-        if !wasEnabled, network.settings != nil, version >= 10, let time = command.time {
+        if !wasEnabled, network.settings != nil, has(.privacy), let time = command.time {
             isolateUnstartedJobs(at: time, into: &acceptance, where: \.specification.isIsolated)
         }
         return acceptance

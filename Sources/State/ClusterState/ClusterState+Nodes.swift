@@ -47,7 +47,7 @@ extension ClusterState {
     private mutating func register(_ registration: NodeRegistration) throws(Refusal) -> Acceptance {
         let node = registration.node
         // The agent sent this before it learned that it has left. Taking it would bring back a node that is gone.
-        if version >= 10, registration.isReady, let known = nodeTable[node], known.state == .left,
+        if has(.finalDepartures), registration.isReady, let known = nodeTable[node], known.state == .left,
             known.member == registration.member
         {
             return Acceptance()
@@ -58,12 +58,12 @@ extension ClusterState {
         let hasOtherGPUs = nodeTable[node]?.gpuDevices != registration.gpuDevices
         let isFurtherSite =
             !nodes.isEmpty && registration.owner == nil && !members.contains { $0.site == registration.site }
-        let isOlderNewcomer = !nodes.isEmpty && nodeTable[node] == nil && registration.speaks < AccessGate.privacy.since
+        let isOlderNewcomer = !nodes.isEmpty && nodeTable[node] == nil && !StateFeature.privacy.exists(in: registration.speaks)
         guard try nodeTable.register(registration, version: version, audit: &auditLog) else { return Acceptance() }
         // Only possible before the first private job, which raises the version.
         if isOlderNewcomer { access.givePrivacyUp() }
         _ = bind(node)
-        if isFurtherSite, version >= 8 { sites.noteFurtherSite(at: registration.time) }
+        if isFurtherSite, has(.sites) { sites.noteFurtherSite(at: registration.time) }
         var acceptance = Acceptance(changing: node)
         raiseVersion()
         if hasOtherGPUs { jobTable.gpusChanged(on: node, at: registration.time, in: context, into: &acceptance) }

@@ -56,7 +56,9 @@ extension ClusterState {
         jobTable.lastNumber += 1_000_000
         volumes.skipNumbers(1_000_000)
         // From version 11 a job waits for the adoption of its newer checkpoints.
-        if setsOwnVersion, count(of: .checkpointed) > 0 { version = max(version, 11) }
+        if setsOwnVersion, count(of: .checkpointed) > 0 {
+            version = max(version, StateFeature.checkpointAdoption.version)
+        }
         nodeTable.renumber(recovery.node, as: member)
         auditLog.add(
             "The cluster was recovered from the log of node \(recovery.node) (`godwitd recover`). Writes that are "

@@ -16,11 +16,12 @@ package enum SealingCommand: SubsystemCommand {
         case publishSealingKey, addSealedKey, shareKey, sealEnvironment
     }
 
-    /// The version of the state that brought these.
-    package static let version = 8
-
     package var requiredVersion: Int {
-        if case .sealEnvironment(_, let environment) = self, environment.hasParts { 10 } else { Self.version }
+        if case .sealEnvironment(_, let environment) = self, environment.hasParts {
+            StateFeature.encryptedJobParts.version
+        } else {
+            StateFeature.encryptedSecrets.version
+        }
     }
 
     package var time: Timestamp? { if case .addSealedKey(_, _, _, let time) = self { time } else { nil } }
@@ -61,7 +62,7 @@ extension ClusterState {
     package var sealsSecrets: Bool { keys.areSealed }
 
     /// Whether the private parts of new jobs are encrypted too.
-    package var sealsParts: Bool { sealsSecrets && objection(toVersion: 10) == nil }
+    package var sealsParts: Bool { sealsSecrets && mayUse(.encryptedJobParts) }
 
     /// The checkpoint key with a number; nil when there is none any more.
     package func checkpointKey(_ number: UInt64) -> CheckpointKey? { keys.all.first { $0.number == number } }

@@ -22,7 +22,7 @@ extension ClusterState {
     /// Not with jobs, which would end so much sooner in a partition; nor at another site than the leader's, whose cut
     /// would be noticed later; nor before version 9, whose leaders would take it for silent.
     package func mayPause(_ node: NodeID, under leader: NodeID) -> Bool {
-        guard version >= 9, let record = self.node(node), record.state == .active else { return false }
+        guard has(.quiescence), let record = self.node(node), record.state == .active else { return false }
         return record.site == self.node(leader)?.site && count(of: .on(node)) == 0
     }
 
@@ -41,7 +41,7 @@ extension ClusterState {
         }
         let before = sites
         let acceptance = try sites.apply(command, known: knownSites, audit: &auditLog)
-        if version >= 10, case .setCutOff(let site, nil, let time) = command, let since = before[site].cutOffSince {
+        if has(.siteOutages), case .setCutOff(let site, nil, let time) = command, let since = before[site].cutOffSince {
             sites.noteOutage(of: site, from: since, to: time)
         }
         return acceptance

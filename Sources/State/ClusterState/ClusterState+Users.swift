@@ -2,9 +2,6 @@ import JobModel
 
 // Tokens, logins, and what follows for accounts, Unix users and schedules.
 extension ClusterState {
-    /// Whether every node knows read-only keys that see only their user's work.
-    package var limitsReadKeys: Bool { objection(toVersion: 11) == nil }
-
     mutating func accept(_ command: UserCommand) throws(Refusal) -> Acceptance {
         // A command changes several tables, and a refusal by the last must leave the first as it was.
         var changed = self
@@ -23,7 +20,7 @@ extension ClusterState {
         switch command {
         case .createKey(let key):
             guard try users.add(key) else { return }
-            if version >= 11, isRevoked(key) { throw Refusal(.conflict, "Your credential has been revoked.") }
+            if has(.credentialOrigins), isRevoked(key) { throw Refusal(.conflict, "Your credential has been revoked.") }
             let what = "Created \(key.kind) \(key.id) with the role \(key.role), valid until \(key.expires)."
             auditLog.add(what, reason: Reason(.tokenChanged), by: key.user.rawValue, at: key.created)
         case .revokeKey(let id, let user, let time):
@@ -71,14 +68,14 @@ extension ClusterState {
         case .trust(let added) where added.fingerprint == users.removedAuthority?.fingerprint:
             users.removedAuthority = nil
         case .distrust(let fingerprint, _, let time):
-            if version >= 11 { users.removedAuthority = RemovedUserAuthority(fingerprint: fingerprint, at: time) }
+            if has(.credentialOrigins) { users.removedAuthority = RemovedUserAuthority(fingerprint: fingerprint, at: time) }
             endKeys(madeWith: .authority(fingerprint: fingerprint), into: &acceptance)
         case .revoke(let revocation):
             switch revocation.subject {
             case .certificate(let serial, _): endKeys(madeWith: UserKey.Origin(serial: serial), into: &acceptance)
             case .identity(let uri):
                 endKeys(into: &acceptance) { uri.hasSuffix("/user/\($0.user)") }
-                guard locksWork, let name = user(inURI: uri) else { break }
+                guard has(.accessLocks), let name = user(inURI: uri) else { break }
                 var record = users[name] ?? UserRecord(name: name)
                 record.revoked = max(revocation.time, record.revoked ?? .epoch)
                 users[name] = record
@@ -104,7 +101,7 @@ extension ClusterState {
         return revocations.contains { revocation in
             switch revocation.subject {
             case .certificate(let serial, _): return token.origins.contains(UserKey.Origin(serial: serial))
-            case .identity where version < 11: return false
+            case .identity where !has(.credentialOrigins): return false
             case .identity(let uri):
                 return user(inURI: uri) == token.user && token.authenticated ?? token.created <= revocation.time
             }
@@ -250,7 +247,7 @@ extension ClusterState {
     /// Whether anything would come with a name: jobs, secrets, an account, a Unix user, paths or host names.
     private func isTaken(_ name: UserID, at time: Timestamp) -> Bool {
         if volumes.all.contains(where: { $0.id.owner == name }) { return true }
-        if version >= 11, hasData(for: name) { return true }
+        if has(.reservedGranteeNames), hasData(for: name) { return true }
         return users[name] != nil || knows(user: name, at: time) || access.account(of: name) != nil
             || shares.accounts.contains { $0.name.rawValue == name.rawValue || $0.members.contains(name) }
             || datasets.all.contains { $0.owner == name }

@@ -2,6 +2,19 @@ import JobModel
 
 // What a cluster may do while its nodes run different programs.
 extension ClusterState {
+    /// Whether the state's version includes a feature; the rules of the state ask this.
+    package func has(_ feature: StateFeature) -> Bool { feature.exists(in: version) }
+
+    /// Whether an agent may begin to use a feature: the state has it, or there is no other node to wait for.
+    package func mayUse(_ feature: StateFeature) -> Bool { setsOwnVersion || has(feature) }
+
+    /// The command that a single node proposes before it relies on a feature; nil when none is needed.
+    package func versionRaise(for feature: StateFeature) -> Command? {
+        guard setsOwnVersion, !has(feature) else { return nil }
+        let raises: [Command] = [.flow(.raiseVersion), .flow(.raiseToVersion11)]
+        return raises.first { feature.exists(in: $0.requiredVersion) }
+    }
+
     /// Why a command must not enter the log; nil when every live node reads it and applies it as this program does.
     ///
     /// Whoever proposes it asks: the leader may be the older one, which cannot read it. The version never falls, so a
@@ -45,12 +58,6 @@ extension ClusterState {
         let spoken = members.lazy.filter(\.state.isLive).map(\.speaks).min() ?? version
         version = max(version, spoken)
     }
-
-    /// Whether every node knows moves and preemption.
-    package var knowsMigrations: Bool { version >= 6 }
-
-    /// Whether every node knows a shutdown as the end of a container.
-    package var knowsShutdowns: Bool { objection(toVersion: 10) == nil }
 
     /// Whether every node knows jobs that wait for what is in the way of their restore.
     package var keepsWaitingRestores: Bool { context.keepsWaitingRestores }

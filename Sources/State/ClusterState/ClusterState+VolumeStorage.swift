@@ -13,7 +13,7 @@ extension ClusterState {
     /// Refuses the departure of the last node of a storage with volumes, unless it is forced.
     func requireVolumeAccess(after departure: NodeDeparture) throws(Refusal) {
         // Autoscaling starts another machine that has the shared folder.
-        guard version >= 11, !departure.abandonsCheckpoints, machines[departure.node] == nil,
+        guard has(.volumeDepartureCheck), !departure.abandonsCheckpoints, machines[departure.node] == nil,
             let leaver = node(departure.node)
         else { return }
         for storage in volumes.storages

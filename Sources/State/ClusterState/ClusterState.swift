@@ -68,13 +68,13 @@ package struct ClusterState: Sendable, Equatable {
             var acceptance = try accept(command)
             if auditLog.last > lastEntry {
                 if let code = command.auditCode { auditLog.classify(after: lastEntry, as: code) }
-                if version < 10 { auditLog.removeReasons(after: lastEntry) }
+                if !has(.storedReasons) { auditLog.removeReasons(after: lastEntry) }
             }
             if case .attributed = command { return .accepted(acceptance) }
             endTokenIfRevoked(into: &acceptance)
             reviewAccess(after: command, from: before, into: &acceptance)
             chargeMirroredJob(after: command, acceptance)
-            if version >= 9, let time = command.time {
+            if has(.parentJobs), let time = command.time {
                 jobTable.settle(&acceptance, at: time, in: context, tendsGangs: !command.isMeasurement)
             }
             reconcileDatasets(after: command, creating: newDatasets, into: &acceptance)

@@ -34,7 +34,7 @@ extension JobChange {
     ///
     /// The job is suspended with its checkpoints. A run of a schedule fails instead, since it blocks the later runs.
     mutating func abandonRestore(after obstacle: RestoreObstacle) -> Bool {
-        guard usesVersion11Rules, record.resumption != nil, record.instance == nil,
+        guard has(.restoreAttemptLimit), record.resumption != nil, record.instance == nil,
             obstacle.tries.isMultiple(of: Self.restoreAttemptLimit)
         else { return false }
         let why = "Its restore has failed \(obstacle.tries) times: \(Self.clause(obstacle.reason))."
@@ -54,10 +54,10 @@ extension JobChange {
         let tries = record.restoreObstacle?.tries ?? 0
         let waited = (0..<tries).reduce(Duration.zero) { $0 + RestoreObstacle(reason: "", tries: $1 + 1).pause }
         let limit = record.startTimeout
-        if usesVersion10Rules, waited >= limit {
+        if has(.startTimeouts), waited >= limit {
             return finish(.startsGivenUp(tries + 1, in: waited, after: reason))
         }
-        waitOut(reason, .startFailed(record, reason, timeout: usesVersion10Rules ? limit : nil))
+        waitOut(reason, .startFailed(record, reason, timeout: has(.startTimeouts) ? limit : nil))
     }
 }
 

@@ -13,8 +13,8 @@ struct JobChange {
     /// See `JobContext.keepsWaitingRestores`.
     let keepsWaitingRestores: Bool
     let countsUsage: Bool
-    let usesVersion10Rules: Bool
-    let usesVersion11Rules: Bool
+    /// The state version that every node knows; rules ask `has(_:)`.
+    let stateVersion: Int
     let isPrivate: Bool
     let recovered: Timestamp?
     /// What set this transition off; the reason of its decisions, unless they have their own.
@@ -27,12 +27,14 @@ struct JobChange {
         nodes = cluster.nodes
         machines = cluster.machines
         countsUsage = cluster.countsUsage
-        usesVersion10Rules = cluster.usesVersion10Rules
-        usesVersion11Rules = cluster.usesVersion11Rules
+        stateVersion = cluster.stateVersion
         isPrivate = cluster.isPrivate
         recovered = cluster.recovered
         keepsWaitingRestores = cluster.keepsWaitingRestores
     }
+
+    /// Whether every node applies the rules of a feature.
+    func has(_ feature: StateFeature) -> Bool { feature.exists(in: stateVersion) }
 
     /// Adds a decision of this transition.
     mutating func decide(_ event: JobEvent) {
@@ -97,7 +99,7 @@ extension JobChange {
             let isPlain = submission.flow == nil && submission.specification.objective == nil
             var reason = submission.waitReason ?? (isPlain ? Reason(.noDeadline) : nil)
             // An older leader may have written the submission, without a wait reason.
-            if !usesVersion10Rules { reason = LegacyMessages.reason(ofDecision: "admitted", admission.reason) }
+            if !has(.storedReasons) { reason = LegacyMessages.reason(ofDecision: "admitted", admission.reason) }
             decide(.admitted(admission, reason: reason))
             enter(.queued, admission.reason)
         } else {

@@ -1,4 +1,5 @@
 package import JobModel
+import StateCore
 
 extension JobRecord {
     /// Why the job waits; nil unless it is queued, and for a parent that only waits for its children.
@@ -27,7 +28,7 @@ extension JobRecord {
 extension JobChange {
     /// Stores the reason that the job's message describes; replicas before version 10 have no place for it.
     mutating func report(wait reason: Reason?) {
-        if usesVersion10Rules { record.reportedWait = reason }
+        if has(.storedReasons) { record.reportedWait = reason }
     }
 }
 

@@ -21,7 +21,7 @@ extension JobTable {
         in cluster: JobContext
     ) throws(Refusal) -> Acceptance {
         var gpus: GPUAllocation?
-        if cluster.usesVersion10Rules, let record = records[job] ?? unborn(job) {
+        if cluster.has(.checkedAssignments), let record = records[job] ?? unborn(job) {
             try requireSharing(node, with: record)
             try requireVolumes(of: record)
             gpus = try allocateGPUs(chosen, to: record, on: node, in: cluster)
@@ -158,7 +158,7 @@ extension JobTable {
         into acceptance: inout Acceptance
     ) throws(Refusal) {
         // Earlier releases store every active job here, which starts the run time of one from before version 9.
-        for job in jobs(in: cluster.usesVersion10Rules ? .on(node) : .active) {
+        for job in jobs(in: cluster.has(.drainsByNode) ? .on(node) : .active) {
             var change = JobChange(job, at: time, in: cluster)
             if job.state == .queued, job.assignedNode == node {
                 try change.unassign(because: "Waits for another node, because \(user) drains \(node).")

@@ -15,11 +15,8 @@ package struct JobContext: Sendable {
     package let keepsWaitingRestores: Bool
     /// Whether every node has an archive.
     let archivesJobs: Bool
-    /// Whether every node applies the rules that version 10 changed: for schedules, dependencies, failed starts, the
-    /// state's size, and which jobs a command visits.
-    let usesVersion10Rules: Bool
-    /// Whether every node applies the rules that version 11 changed.
-    let usesVersion11Rules: Bool
+    /// The state version that every node knows; rules ask `has(_:)`.
+    let stateVersion: Int
     /// Whether names are unique only per user, and messages name no jobs of other users.
     package let isPrivate: Bool
     /// When the cluster was last recovered or restored; nil before version 11.
@@ -27,16 +24,18 @@ package struct JobContext: Sendable {
 
     /// Of a cluster with these nodes, all of which know this version of the state.
     package init(nodes: NodeTable, machines: MachineTable, version: Int, isPrivate: Bool, recovered: Timestamp? = nil) {
-        self.recovered = version >= 11 ? recovered : nil
+        self.recovered = StateFeature.checkpointAdoption.exists(in: version) ? recovered : nil
         self.nodes = nodes
         self.machines = machines
-        countsUsage = version >= 9
-        keepsWaitingRestores = nodes.all.isEmpty || version >= 7
-        archivesJobs = version >= 9
-        usesVersion10Rules = version >= 10
-        usesVersion11Rules = version >= 11
-        self.isPrivate = isPrivate && version >= 10
+        countsUsage = StateFeature.usageAccounting.exists(in: version)
+        keepsWaitingRestores = nodes.all.isEmpty || StateFeature.waitingRestores.exists(in: version)
+        archivesJobs = StateFeature.jobArchive.exists(in: version)
+        stateVersion = version
+        self.isPrivate = isPrivate && StateFeature.privacy.exists(in: version)
     }
+
+    /// Whether every node applies the rules of a feature.
+    func has(_ feature: StateFeature) -> Bool { feature.exists(in: stateVersion) }
 }
 
 /// All jobs, and the count of the decisions about them.
@@ -171,7 +170,7 @@ extension JobTable {
         change.stopIfGPUFailed()
         change.alignInstance()
         change.count(in: &usage)
-        if change.usesVersion10Rules { giveNumber(to: &change.record, after: old) }
+        if change.has(.jobNumbers) { giveNumber(to: &change.record, after: old) }
         if let used = change.takeUsage(after: old) { acceptance.usage.append(used) }
         for decision in change.decisions { acceptance.decisions.append(number(decision)) }
     }
@@ -232,7 +231,7 @@ extension JobTable {
             try requireFree(network, for: submission.submitter, in: cluster)
         }
         // Half of the largest snapshot that a member takes.
-        let byteCount = records.textByteCount + (cluster.usesVersion10Rules ? records.listByteCount : 0)
+        let byteCount = records.textByteCount + (cluster.has(.listsInStateSize) ? records.listByteCount : 0)
         guard !cluster.archivesJobs || byteCount < Self.textLimit else {
             throw Refusal(
                 .exhausted,

@@ -68,11 +68,11 @@ extension JobChange {
         var usage: UsageRecord?
         if let old, let meter = old.openMeter {
             let isResized = record.demand != old.demand || record.mirror?.cpus != old.mirror?.cpus
-            let isCut = usesVersion10Rules && (isResized || old.mirror == nil && time.day > meter.since.day)
+            let isCut = has(.usageIntervals) && (isResized || old.mirror == nil && time.day > meter.since.day)
             guard !goesOn || isCut else { return nil }
             usage = old.usage(from: meter, to: now, nodes: nodes, machines: machines)
         }
-        record.meter = goesOn && usesVersion10Rules ? now : nil
+        record.meter = goesOn && has(.usageIntervals) ? now : nil
         guard record.state.isFinal, old?.state.isFinal != true, !record.isMember else { return usage }
         var last =
             usage ?? UsageRecord(user: record.submitter, account: record.shareAccount.rawValue, start: time, end: time)

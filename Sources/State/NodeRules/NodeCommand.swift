@@ -134,13 +134,13 @@ package struct NodeRegistration: Sendable, Codable, Equatable {
     /// Without what a cluster of this version does not know yet; the node says the rest once the version has risen.
     package func reduced(to version: Int) -> NodeRegistration {
         var reduced = self
-        if version < 10 { reduced.gpuDevices = nil }
+        if !StateFeature.gpuDevices.exists(in: version) { reduced.gpuDevices = nil }
         // On a single node the list raises the version.
-        if reduced.gpuDevices != nil { reduced.speaks = max(speaks, 10) }
-        if version < 9 { reduced.gpus = nil }
-        if version < 7 { reduced.platform?.largePageBytes = nil }
-        if version < 6 { reduced.platform = nil }
-        if version < 5 { reduced.network = nil }
+        if reduced.gpuDevices != nil { reduced.speaks = max(speaks, StateFeature.gpuDevices.version) }
+        if !StateFeature.gpuModels.exists(in: version) { reduced.gpus = nil }
+        if !StateFeature.hugePageSizes.exists(in: version) { reduced.platform?.largePageBytes = nil }
+        if !StateFeature.nodePlatforms.exists(in: version) { reduced.platform = nil }
+        if !StateFeature.nodeNetworks.exists(in: version) { reduced.network = nil }
         return reduced
     }
 }

@@ -1,4 +1,5 @@
 package import ClusterModel
+package import StateCore
 
 /// Everything the cluster knows about one node: who it is, what it has, and whether it may be given work.
 package struct NodeRecord: Sendable, Codable, Equatable {
@@ -87,6 +88,9 @@ package struct NodeRecord: Sendable, Codable, Equatable {
         joined = registration.time
         since = registration.time
     }
+
+    /// Whether the node's agent has registered with a version that includes a feature.
+    package func knows(_ feature: StateFeature) -> Bool { feature.exists(in: speaks) }
 
     mutating func update(_ registration: NodeRegistration) {
         var updated = NodeRecord(registration)

@@ -45,7 +45,7 @@ package struct CallerCredentials: Sendable {
     package func grant(of call: RPCCall, at time: Timestamp) async throws -> Grant {
         let (own, authority) = try certificate(of: call)
         // Older agents would store the key without this time.
-        let isStored = await replica.state.version >= 11
+        let isStored = await replica.state.has(.credentialOrigins)
         guard own.isSelfIssued else {
             let issuer = authority.map { [UserKey.Origin.authority(fingerprint: $0.fingerprintDigits)] } ?? []
             return Grant(

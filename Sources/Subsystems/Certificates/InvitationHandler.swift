@@ -57,8 +57,8 @@ struct InvitationHandler: Sendable {
     /// A single node raises its version only for a token, so that older agents can still be invited.
     private func storedNames(of origins: [UserKey.Origin]) async -> [String]? {
         let state = await replica.state
-        let mayRaise = origins.contains(where: \.isToken) && state.objection(toVersion: 11) == nil
-        return state.version >= 11 || mayRaise ? origins.map(\.name) : nil
+        let mayRaise = origins.contains(where: \.isToken) && state.mayUse(.credentialOrigins)
+        return state.has(.credentialOrigins) || mayRaise ? origins.map(\.name) : nil
     }
 
     private func requireNew(_ name: UserID, invitedBy user: UserID, in state: ClusterState) throws {

@@ -53,7 +53,7 @@ extension ClusterNode: PeerDelegate {
             )
         }
         // The state would give privacy up for such a node, and must go on doing so for recorded logs.
-        if request.speaks < AccessGate.privacy.since, await request.speaks >= replica.state.version,
+        if !StateFeature.privacy.exists(in: request.speaks), await request.speaks >= replica.state.version,
             await replica.state.access.isClosed(.privacy)
         {
             throw RPCFailure(

@@ -438,7 +438,7 @@ package final class ClusterNode: CallRouting, Service {
         )
         registration.gpus = offer.gpus
         // Below version 10 the node itself chooses among the devices that it started with.
-        if state.versionOfFiles >= 10, let devices = offer.gpuDevices() {
+        if state.mayUse(.gpuDevices), let devices = offer.gpuDevices() {
             registration.deviceCount = devices.count
             registration.gpuDevices = devices.isEmpty ? nil : devices
             registration.gpus = registration.gpuDevices?.map(\.kind)

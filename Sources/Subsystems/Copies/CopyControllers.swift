@@ -65,7 +65,7 @@ package struct CheckpointKeyController: LeaderController {
 
 extension ClusterState {
     /// Whether there are or were other nodes, and all of them know of copies.
-    package var keepsCopies: Bool { version >= 4 && (!isSingleNode || keyring != nil) }
+    package var keepsCopies: Bool { has(.checkpointCopies) && (!isSingleNode || keyring != nil) }
 
     /// Whether one of these jobs has a checkpoint.
     package func hasCheckpoints(ofAny jobs: [JobID]) -> Bool { jobs.contains { job($0)?.catalog.isEmpty == false } }

@@ -103,7 +103,7 @@ extension FileService {
 
     /// The image of a job from another node; throws `lack`, with what was tried, when none gives it.
     func borrow(for job: JobRecord, pinned: PinnedImage?, _ lack: ContainerError) async throws -> PreparedImage {
-        guard let images = host?.images, await replica.state.objection(toVersion: 9) == nil else { throw lack }
+        guard let images = host?.images, await replica.state.mayUse(.peerImages) else { throw lack }
         // A member would unpack as root what an owner has made up.
         let isOwned = await replica.isView
         let all = await neighbours(for: job).filter { isOwned || $0.record.owner == nil }

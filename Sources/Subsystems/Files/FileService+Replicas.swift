@@ -9,13 +9,10 @@ import Transport
 
 // An upload is acknowledged only when a quorum of the voters has it, like an entry of the log.
 extension FileService {
-    /// Agents of older state formats copy an upload only after its job was submitted.
-    private static let replicatesSince = 11
-
     /// Returns when enough other voters have a copy of an upload that is here.
     func replicate(_ digest: String, of owner: UserID) async throws {
         let voters = await otherVoters()
-        guard voters.allSatisfy({ $0.speaks >= Self.replicatesSince }) else { return }
+        guard voters.allSatisfy({ $0.knows(.earlyUploadReplicas) }) else { return }
         var request = WireFileFetchRequest(digest, of: owner)
         request.replicate = true
         request.isLimited = store[shareOf: owner] != nil
@@ -56,7 +53,7 @@ extension FileService {
     func recover(_ digest: String, of owner: UserID) async {
         guard !store.entry(digest, of: owner).hasContent else { return }
         let request = WireFileFetchRequest(digest, of: owner)
-        let voters = await otherVoters().filter { $0.state == .active && $0.speaks >= Self.replicatesSince }
+        let voters = await otherVoters().filter { $0.state == .active && $0.knows(.earlyUploadReplicas) }
         let found = await holders(among: voters.map(\.node)) {
             _ = try await self.link.call(.fileFind, request, on: $0)
         }

@@ -113,7 +113,7 @@ package final class RequestAuditor: CallAuditing, Service {
 
     /// A refused request must not raise the state's version, after which older agents could not join.
     private func commands(for batch: [RequestNote]) async -> [Command] {
-        guard await replica.state.version < 11 else { return [.user(.recordRequests(batch, node: node))] }
+        guard await !replica.state.has(.requestAudit) else { return [.user(.recordRequests(batch, node: node))] }
         // Until then a node without a vote writes only under its own name.
         let votes = await replica.votes(node)
         return batch.map { note in

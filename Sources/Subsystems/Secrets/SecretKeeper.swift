@@ -134,7 +134,7 @@ package struct SecretKeeper: Sendable {
     func publish() async throws {
         let state = await replica.state
         let member = replica.member.rawValue
-        guard state.version >= SealingCommand.version, state.sealingKey(of: member) != keys.publicKey else { return }
+        guard state.has(.encryptedSecrets), state.sealingKey(of: member) != keys.publicKey else { return }
         let request = WireSealingKeyRequest.with { ($0.member, $0.publicKey) = (member, keys.publicKey) }
         if await replica.leadingTerm != nil { return try await take(request, from: node) }
         _ = try await link.call(.sealingKey, request, on: otherLeader(), timeout: .seconds(5))

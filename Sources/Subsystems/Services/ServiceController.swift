@@ -26,7 +26,7 @@ struct ServiceController: LeaderController {
         }
         guard let load, !services.isEmpty else { return [] }
         // Only from version 11 is a sleeping instance woken for its stop signal.
-        if let raise = view.state.version11Raise,
+        if let raise = view.state.versionRaise(for: .wakeToStop),
             view.state.services.contains(where: { $0.instances.contains(where: \.needsWakeToStop) })
         {
             return [.propose(raise)]

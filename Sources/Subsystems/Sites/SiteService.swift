@@ -45,7 +45,7 @@ package struct SiteService: Sendable {
                 records = nodes
                 let members = nodes.filter { $0.state != .left }
                 roster.stations = members.map(Station.init)
-                roster.listings = members.filter { $0.speaks >= 8 }.compactMap { record in
+                roster.listings = members.filter { $0.knows(.sites) }.compactMap { record in
                     try? Roster.Listing(node: record.node, address: PeerAddress(record.address))
                 }
             }

@@ -52,7 +52,7 @@ struct UserStore: Sendable {
         switch command {
         case .disableUser, .logIn, .setLoginProvider, .removeLoginProvider:
             // These can lock work, for which a single node must raise its version.
-            if let raise = await replica.state.version11Raise { _ = try await replica.propose(raise) }
+            if let raise = await replica.state.versionRaise(for: .accessLocks) { _ = try await replica.propose(raise) }
         default: break
         }
         if let refusal = try await replica.propose(.user(command)).refusal { throw refusal }

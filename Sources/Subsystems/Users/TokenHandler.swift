@@ -38,7 +38,7 @@ struct TokenHandler: Sendable {
         )
         (key.name, key.origins, key.grantLimit) = (request.name, maker.origins, key.expires)
         key.authenticated = maker.authenticated
-        if role == .read, await store.replica.state.limitsReadKeys {
+        if role == .read, await store.replica.state.mayUse(.limitedReadKeys) {
             key.makerSeesAll = call.peer.right?.permissions.contains(.viewAll) == true
         }
         if request.isLink {

@@ -61,7 +61,7 @@ struct UserHandler: Sendable {
                     + "never used"
             )
         }
-        if !request.enable, !request.force, before.objection(toVersion: 11) != nil,
+        if !request.enable, !request.force, !before.mayUse(.accessLocks),
             before.jobs(in: .usingDatasets).contains(where: { $0.submitter == name })
         {
             throw RPCFailure(
@@ -79,7 +79,7 @@ struct UserHandler: Sendable {
 
     private static func warnings(disabling user: UserID, in state: ClusterState) -> [String] {
         var warnings = state.revocationWarnings
-        if !state.locksWork {
+        if !state.has(.accessLocks) {
             warnings.append("Not all nodes are upgraded, so the user's jobs and services keep running.")
         }
         if let node = state.nodes.first(where: { $0.owner?.user == user && $0.state.isLive })?.node {

@@ -29,11 +29,11 @@ extension Invariant {
             step.jobs.allSatisfy { job in
                 let starts = job.old?.state.mayHaveContainer != true && job.new.state.mayHaveContainer
                 // The members of a gang start because the gang did.
-                return !starts || job.new.isMember || !step.before.locksWork || step.state.entitlesOwner(of: job.new)
+                return !starts || job.new.isMember || !step.before.has(.accessLocks) || step.state.entitlesOwner(of: job.new)
             }
         },
         .cluster("who is taken off an account's list is excluded from it") { step in
-            !step.before.locksWork
+            !step.before.has(.accessLocks)
                 || step.before.shares.accounts.allSatisfy { old in
                     guard let new = step.state.shares.account(old.name) else { return true }
                     return old.members.allSatisfy {
@@ -42,7 +42,7 @@ extension Invariant {
                 }
         },
         .cluster("disabling a user halts all of that user's work, and stops none") { step in
-            guard step.before.locksWork, step.state.users != step.before.users else { return true }
+            guard step.before.has(.accessLocks), step.state.users != step.before.users else { return true }
             return step.before.liveJobs.allSatisfy { old in
                 guard step.state.users[old.submitter]?.isDisabled == true,
                     step.before.users[old.submitter]?.isDisabled != true, !old.isMember

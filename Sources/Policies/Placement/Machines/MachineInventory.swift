@@ -137,7 +137,7 @@ struct MachineInventory {
             if known == nil, let limit = settings.timeLimit { node.labels.append(Allocation.label(planned: limit)) }
             if let owner = settings.owner { node = node.owned(by: state.owner(owner), through: settings.via[0]) }
             node.gpus = like?.gpus ?? (room.gpus > 0 ? Array(repeating: settings.gpuKind, count: room.wholeGPUs) : nil)
-            if node.deviceCount > 0, state.versionOfFiles >= 10 {
+            if node.deviceCount > 0, state.mayUse(.gpuDevices) {
                 // A node joins with the number of its GPUs, and lists them a moment later.
                 let isPlanned = like == nil || (like?.gpuDevices == nil && records[number].power == .booting)
                 let devices = isPlanned ? GPUDevice.planned(node.deviceCount, of: settings.gpuKind) : like?.gpuDevices

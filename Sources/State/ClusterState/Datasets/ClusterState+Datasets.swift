@@ -7,7 +7,7 @@ extension ClusterState {
     /// Administrators need a grant like everybody else.
     package func access(of user: UserID, to dataset: Dataset, at time: Timestamp) -> DatasetAccess? {
         // From version 11 a disabled user's jobs are locked, and must not fail.
-        guard dataset.removed == nil, version >= 11 || users[user]?.isDisabled != true else { return nil }
+        guard dataset.removed == nil, has(.accessLocks) || users[user]?.isDisabled != true else { return nil }
         guard dataset.owner != user else { return .write }
         let held = dataset.grants.filter { grant in
             guard !grant.isExpired(at: time) else { return false }
@@ -198,7 +198,7 @@ extension ClusterState {
         case .remove(let number):
             let dataset = try managed()
             if let number { _ = try dataset.existingVersion(number) }
-            return table.remove(number, of: name, keepsGrants: version >= 11, at: time)
+            return table.remove(number, of: name, keepsGrants: has(.grantsAfterRemoval), at: time)
         }
     }
 }

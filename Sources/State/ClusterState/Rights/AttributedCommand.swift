@@ -9,15 +9,12 @@ package indirect enum AttributedCommand: SubsystemCommand {
     /// What a node without a vote says; it counts as far as the state gives that node the jobs that it names.
     case ofNode(node: NodeID, command: Command)
 
-    /// The version of the state from which commands are attributed.
-    package static let version = 8
-
     /// The names in the stored form.
     package enum CodingKeys: String, CodingKey, CaseIterable {
         case ofUser, handedOn, ofNode
     }
 
-    package var requiredVersion: Int { Self.version }
+    package var requiredVersion: Int { StateFeature.attributedCommands.version }
 
     package var time: Timestamp? {
         switch self {
@@ -28,9 +25,6 @@ package indirect enum AttributedCommand: SubsystemCommand {
 }
 
 extension ClusterState {
-    /// Whether every node knows attributed commands; until then all nodes are believed, as the older ones do it.
-    package var attributesCommands: Bool { objection(toVersion: AttributedCommand.version) == nil }
-
     mutating func accept(_ command: AttributedCommand) throws(Refusal) -> Acceptance {
         switch command {
         case .ofUser(let act, let command): return try accept(command, of: act)
@@ -97,7 +91,7 @@ extension ClusterState {
 
     /// The reason of a request's audit entry, which names the destination of a migration.
     private func requestReason(_ command: Command?) -> Reason? {
-        guard version >= 10 else { return nil }
+        guard has(.storedReasons) else { return nil }
         let code = command?.auditCode ?? .request
         guard case .migration(.beginMigration(let order))? = command else { return Reason(code) }
         return Reason(code, node: order.to)

@@ -2,9 +2,6 @@ import JobModel
 
 // Work starts only with its owner's present memberships. `reconcileDatasets` does the same for grants.
 extension ClusterState {
-    /// Whether the work of disabled users, revoked users and former members is locked.
-    package var locksWork: Bool { version >= 11 }
-
     /// Names a node that may not learn of a revocation; empty when all can.
     package var revocationWarnings: [String] {
         members.filter { $0.state == .lost }.prefix(1).map {
@@ -16,10 +13,11 @@ extension ClusterState {
     ///
     /// Runs, calls, tasks and instances that are made later in that entry are copies of a reviewed record.
     mutating func reviewAccess(after command: Command, from oldVersion: Int, into acceptance: inout Acceptance) {
+        let isUpgrade = !StateFeature.accessLocks.exists(in: oldVersion)
         // The command with which a single node raises its version has no time.
-        guard locksWork, let time = command.time ?? (oldVersion < 11 ? audit.last?.time : nil) else { return }
+        guard has(.accessLocks), let time = command.time ?? (isUpgrade ? audit.last?.time : nil) else { return }
         var changes: [(job: JobID, lock: AccessLock?)] = []
-        if oldVersion < 11 || command.mayChangeRights {
+        if isUpgrade || command.mayChangeRights {
             let before = self
             shares.updateAccounts { before.markIfGroup(&$0, at: time) }
             visit(.live) { job in
@@ -55,7 +53,7 @@ extension ClusterState {
 
     /// Adds to an account or queue what only the state may say: who has left it, and whether it is a group.
     func recordingMembers(of command: ShareCommand) -> ShareCommand {
-        if locksWork, case .setQueue(var queue, let user, let time) = command, let old = shares.queue(queue.name) {
+        if has(.accessLocks), case .setQueue(var queue, let user, let time) = command, let old = shares.queue(queue.name) {
             var former = Set(old.formerAccounts ?? [])
             visit(.live) { job in
                 if job.specification.terms.queue == old.name, old.admits(job.shareAccount) {
@@ -67,7 +65,7 @@ extension ClusterState {
             queue.formerAccounts = former.isEmpty ? nil : former.sorted()
             return .setQueue(queue, by: user, time: time)
         }
-        guard locksWork, case .setAccountShare(var account, let user, let time) = command else { return command }
+        guard has(.accessLocks), case .setAccountShare(var account, let user, let time) = command else { return command }
         let old = shares.account(account.name)
         account.isGroup = old?.isGroup
         markIfGroup(&account, at: time)

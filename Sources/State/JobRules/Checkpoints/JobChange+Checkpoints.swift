@@ -180,7 +180,7 @@ extension JobChange {
         let obstacle = RestoreObstacle(
             reason: reason,
             tries: (known?.tries ?? 0) + 1,
-            code: usesVersion10Rules ? code : nil
+            code: has(.storedReasons) ? code : nil
         )
         record.restoreObstacle = obstacle
         if abandonRestore(after: obstacle) { return }

@@ -74,7 +74,7 @@ extension JobTable {
             for position in steps.indices where steps[position].cause == name { steps[position].isSkipped = false }
             change.record.flow?.steps = steps
             take(change, into: &acceptance)
-            if cluster.usesVersion10Rules {
+            if cluster.has(.extendedDependencies) {
                 rearmSiblings(of: job, in: workflow.id, at: time, in: cluster, into: &acceptance)
             }
         }
@@ -151,7 +151,7 @@ extension JobChange {
         if let broken = awaited.first(where: \.isBroken), record.specification.ifNever != .wait {
             record.flow?.tasks?.cancel { $0.end == nil }
             record.flow?.turns?.due = nil
-            if usesVersion10Rules, !awaited.contains(where: record.inheritsFailure) { record.flow?.isSkipped = true }
+            if has(.extendedDependencies), !awaited.contains(where: record.inheritsFailure) { record.flow?.isSkipped = true }
             return finish(.dependencyFailed(broken))
         }
         let event = JobEvent.dependencies(awaited)

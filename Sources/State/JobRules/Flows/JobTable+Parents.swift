@@ -35,13 +35,13 @@ extension JobTable {
             }
             if let block = job.flow?.block { advance(block, at: time, in: cluster, into: &acceptance) }
             if job.parent != nil, !job.isMember { report(job, &pending, at: time, in: cluster, into: &acceptance) }
-            if job.firstStarted == time, cluster.usesVersion10Rules {
+            if job.firstStarted == time, cluster.has(.extendedDependencies) {
                 tellDependents(of: job, at: time, in: cluster, into: &acceptance)
             }
             if job.isParent { tend(job.id, at: time, in: cluster, into: &acceptance) }
             endTokenIfExposed(of: job, into: &acceptance)
         }
-        if cluster.usesVersion11Rules { gateVolumeWriters(at: time, in: cluster, into: &acceptance) }
+        if cluster.has(.exclusiveVolumes) { gateVolumeWriters(at: time, in: cluster, into: &acceptance) }
         if isTied || acceptance.changed.count > count { acceptance.changed = Set(acceptance.changed).sorted() }
     }
 

@@ -178,12 +178,12 @@ extension JobTable {
         }
         let templates = templates(of: job)
         turns.last =
-            cluster.usesVersion10Rules ? runNumbers.next(after: turns.last, for: templates, at: time) : turns.last + 1
+            cluster.has(.extendedSchedules) ? runNumbers.next(after: turns.last, for: templates, at: time) : turns.last + 1
         turns.live.append(turns.last)
         turns.counts.left += 1
         var run = JobChange(job.turn(turns.last, due: due, at: time), at: time, in: cluster)
         // An agent of version 9 that was alone took the schedule itself for a job with a deadline.
-        if cluster.usesVersion10Rules { run.record.metDeadline = nil }
+        if cluster.has(.extendedSchedules) { run.record.metDeadline = nil }
         let steps = job.flow?.templates == nil ? [] : steps(of: run.record, from: templates, at: time)
         if !steps.isEmpty {
             run.record.flow?.steps = steps.map { WorkflowStep(job: $0.id, name: $0.specification.name) }
@@ -214,7 +214,7 @@ extension JobRecord {
 
     /// Whether missed runs wait in ``Turns/backlog``, so that `overlap` still applies to the runs that are on time.
     fileprivate func hasBacklog(in cluster: JobContext) -> Bool {
-        guard cluster.usesVersion10Rules, let schedule = specification.schedule, schedule.missed == .all else {
+        guard cluster.has(.extendedSchedules), let schedule = specification.schedule, schedule.missed == .all else {
             return false
         }
         return schedule.overlap == .skip || schedule.overlap == .replace

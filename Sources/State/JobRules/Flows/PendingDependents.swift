@@ -40,7 +40,7 @@ extension JobTable {
         into acceptance: inout Acceptance
     ) {
         // Earlier releases record a decision for each end, and all members must number decisions alike.
-        guard cluster.usesVersion10Rules else {
+        guard cluster.has(.extendedDependencies) else {
             return tellDependents(of: job, task: task, at: time, in: cluster, into: &acceptance)
         }
         for dependent in jobs(in: .after(task ?? job.specification.name)) { pending.add(job.id, for: dependent) }

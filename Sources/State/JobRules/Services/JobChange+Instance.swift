@@ -111,7 +111,7 @@ extension JobChange {
         record.flow?.instance?.retirement = purpose.map {
             .init(purpose: $0, since: instance.retirement?.since ?? time)
         }
-        decide((usesVersion11Rules ? cause : nil).map(JobEvent.replaced) ?? .retired(to: purpose))
+        decide((has(.detailedServiceEvents) ? cause : nil).map(JobEvent.replaced) ?? .retired(to: purpose))
     }
 
     /// Retires an instance that may have requests, in place of stopping it; false for any other job.
@@ -148,7 +148,7 @@ extension JobChange {
 
     /// Suspends an instance that a checkpoint has stopped, or ends it if it was retired for good meanwhile.
     mutating func fallAsleep(with entry: CatalogEntry) {
-        let wakesAgain = usesVersion11Rules && record.isReplaceable && record.specification.hasWritableStorage
+        let wakesAgain = has(.wakeToStop) && record.isReplaceable && record.specification.hasWritableStorage
         guard record.instance?.retirement?.purpose == .sleep || wakesAgain else { return finish(.instanceStopped) }
         for index in record.catalog.indices where record.catalog[index].generation != entry.generation { retire(index) }
         record.flow?.instance?.isStopping = false
@@ -177,7 +177,7 @@ extension JobChange {
     }
 
     /// Whether the instance must run again before it ends, so that its program gets the stop signal.
-    var owesStopSignal: Bool { usesVersion11Rules && record.needsWakeToStop }
+    var owesStopSignal: Bool { has(.wakeToStop) && record.needsWakeToStop }
 
     /// Ends a sleeping instance, or wakes it so that the leader can stop it.
     private mutating func discardSleeper() {

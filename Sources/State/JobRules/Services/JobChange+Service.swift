@@ -75,7 +75,7 @@ extension JobChange {
             record.flow?.service?.update?.phase = .paused
             record.flow?.service?.update?.progressed = time
             let name = record.specification.name
-            if usesVersion11Rules, (try? status.rollbackTarget(nil, of: name)) == nil {
+            if has(.detailedServiceEvents), (try? status.rollbackTarget(nil, of: name)) == nil {
                 return announce(.failedWithoutFallback(version, of: name, failure))
             }
             return announce(.updateFailed(version, of: name, failure, rollsBackTo: nil))

@@ -77,7 +77,7 @@ struct AccessService: Sendable {
             throw RPCFailure(.invalid, "name a security setting: \(names.joined(separator: " or "))")
         }
         // "All" keeps working in a cluster with older nodes, and leaves out what they do not know.
-        let isUpgraded = await replica.state.objection(toVersion: AccessGate.privacy.since) == nil
+        let isUpgraded = await replica.state.mayUse(.privacy)
         let gates = AccessGate.allCases.filter {
             request.gates.isEmpty ? $0 != .privacy || isUpgraded : request.gates.contains($0.name)
         }

@@ -81,7 +81,7 @@ extension StatusHandler {
 
     /// Says that older agents could restore a job with a wrong result, since they give the job no warning themselves.
     static func upgradeWarnings(_ state: ClusterState) -> [String] {
-        guard state.objection(toVersion: 11) != nil, state.activeJobs.contains(where: \.specification.comparesFiles)
+        guard !state.mayUse(.fileRollback), state.activeJobs.contains(where: \.specification.comparesFiles)
         else { return [] }
         return [
             "Agents before 0.6.0 restore a job without putting its mounted files back, so its result can be wrong. "

@@ -49,7 +49,7 @@ struct OutputHandler: Sendable {
     ///
     /// What is to be had is sent first; a node that has some for certain and does not answer is told at the end.
     func sendOutput(of record: JobRecord, _ request: WireJobLogsRequest, _ call: RPCCall) async throws {
-        if let asking = call.peer.node, !record.isHeld(by: asking), await replica.state.attributesCommands,
+        if let asking = call.peer.node, !record.isHeld(by: asking), await replica.state.mayUse(.attributedCommands),
             await !replica.votes(asking)
         {
             throw RPCFailure(

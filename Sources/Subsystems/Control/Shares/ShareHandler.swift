@@ -43,7 +43,7 @@ struct ShareHandler: Sendable {
 
     private func setAccount(_ request: WireAccountSetRequest, _ call: RPCCall) async throws -> WireSharesReply {
         let changesMembers = !request.account.members.isEmpty || !request.removeMembers.isEmpty
-        if changesMembers, let raise = await replica.state.version11Raise { _ = try await replica.commit(raise) }
+        if changesMembers, let raise = await replica.state.versionRaise(for: .accessLocks) { _ = try await replica.commit(raise) }
         let before = await replica.state.shares.account(AccountID(rawValue: request.account.name))
         try await change { state in
             let name = AccountID(rawValue: request.account.name)
@@ -85,7 +85,7 @@ struct ShareHandler: Sendable {
         let names = work.prefix(20).map { "\($0.submitter)/\($0.specification.name)" }.joined(separator: ", ")
         let rest = work.count > 20 ? " and \(work.count - 20) more" : ""
         let effect =
-            state.locksWork
+            state.has(.accessLocks)
             ? "Running jobs may finish, services are paused, nothing else starts, and jobs that need its grants fail."
             : "Not all nodes are upgraded, so it goes on until you cancel it."
         return warnings + ["Former members have work in this account: \(names)\(rest). \(effect)"]
@@ -93,7 +93,7 @@ struct ShareHandler: Sendable {
 
     private func setQueue(_ request: WireQueueSetRequest, _ call: RPCCall) async throws -> WireSharesReply {
         if !request.queue.accounts.isEmpty || !request.removeAccounts.isEmpty,
-            let raise = await replica.state.version11Raise
+            let raise = await replica.state.versionRaise(for: .accessLocks)
         {
             _ = try await replica.commit(raise)
         }

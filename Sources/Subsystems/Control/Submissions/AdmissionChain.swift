@@ -82,7 +82,7 @@ package struct AdmissionChain: Sendable {
         var job = specification
         var account = UnixUser?.none
         // A new cluster holds its version back for agents of 0.4.0, which must not join once it has private work.
-        if await replica.visibility.isRestricted, let raise = await replica.state.versionRaise {
+        if await replica.visibility.isRestricted, let raise = await replica.state.versionRaise(for: .privacy) {
             _ = try await replica.commit(raise)
         }
         for check in entry.checks {

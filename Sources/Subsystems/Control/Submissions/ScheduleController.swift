@@ -14,7 +14,7 @@ struct ScheduleController: LeaderController {
 
     func steps(_ view: LeaderView) -> [LeaderStep] {
         // Schedules and failed starts may date from before an upgrade.
-        if let raise = view.state.versionRaise,
+        if let raise = view.state.versionRaise(for: .extendedSchedules),
             view.state.count(of: .scheduled) > 0
                 || view.state.jobs(in: .interrupted).contains(where: {
                     $0.restoreObstacle != nil && $0.resumption == nil

@@ -41,7 +41,7 @@ struct RevocationHandler: Sendable {
             time: now(),
             reason: request.reason.isEmpty ? nil : request.reason
         )
-        if request.identity.contains("/user/"), let raise = await replica.state.version11Raise {
+        if request.identity.contains("/user/"), let raise = await replica.state.versionRaise(for: .accessLocks) {
             _ = try await replica.commit(raise)
         }
         _ = try await replica.commit(.trust(.revoke(revocation)))
@@ -51,13 +51,13 @@ struct RevocationHandler: Sendable {
         if voter == nil { reply.warnings += await replica.state.revocationWarnings }
         // After the revocation, so that the user adds no more. The role is no part of the name.
         if case .user(let cluster, let owner, _) = try? PeerIdentity(uri: request.identity, organizationalUnit: "read"),
-            cluster == call.peer.cluster, await replica.state.objection(toVersion: 9) == nil
+            cluster == call.peer.cluster, await replica.state.mayUse(.jobControl)
         {
             let (held, runningCount) = try await holdJobs(of: owner, call)
             reply.heldCount = UInt32(held.count)
             reply.held = Array(held.prefix(20))
             reply.runningCount = UInt32(runningCount)
-            reply.isLocked = await replica.state.locksWork
+            reply.isLocked = await replica.state.has(.accessLocks)
         }
         return reply
     }
@@ -126,7 +126,7 @@ struct RevocationHandler: Sendable {
     ///
     /// From version 11 the revocation itself has locked all of them.
     func holdJobs(of owner: UserID, _ call: RPCCall) async throws -> (held: [String], runningCount: Int) {
-        if case let state = await replica.state, state.locksWork {
+        if case let state = await replica.state, state.has(.accessLocks) {
             return (state.work { $0.submitter == owner && $0.lock != nil }.map(\.specification.name), 0)
         }
         let jobs = await replica.state.jobs(in: .live).filter { $0.submitter == owner }

@@ -100,7 +100,7 @@ struct DatasetCatalog: Sendable {
         // From version 11 its readers keep the logs of their jobs.
         let state = await replica.state
         if reference.number == nil, state.datasets[reference.name]?.grants.isEmpty == false,
-            let raise = state.version11Raise
+            let raise = state.versionRaise(for: .grantsAfterRemoval)
         {
             _ = try await replica.propose(raise)
         }

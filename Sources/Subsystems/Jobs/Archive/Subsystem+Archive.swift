@@ -40,7 +40,7 @@ struct ArchiveController: LeaderController {
     }
 
     func steps(_ view: LeaderView) -> [LeaderStep] {
-        guard view.state.objection(toVersion: 9) == nil else { return [] }
+        guard view.state.mayUse(.jobArchive) else { return [] }
         let wanted = limits(after: view.state.limits)
         if wanted != view.state.limits { return [.propose(.job(.configure(wanted)), notice: "limits.changed")] }
         return view.state.surplusJobCount > 0 ? [.propose(.job(.archive))] : []

@@ -54,7 +54,7 @@ extension JobRunner {
             if let idle = idleTime(use, on: device.sample.index, atLeast: gpuHost.gpus.configuration.idleTime) {
                 wire.idleSeconds = idle.inSeconds
                 // Older agents would not record that a mail is due.
-                if container?.gpus.isIdleReported == false, state.versionOfFiles >= 10 {
+                if container?.gpus.isIdleReported == false, state.mayUse(.idleGPUNotices) {
                     container?.gpus.isIdleReported = true
                     Task(name: "job.note") { await note(.gpuIdle(device.sample.index, on: node, for: idle)) }
                 }

@@ -30,7 +30,7 @@ struct RescueController: LeaderController {
     var plan = RescuePlan()
 
     mutating func steps(_ view: LeaderView) -> [LeaderStep] {
-        guard view.state.knowsMigrations else { return [] }
+        guard view.state.has(.migrations) else { return [] }
         // A single node can only preempt jobs for those that wait.
         guard !view.state.isSingleNode || view.state.jobCount(in: .queued) > 0 else { return [] }
         let steps = plan.steps(view.state, suspects: view.suspects, now: view.now)

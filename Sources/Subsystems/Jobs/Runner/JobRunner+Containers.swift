@@ -271,7 +271,7 @@ extension JobRunner {
     /// An exit as every node of the cluster can read it.
     private func knownToCluster(_ exit: ContainerExit) async -> ContainerExit {
         guard exit == .shutdown else { return exit }
-        return await newestState.knowsShutdowns ? exit : .lost
+        return await newestState.mayUse(.shutdownExits) ? exit : .lost
     }
 
     /// Reports that a container which should exist does not.

@@ -45,8 +45,3 @@ extension JobRunner {
         Task(name: "migration.dump.remove") { await host.removeFolders(folders) }
     }
 }
-
-extension ClusterState {
-    /// Whether every node migrates file locks and SQLite databases, and knows the time spent waiting for pages.
-    var migratesLocks: Bool { objection(toVersion: 11) == nil }
-}

@@ -53,7 +53,7 @@ extension JobRunner {
             let measured = migrated.take()
             let sent = measured?.sent ?? migration.handover?.bytes ?? .zero
             operate(.report) { [self] in
-                let wait = await newestState.migratesLocks ? measured?.pageWait : nil
+                let wait = await newestState.mayUse(.lockMigration) ? measured?.pageWait : nil
                 await report([
                     .migration(
                         .migrationDrained(
@@ -139,7 +139,7 @@ extension JobRunner {
                     specification: record?.specification ?? unknown,
                     cpuLimit: cpuLimit,
                     destination: destination,
-                    hasOlderNodes: await !newestState.migratesLocks
+                    hasOlderNodes: await !newestState.mayUse(.lockMigration)
                 ),
                 voice: voice(of: key, move: number, host),
                 host: host,

@@ -44,9 +44,6 @@ package final class SystemContainerHost: ContainerHost, LogSource {
         var foreignTime: Duration
     }
 
-    /// The version of the state from which all agents restore a dump that lacks the masked folders.
-    private static let masksVersion = 9
-
     /// Finds the programs and makes the cgroups' parent; throws with the remedy when containers cannot run here.
     ///
     /// `clusterVersion` gives the version of the state that all agents know.
@@ -70,7 +67,7 @@ package final class SystemContainerHost: ContainerHost, LogSource {
         var containers = Self.containersConfiguration(configuration)
         containers.engine = engine
         runtime = try ContainerRuntime(containers, slice: slice, criu: criu) {
-            await clusterVersion() >= Self.masksVersion
+            await StateFeature.dumpsWithoutMaskedFolders.exists(in: clusterVersion())
         }
         images = try ImageCache(containers)
         jobImages = try JobImages(folder: configuration.folders.state + "/job-images")

@@ -1,0 +1,148 @@
+/// A behaviour that may be used only once every node knows the state version that introduced it.
+///
+/// Code asks for a feature by name, and ``version`` is the only place that has its number. A released number never
+/// changes, because stored logs would then give another state. Commands and job keys need no entry here: they declare
+/// their own versions, as in ``SubsystemCommand/requiredVersion``.
+package enum StateFeature: Sendable {
+    /// Checkpoints are replicated to other nodes.
+    case checkpointCopies
+    /// A node registers the bridge network that it offers to jobs.
+    case nodeNetworks
+
+    /// Live migration and preemption.
+    case migrations
+    /// A node registers its kernel and CPU features.
+    case nodePlatforms
+    /// A checkpoint may refer to the data of earlier ones.
+    case sharedCheckpointData
+    /// A node that is short of disk space releases old checkpoints.
+    case checkpointRelease
+
+    /// A job waits and retries when something blocks its restore.
+    case waitingRestores
+    /// A node registers the size of its huge pages.
+    case hugePageSizes
+
+    /// Commands name the user or node that they come from.
+    case attributedCommands
+    /// Secrets are encrypted for the voters.
+    case encryptedSecrets
+    /// Sites have settings, partition timeouts and relays.
+    case sites
+    /// The election timeout adapts to the round trips between voters.
+    case adaptiveElectionTimeout
+
+    /// Arrays, workflows and schedules react to the changes of their jobs.
+    case parentJobs
+    /// Run times and the usage of accounts are counted.
+    case usageAccounting
+    /// Jobs can be held and paused.
+    case jobControl
+    /// Ended jobs move to each agent's archive.
+    case jobArchive
+    /// A large snapshot is written in parts.
+    case snapshotParts
+    /// An idle cluster sends fewer heartbeats and lease requests.
+    case quiescence
+    /// A node registers the models of its GPUs.
+    case gpuModels
+    /// Nodes fetch images from each other.
+    case peerImages
+    /// A dump leaves out the container's masked folders.
+    case dumpsWithoutMaskedFolders
+
+    /// Users' work can be hidden and isolated from other users.
+    case privacy
+    /// The private parts of a job are encrypted together with its environment.
+    case encryptedJobParts
+    /// Job records and audit entries store a reason code beside their message.
+    case storedReasons
+    /// Jobs have numbers, as in Slurm.
+    case jobNumbers
+    /// Dependents are told of starts, told of ends in batches, skipped, and rearmed by a restart.
+    case extendedDependencies
+    /// Runs of schedules have lasting numbers, a backlog and their own deadlines.
+    case extendedSchedules
+    /// A job fails when its starts have failed for too long.
+    case startTimeouts
+    /// Usage records are cut at a resize and at midnight.
+    case usageIntervals
+    /// An assignment checks the node's other tenants and the job's volumes, and allocates GPUs.
+    case checkedAssignments
+    /// A drain visits only the jobs of its node.
+    case drainsByNode
+    /// The limit on the state's size counts the lists in job records too.
+    case listsInStateSize
+    /// The late registration of a node that has left is ignored.
+    case finalDepartures
+    /// A node's shutdown is a cause of a container's end.
+    case shutdownExits
+    /// A node registers each GPU, and the leader chooses among them.
+    case gpuDevices
+    /// Users are notified of their idle GPUs.
+    case idleGPUNotices
+    /// The outages of sites are recorded.
+    case siteOutages
+    /// A long log entry is compressed.
+    case compressedEntries
+    /// One log entry holds several commands.
+    case sharedEntries
+
+    /// The work of disabled users, revoked users and former members of accounts is locked.
+    case accessLocks
+    /// Keys and invitations record the credential that created them, and are revoked with it.
+    case credentialOrigins
+    /// A read-only key sees only its user's work.
+    case limitedReadKeys
+    /// A new user cannot get a name that still has a grant on a data set.
+    case reservedGranteeNames
+    /// A removed data set keeps its grants, so that its readers can still read their jobs' logs.
+    case grantsAfterRemoval
+    /// Refused requests and reads of other users' data have their own audit command.
+    case requestAudit
+    /// A volume can be limited to one writer.
+    case exclusiveVolumes
+    /// The last node of a storage with volumes leaves only by force.
+    case volumeDepartureCheck
+    /// After a recovery, a job waits for the adoption of its newer checkpoints.
+    case checkpointAdoption
+    /// A job stops retrying a restore that keeps failing.
+    case restoreAttemptLimit
+    /// A restore rolls the job's mounted files back.
+    case fileRollback
+    /// A migration carries file locks and SQLite databases, and reports the time spent waiting for pages.
+    case lockMigration
+    /// A sleeping instance is woken to receive its stop signal.
+    case wakeToStop
+    /// A service's history says why an instance was replaced, and that a failed update has no fallback.
+    case detailedServiceEvents
+    /// A node reports its public addresses.
+    case publicAddresses
+    /// An upload is copied to other voters before its job is submitted.
+    case earlyUploadReplicas
+
+    /// The state version that introduced the feature.
+    package var version: Int {
+        switch self {
+        case .checkpointCopies: 4
+        case .nodeNetworks: 5
+        case .migrations, .nodePlatforms, .sharedCheckpointData, .checkpointRelease: 6
+        case .waitingRestores, .hugePageSizes: 7
+        case .attributedCommands, .encryptedSecrets, .sites, .adaptiveElectionTimeout: 8
+        case .parentJobs, .usageAccounting, .jobControl, .jobArchive, .snapshotParts, .quiescence, .gpuModels,
+            .peerImages, .dumpsWithoutMaskedFolders:
+            9
+        case .privacy, .encryptedJobParts, .storedReasons, .jobNumbers, .extendedDependencies, .extendedSchedules,
+            .startTimeouts, .usageIntervals, .checkedAssignments, .drainsByNode, .listsInStateSize, .finalDepartures,
+            .shutdownExits, .gpuDevices, .idleGPUNotices, .siteOutages, .compressedEntries, .sharedEntries:
+            10
+        case .accessLocks, .credentialOrigins, .limitedReadKeys, .reservedGranteeNames, .grantsAfterRemoval,
+            .requestAudit, .exclusiveVolumes, .volumeDepartureCheck, .checkpointAdoption, .restoreAttemptLimit,
+            .fileRollback, .lockMigration, .wakeToStop, .detailedServiceEvents, .publicAddresses, .earlyUploadReplicas:
+            11
+        }
+    }
+
+    /// Whether a state, or an agent, of this version has the feature.
+    package func exists(in version: Int) -> Bool { version >= self.version }
+}
