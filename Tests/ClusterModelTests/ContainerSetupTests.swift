@@ -16,7 +16,7 @@ struct ContainerSetupTests {
     @Test func keysAreReadAndWrittenBack() throws {
         let job = try parse(Self.whole.node)
         let setup = job.container
-        #expect(job.hostname == "Db_1.lab" && job.untied.name == "a" && setup.sharedMemory == .gibibytes(2))
+        #expect(job.hostname == "Db_1.lab" && job.standalone.name == "a" && setup.sharedMemory == .gibibytes(2))
         #expect(setup.stopSignal == 2 && job.stopGrace == .seconds(60) && setup.capabilities == ["CHOWN", "IPC_LOCK"])
         #expect(setup.ulimits?.map { [$0.soft, $0.hard] } == [[.max, .max], [512, 512], [1 << 20, .max]])
         #expect(setup.capability(refusedBy: []) == "IPC_LOCK")

@@ -21,7 +21,7 @@ struct CommandCostTests {
         job.flow = Flow()
         if !after.isEmpty {
             job.specification.after = after.map { .init(job: "j\($0)", on: condition) }
-            job.flow?.awaited = after.map { Awaited(job: Bench.id($0), name: "j\($0)", on: condition) }
+            job.flow?.awaited = after.map { DependencyStatus(job: Bench.id($0), name: "j\($0)", on: condition) }
         }
         bench.apply(.flow(.submitTogether(first: job, others: [])))
     }

@@ -362,8 +362,8 @@ struct CopyTests {
             )
         )
         #expect(bench.job.state == .running && bench.job.request == nil)
-        #expect(!bench.job.mayMoveAway(at: Bench.at(30)))
-        #expect(bench.job.mayMoveAway(at: Bench.at(42)))
+        #expect(!bench.job.canEvictWithCheckpoint(at: Bench.at(30)))
+        #expect(bench.job.canEvictWithCheckpoint(at: Bench.at(42)))
     }
 
     @Test("keys follow each other, and one that a checkpoint needs is not destroyed")

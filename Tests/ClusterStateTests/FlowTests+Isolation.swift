@@ -16,7 +16,7 @@ extension FlowTests {
         bench.apply(.access(.setGates([.privacy], closed: true, by: administrator, time: time)))
         #expect(try self["s"].specification.hasOnlyLoopback && self["waiting"].specification.isIsolated)
         bench.apply(.network(.setNetwork(NetworkSettings(), by: administrator, time: time)))
-        for turn in bench.state.dueTurns(at: time) { bench.apply(turn) }
+        for turn in bench.state.dueRuns(at: time) { bench.apply(turn) }
         let jobs = try ["s[1]", "waiting", "running", "own"].map { try self[$0].specification }
         #expect(jobs.map(\.isIsolated) == [true, true, false, false])
         #expect(jobs.map { $0.network != nil } == [true, true, false, false])

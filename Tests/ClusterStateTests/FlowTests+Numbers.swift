@@ -46,7 +46,7 @@ extension FlowTests {
         #expect(try self["a"].waitReason?.code == .notBefore)
         _ = bench.refusal(.job(.begin(job: Bench.id(1), node: Bench.node, time: Bench.at(9))))
         bench.begin(at: 30)
-        #expect(bench.job.specification.terms.longestRun == .seconds(70))
+        #expect(bench.job.specification.scheduling.timeLimit == .seconds(70))
         _ = bench.refusal(.flow(.expire(job: Bench.id(1), time: Bench.at(200))))
         _ = bench.refusal(.job(.submit(try submission("b") { $0.bound([.notBefore: 20, .notAfter: 10]) })))
     }
@@ -55,7 +55,7 @@ extension FlowTests {
         submit(
             try submission("a") {
                 $0.bound([.hold: 0, .notAfter: 100])
-                ($0.array, $0.terms.longestRun) = (.init(indices: .init(count: 9)), .seconds(60))
+                ($0.array, $0.scheduling.timeLimit) = (.init(indices: .init(count: 9)), .seconds(60))
             }
         )
         #expect(bench.state.jobs(in: .expiring).map(\.latestStart) == [Bench.at(40)])

@@ -6,7 +6,7 @@ import Testing
 // The rules and commands of version 10.
 extension FlowTests {
     private mutating func takeRuns(at seconds: Double = 0) {
-        while let run = bench.state.dueTurns(at: Bench.at(seconds)).first, bench.apply(run) != nil {}
+        while let run = bench.state.dueRuns(at: Bench.at(seconds)).first, bench.apply(run) != nil {}
     }
 
     /// Submits `w` with jobs that each wait for the one before as the conditions say.
@@ -31,7 +31,7 @@ extension FlowTests {
         try submitChain([.failure, .failure, .end])
         try run("w.j0")
         try expect(ready: isUpgraded ? "w.j3" : "w.j2", "w", says: isUpgraded ? "2 skipped" : "1 skipped")
-        #expect(bench.state.count(of: .owingNotifications) == (isUpgraded ? 0 : 1))
+        #expect(bench.state.count(of: .withPendingNotifications) == (isUpgraded ? 0 : 1))
     }
 
     @Test mutating func aFailureOutsideIsPassedOn() throws {
@@ -72,7 +72,7 @@ extension FlowTests {
     @Test(arguments: [(nil, 15, "15 times in 10"), (10, 4, "4 times in 14")] as [(Int?, Int, String)])
     mutating func aJobThatCannotStartAgainFailsAndFreesItsSchedule(limit: Int?, tries: Int, words: String) throws {
         try bench.submitSchedule("s", .init(when: "R//PT1H")) {
-            ($0.retries.limit, $0.terms.longestRun) = (1, limit.map { .seconds($0) })
+            ($0.retries.limit, $0.scheduling.timeLimit) = (1, limit.map { .seconds($0) })
             $0.notify = .init(mail: "ada@example.org")
         }
         takeRuns()
@@ -85,7 +85,7 @@ extension FlowTests {
             let exit: ContainerExit = attempt == 0 ? .exited(code: 1) : .notStarted(reason: "no secret")
             bench.apply(.job(.exited(job: id, incarnation: incarnation, exit: exit, consumed: nil, time: now)))
         }
-        #expect(try self["s[1]"].state == .failed && self["s[1]"].owedNotifications.count == 1)
+        #expect(try self["s[1]"].state == .failed && self["s[1]"].pendingNotifications.count == 1)
         takeRuns(at: 3600)
         try expect(ready: "s[2]", "s[1]", says: "failed to start \(words)")
     }
@@ -118,7 +118,7 @@ extension FlowTests {
         all.append(try submission("w.part") { $0.array = .init(indices: .init(count: 2)) })
         all.append(try submission("w.sum") { $0.after = [.init(job: "w.part[1]")] })
         all[0].flow?.templates = [Bench.id(2), Bench.id(3)]
-        all[2].flow?.awaited = [Awaited(job: Bench.id(2), name: "w.part", index: 1, on: .success)]
+        all[2].flow?.awaited = [DependencyStatus(job: Bench.id(2), name: "w.part", index: 1, on: .success)]
         for position in 1...2 {
             all[position].flow?.parent = Bench.id(1)
             all[position].flow?.isTemplate = true

@@ -21,12 +21,12 @@ struct FlowTests {
             time: time
         )
         job.flow = Flow()
-        if job.specification.schedule != nil { job.flow?.turns = Turns(due: time, zone: nil) }
+        if job.specification.schedule != nil { job.flow?.schedule = ScheduleStatus(due: time, zone: nil) }
         guard !after.isEmpty else { return job }
         job.specification.after = after.map { .init(job: $0, on: $1) }
         job.flow?.awaited = try after.map { reference, condition in
             let other = try self[splitIndex(reference)?.parent ?? reference]
-            return Awaited(
+            return DependencyStatus(
                 job: other.id,
                 name: other.specification.name,
                 index: splitIndex(reference)?.index,
@@ -157,7 +157,7 @@ struct FlowTests {
         (schedule.missed, schedule.overlap) = (.init(rawValue: words[0]) ?? .once, .init(rawValue: words[1]) ?? .skip)
         submit(try submission("s") { $0.schedule = schedule })
         for seconds in [0] + [Double](repeating: Double(words[2]) ?? 0, count: 5) {
-            for turn in bench.state.dueTurns(at: Bench.at(seconds)) {
+            for turn in bench.state.dueRuns(at: Bench.at(seconds)) {
                 bench.apply(turn)
                 // The same from the next leader.
                 _ = bench.refusal(turn)
@@ -187,7 +187,7 @@ struct FlowTests {
         submit(
             try submission("s") { ($0.schedule, $0.array) = (.init(when: "R1//P1D"), .init(indices: .init(count: 2))) }
         )
-        for turn in bench.state.dueTurns(at: time) { bench.apply(turn) }
+        for turn in bench.state.dueRuns(at: time) { bench.apply(turn) }
         try run("s[1][0]")
         try expect(ready: "s[1][1]", "s[1]", says: "1 done")
         try run("s[1][1]")
@@ -242,14 +242,14 @@ struct FlowTests {
         submit(job)
         try run("sweep[0]")
         try run("sweep[1]", code: 1)
-        let owed = bench.state.jobs(in: .owingNotifications).flatMap(\.owedNotifications)
+        let owed = bench.state.jobs(in: .withPendingNotifications).flatMap(\.pendingNotifications)
         #expect(owed.map(\.job) == (isOwed ? [job.id] : []))
-        #expect(bench.state.count(of: .leaving) == (isOwed ? 0 : 1))
+        #expect(bench.state.count(of: .archivable) == (isOwed ? 0 : 1))
         for notification in owed {
             let settle = Command.flow(.settleNotification(notification, isSent: true, sentence: "Sent.", time: time))
             bench.apply(settle)
             #expect(bench.state.apply(settle).refusal?.code == .stale)
         }
-        #expect(bench.state.count(of: .leaving) == 1)
+        #expect(bench.state.count(of: .archivable) == 1)
     }
 }

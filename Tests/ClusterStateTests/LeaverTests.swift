@@ -29,7 +29,7 @@ struct LeaverTests {
 
     private static func job(_ name: String) -> JobSpecification {
         Bench.specification(name) {
-            $0.terms.account = lab
+            $0.scheduling.account = lab
             $0.datasets = [DatasetUse(DatasetReference(scans, 1), target: "/data")]
         }
     }
@@ -93,7 +93,7 @@ struct LeaverTests {
     @Test mutating func closingAQueueHoldsTheWorkOfOtherAccounts() {
         var queue = JobQueue(name: QueueID(rawValue: "fast"))
         bench.apply(.share(.setQueue(queue, by: Self.root, time: Self.time)))
-        bench.submit(Bench.specification("queued") { $0.terms.queue = queue.name }, number: 2)
+        bench.submit(Bench.specification("queued") { $0.scheduling.queue = queue.name }, number: 2)
         for accounts in [[Self.lab], []] {
             queue.accounts = accounts
             bench.apply(.share(.setQueue(queue, by: Self.root, time: Self.time)))

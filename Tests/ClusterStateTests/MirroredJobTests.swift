@@ -98,6 +98,6 @@ struct MirroredJobTests {
             .job(.requestResize(Resize(job: job, allocation: .pin(2), by: Bench.user, time: time))),
         ]
         for command in commands { #expect(bench.refusal(command)?.code == .conflict) }
-        #expect(!bench.job.mayMigrate(at: time) && !bench.job.mayMoveAway(at: time))
+        #expect(!bench.job.mayMigrate(at: time) && !bench.job.canEvictWithCheckpoint(at: time))
     }
 }

@@ -62,7 +62,7 @@ struct ReasonTests {
     }
 
     @Test func `A job that runs out of time fails with a code of its own`() {
-        var bench = Bench.running { $0.terms.longestRun = .seconds(10) }
+        var bench = Bench.running { $0.scheduling.timeLimit = .seconds(10) }
         #expect(bench.job.stateReason == Reason(.running))
         bench.exited(.signalled(number: 9, isOutOfMemory: false), at: 20)
         #expect(bench.job.state == .failed && bench.decisions.last?.cause.code.rawValue == "timeLimit")

@@ -89,7 +89,7 @@ struct ScheduleModelTests {
                 )
             }
             endRuns()
-            while !isGap, let command = bench.state.dueTurns(at: time).first {
+            while !isGap, let command = bench.state.dueRuns(at: time).first {
                 try #require(bench.apply(command) != nil)
                 endRuns()
             }
@@ -131,7 +131,7 @@ extension Bench {
             time: Self.start
         )
         submission.flow = Flow()
-        submission.flow?.turns = Turns(due: Self.start, zone: nil)
+        submission.flow?.schedule = ScheduleStatus(due: Self.start, zone: nil)
         return try #require(apply(.flow(.submitTogether(first: submission, others: [])))?.submitted)
     }
 }

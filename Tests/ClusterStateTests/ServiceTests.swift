@@ -285,7 +285,7 @@ struct ServiceTests {
         let job = Bench.specification("client") { $0.after = [.init(job: "shop", on: .ready)] }
         var client = Submission(id: Bench.id(9), specification: job, submitter: Bench.user, time: shop.now)
         client.flow = Flow()
-        client.flow?.awaited = [Awaited(job: shop.id, name: "shop", on: .success)]
+        client.flow?.awaited = [DependencyStatus(job: shop.id, name: "shop", on: .success)]
         #expect(shop.bench.refusal(.job(.submit(client)))?.message.contains("`on: ready`") == true)
         client.flow?.awaited?[0].on = .ready
         shop.run(.job(.submit(client)))

@@ -10,7 +10,7 @@ struct ShareTests {
     /// Runs since second 2, for at most 100 s, of which the last 10 are its grace.
     private func limited() -> Bench {
         .running {
-            ($0.terms.longestRun, $0.terms.warning) = (.seconds(100), .init(signal: 10, grace: .seconds(10)))
+            ($0.scheduling.timeLimit, $0.scheduling.warning) = (.seconds(100), .init(signal: 10, grace: .seconds(10)))
             ($0.retries.limit, $0.resources.cpus) = (1, 2)
         }
     }
@@ -66,7 +66,7 @@ struct ShareTests {
         ]
         for (exit, seconds, state, said) in cases {
             var bench = Bench.running {
-                ($0.terms.longestRun, $0.container.stopsAtTimeLimit) = (.seconds(100), true)
+                ($0.scheduling.timeLimit, $0.container.stopsAtTimeLimit) = (.seconds(100), true)
                 $0.container.logFile = "/work/out"
             }
             bench.exited(exit, at: seconds)
@@ -131,7 +131,7 @@ struct ShareTests {
         bench.begin()
         let job = Submission(
             id: Bench.id(2),
-            specification: Bench.specification { $0.terms.priority = -1 },
+            specification: Bench.specification { $0.scheduling.priority = -1 },
             submitter: Bench.user,
             time: Bench.start
         )
@@ -140,7 +140,7 @@ struct ShareTests {
 
     @Test func aNewReservationInheritsNoJobs() {
         let name = ReservationID(rawValue: "r")
-        var bench = Bench.running { $0.terms.reservation = name }
+        var bench = Bench.running { $0.scheduling.reservation = name }
         let new = Reservation(name: name, start: Bench.at(50), end: Bench.at(99), nodes: [Bench.node])
         let refusal = bench.refusal(.share(.reserve(new, by: Bench.user, time: Bench.at(9))))
         #expect(refusal?.message.contains("uses reservation") == true)

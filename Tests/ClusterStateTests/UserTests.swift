@@ -83,7 +83,7 @@ struct UserTests {
             time: Bench.at(2)
         )
         job.flow = Flow()
-        job.flow?.turns = Turns(due: Bench.at(600), zone: nil)
+        job.flow?.schedule = ScheduleStatus(due: Bench.at(600), zone: nil)
         bench.apply(.job(.submit(job)))
         return job.id
     }

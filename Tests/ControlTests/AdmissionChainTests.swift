@@ -74,7 +74,7 @@ struct AdmissionChainTests {
 
     @Test func `A submission checks the queue first, and a restart last`() async throws {
         var job = try privilegedJob()
-        job.terms.queue = QueueID(rawValue: "absent")
+        job.scheduling.queue = QueueID(rawValue: "absent")
         try await ControlBench.with { control in
             await #expect(throws: Refusal.self) { _ = try await control.checks.admit(job, .submission, call) }
             let failure = await #expect(throws: RPCFailure.self) {

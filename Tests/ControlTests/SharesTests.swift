@@ -65,13 +65,13 @@ struct SharesTests {
             var service = JobSpecification(name: "s", kind: .batch, image: .rootFolder(path: "/i"))
             service.service = ServiceSettings()
             service.resources.memory = .mebibytes(1)
-            service.terms.account = AccountID(rawValue: "lab")
+            service.scheduling.account = AccountID(rawValue: "lab")
             let shares = await control.bench.replica.state.shares
             #expect(throws: Refusal.self) {
                 try shares.admit(service, of: UserID(rawValue: "ada"), isAdministrator: false, at: .epoch)
             }
             #expect(
-                try shares.admit(service, of: UserID(rawValue: "root"), isAdministrator: true, at: .epoch).terms
+                try shares.admit(service, of: UserID(rawValue: "root"), isAdministrator: true, at: .epoch).scheduling
                     .longestRun == nil
             )
             try await control.say("root", .accountSet, "account {name: 'lab' members: 'bo' highest_priority: 3}")
@@ -129,7 +129,7 @@ struct SharesTests {
             ] { try await control.say(user, .jobSteer, "verb: '\(verb)' \(more)", words) }
             let state = await control.bench.replica.state
             let tasks = try ["many[1]", "many[17]", "many[50]"].map { try state.resolve($0) }
-            #expect(tasks.allSatisfy { $0.isOnHold && $0.specification.terms.priority == -2 })
+            #expect(tasks.allSatisfy { $0.isOnHold && $0.specification.scheduling.priority == -2 })
         }
     }
 

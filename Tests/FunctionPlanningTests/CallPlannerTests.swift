@@ -112,7 +112,7 @@ struct CallPlannerTests {
             .job(.requestCancel(job: FunctionWorld.id, grace: nil, by: FunctionWorld.owner, time: world.now))
         )
         #expect(world.function.state == .cancelled && world.state.handledObjects(of: FunctionWorld.id).count == 0)
-        #expect(world.state.count(of: .leaving) == world.state.jobCount)
+        #expect(world.state.count(of: .archivable) == world.state.jobCount)
     }
 
     @Test func `A loop is refused, also through other functions, and a chain is not`() {

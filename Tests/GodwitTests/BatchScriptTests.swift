@@ -51,7 +51,7 @@ struct BatchScriptTests {
         let variables = ["SBATCH_TIMELIMIT": "2", "SBATCH_JOB_NAME": "b"]
         let (_, sent) = try await Self.submit(["--sbatch", "-J c -c 2 --mem-per-cpu=1G"], variables: variables)
         let job = try #require(sent.first)
-        #expect(job.name == "c" && job.terms.longestRun == .seconds(120))
+        #expect(job.name == "c" && job.scheduling.timeLimit == .seconds(120))
         #expect(job.requiredCPUs == 2 && job.resources.memory == .mebibytes(2048))
     }
 

@@ -141,13 +141,13 @@ struct SlurmCLITests {
         )
         #expect(job.startsHeld && job.notBefore == Timestamp(seconds: 1_700_000_060))
         #expect(
-            job.terms.queue?.rawValue == "fast" && job.terms.account?.rawValue == "lab" && job.terms.priority == -1000
+            job.scheduling.queue?.rawValue == "fast" && job.scheduling.account?.rawValue == "lab" && job.scheduling.priority == -1000
         )
         #expect(
             job.after == [.init(job: "#1"), .init(job: "#2_3"), .init(job: "#4", on: .start)] && job.ifNever == .wait
         )
         #expect(job.constraints.labels.map(\.value) == ["4", "true"] && job.constraints.nodes.count == 2)
-        #expect(job.terms.warning?.grace == .seconds(30))
+        #expect(job.scheduling.warning?.grace == .seconds(30))
         #expect(job.resources.gpus == 2 && job.resources.gpuKind?.model == "a100")
     }
 

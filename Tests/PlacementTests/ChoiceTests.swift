@@ -59,7 +59,7 @@ struct ChoiceTests {
             var bench = Bench()
             for number in 1...3 { bench.node(number) { $0.vcpus = number == large ? 4 : 0.5 } }
             #expect(bench.choice { $0.resources.cpus = 28 }.node == Bench.node(large))
-            for number in 1...3 { bench.job(number) { ($0.resources.cpus, $0.terms.priority) = (2, -priority) } }
+            for number in 1...3 { bench.job(number) { ($0.resources.cpus, $0.scheduling.priority) = (2, -priority) } }
             bench.plan()
             let places = (1...3).compactMap(bench.place)
             #expect(places.count == 3 && places.count { $0 == Bench.node(large) } == 2, "\(places)")

@@ -77,10 +77,10 @@ struct Cloud {
     ) -> JobID {
         drawn += 1
         var job = JobSpecification(name: "job-\(drawn)", kind: .batch, image: .rootFolder(path: "/r"))
-        (job.resources.cpus, job.terms.longestRun) = (4, due == nil ? .seconds(runs) : nil)
+        (job.resources.cpus, job.scheduling.timeLimit) = (4, due == nil ? .seconds(runs) : nil)
         job.objective = due.map { .cpuTime(amount: .seconds($0.work), frame: .seconds($0.frame)) }
         change(&job)
-        let awaited = other.flatMap(state.job).map { Awaited(job: $0.id, name: $0.specification.name, on: .success) }
+        let awaited = other.flatMap(state.job).map { DependencyStatus(job: $0.id, name: $0.specification.name, on: .success) }
         job.after = awaited.map { [.init(job: $0.name, on: $0.on)] }
         var submission = Submission(id: Bench.id(drawn), specification: job, submitter: Bench.user, time: time)
         submission.admission = Placement.admission(
@@ -99,7 +99,7 @@ struct Cloud {
             offer = submission.admission?.reason
         }
         if isOfFlow { submission.admission = AdmissionSummary(verdict: .bestEffort, reason: "") }
-        if job.schedule != nil { submission.flow?.turns = Turns(due: time + .seconds(300), zone: nil) }
+        if job.schedule != nil { submission.flow?.schedule = ScheduleStatus(due: time + .seconds(300), zone: nil) }
         bench.apply(.flow(.submitTogether(first: submission, others: [])))
         return submission.id
     }
@@ -149,7 +149,7 @@ struct Cloud {
             for record in state.machines.all { provide(record) }
             work()
             endAllocations()
-            for turn in state.dueTurns(at: time) { bench.apply(turn, location: location) }
+            for turn in state.dueRuns(at: time) { bench.apply(turn, location: location) }
             scheduler.look(at: state, now: time)
             for command in scheduler.plan() { bench.apply(command, location: location) }
             look(location)
@@ -204,7 +204,7 @@ struct Cloud {
     private mutating func endAllocations() {
         for node in state.nodes where node.state == .active {
             guard let end = node.allocationEnd else { continue }
-            for job in state.jobsLeft(on: node.node) where job.request?.isMovingAway == true {
+            for job in state.jobsLeft(on: node.node) where job.request?.isEviction == true {
                 bench.sealed(job.id, at: now)
             }
             bench.copyPlan(at: now)
@@ -217,7 +217,7 @@ struct Cloud {
 
     private mutating func work() {
         for job in state.nodes.flatMap({ state.jobsLeft(on: $0.node) }) {
-            let runs = job.specification.terms.longestRun ?? .seconds(length)
+            let runs = job.specification.scheduling.timeLimit ?? .seconds(length)
             if job.state == .queued, let node = job.assignedNode {
                 bench.apply(.job(.begin(job: job.id, node: node, time: time)))
                 let incarnation = state.job(job.id)?.incarnation ?? job.incarnation

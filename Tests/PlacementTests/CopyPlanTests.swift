@@ -400,7 +400,7 @@ struct DrainPlanTests {
         Self.key(&bench)
         #expect(plan.commands(bench.state, suspects: [Bench.node(2)], now: Bench.at(6)).isEmpty)
         for command in plan.commands(bench.state, now: Bench.at(6)) { bench.apply(command) }
-        let asked = bench.state.liveJobs.filter { $0.request?.isMovingAway == true }.map(\.id)
+        let asked = bench.state.liveJobs.filter { $0.request?.isEviction == true }.map(\.id)
         #expect(asked == [Bench.id(1), Bench.id(2)])
         #expect(plan.commands(bench.state, now: Bench.at(7)).isEmpty)
     }

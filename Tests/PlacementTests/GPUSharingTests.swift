@@ -35,7 +35,7 @@ struct GPUSharingTests {
         bench.job(number, at: Double(number) / 1000) { job in
             job.resources.gpus = 1
             if share > 0 { job.resources.shareGPU(.gibibytes(share)) }
-            job.terms.longestRun = limit.map { .seconds($0) }
+            job.scheduling.timeLimit = limit.map { .seconds($0) }
             change(&job)
         }
         bench.plan()
@@ -91,7 +91,7 @@ struct GPUSharingTests {
     mutating func accountsShareOnlyWhereAllowed(isAllowed: Bool) {
         node(1, [80]) { $0[0].sharesAcrossAccounts = isAllowed }
         job(0, 8)
-        job(1, 8) { $0.terms.account = AccountID(rawValue: "other") }
+        job(1, 8) { $0.scheduling.account = AccountID(rawValue: "other") }
         check(isAllowed ? "1:0 1:0" : "1:0 -")
     }
 
@@ -128,8 +128,8 @@ struct GPUSharingTests {
         )
         bench.apply(.share(.reserve(reservation, by: Bench.user, time: Bench.at(0))))
         job(0, 8)
-        job(1, 8) { $0.terms.account = AccountID(rawValue: "other") }
-        job(2, 0, limit: 60) { $0.terms.reservation = name }
+        job(1, 8) { $0.scheduling.account = AccountID(rawValue: "other") }
+        job(2, 0, limit: 60) { $0.scheduling.reservation = name }
         check("1:0 - 1:1")
     }
 
@@ -187,7 +187,7 @@ struct GPUSharingTests {
         let prospect = scheduler.prospect(of: due, by: Bench.user, limit: 10)
         var forecast = SubmissionForecast(AdmissionSummary(verdict: .feasible, reason: ""), prospect)
         forecast.complete(for: due, by: Bench.user, in: bench.state, suspects: [], now: Bench.at(2))
-        #expect(forecast.admission.verdict.isPromise == isAdmitted, "\(forecast.admission.reason)")
+        #expect(forecast.admission.verdict.isAdmitted == isAdmitted, "\(forecast.admission.reason)")
         bench.job(2, at: 2) { $0 = due }
         var rescue = RescuePlan(patience: .zero)
         let preempted: [JobID] = rescue.steps(bench.state, now: Bench.at(70)).map(\.job)

@@ -90,7 +90,7 @@ struct GangLifeTests {
     }
 
     @Test mutating func `A kill after the grace is neither a loss nor a timeout`() {
-        run { $0.terms.longestRun = .seconds(15) }
+        run { $0.scheduling.timeLimit = .seconds(15) }
         bench.endMember(0, .exited(code: 1), at: 10)
         bench.endMember(1, .signalled(number: 9, isOutOfMemory: false), at: 20)
         #expect(gang?.state == .failed && gang?.message.contains("exit code 1") == true)
@@ -127,7 +127,7 @@ struct GangLifeTests {
     }
 
     @Test mutating func `The time limit ends it without a retry`() {
-        run { ($0.terms.longestRun, $0.retries.limit) = (.seconds(15), 1) }
+        run { ($0.scheduling.timeLimit, $0.retries.limit) = (.seconds(15), 1) }
         for member in 0...1 { bench.endMember(member, .signalled(number: 9, isOutOfMemory: false), at: 17) }
         #expect(gang?.state == .failed && gang?.message.contains("time limit") == true)
     }

@@ -41,7 +41,7 @@ struct GangPlacementTests {
         bench.gang(1, of: 2)
         bench.runGang(1)
         bench.gang(2, of: 2, at: 3)
-        bench.job(3, at: 4) { $0.terms.longestRun = .seconds(5) }
+        bench.job(3, at: 4) { $0.scheduling.timeLimit = .seconds(5) }
         bench.plan(at: 5)
         #expect(wait(of: 2) == .quotaReached && bench.place(of: 3) != nil)
     }

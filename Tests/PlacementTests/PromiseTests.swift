@@ -43,7 +43,7 @@ struct PromiseTests {
 
     private func steer(_ verb: JobControl.Verb, _ number: Int, longestRun: Double? = nil) -> Command {
         var steering = JobControl(verb, by: Bench.user, isAdministrator: true, time: Bench.at(4))
-        steering.longestRun = longestRun.map { .seconds($0) }
+        steering.timeLimit = longestRun.map { .seconds($0) }
         return .steer(.steer(steering, jobs: [Bench.id(number)]))
     }
 
@@ -78,7 +78,7 @@ struct PromiseTests {
     @Test mutating func nothingIsTakenFromADeadlineThatWaits() {
         bench.node(1)
         start(1) {
-            ($0.resources.memory, $0.terms.longestRun, $0.checkpoint.recovery) = (.gibibytes(4), .seconds(60), .fail)
+            ($0.resources.memory, $0.scheduling.timeLimit, $0.checkpoint.recovery) = (.gibibytes(4), .seconds(60), .fail)
         }
         start(2) { ($0.resources.memory, $0.checkpoint.recovery) = (.gibibytes(1), .fail) }
         promise(memory: 6)
@@ -100,7 +100,7 @@ struct PromiseTests {
         for node in 1...nodes {
             bench.node(node)
             start(node) {
-                ($0.resources.memory, $0.terms.longestRun, $0.checkpoint.recovery) = (
+                ($0.resources.memory, $0.scheduling.timeLimit, $0.checkpoint.recovery) = (
                     .gibibytes(8), .seconds(60), recovery
                 )
             }
@@ -129,7 +129,7 @@ struct PromiseTests {
 
     @Test mutating func aPinnedJobLeavesAWaitingDeadlineItsVCPUs() {
         bench.node(1)
-        start(1) { ($0.resources.memory, $0.terms.longestRun) = (.gibibytes(8), .seconds(60)) }
+        start(1) { ($0.resources.memory, $0.scheduling.timeLimit) = (.gibibytes(8), .seconds(60)) }
         promise(memory: 6)
         bench.job(2)
         bench.apply(resize(2, pin: 2))
@@ -143,6 +143,6 @@ struct PromiseTests {
         #expect(bench.state.withdrawals(ofReturning: [due], now: Bench.at(4)).isEmpty)
         promise(8, memory: 1)
         for command in bench.state.withdrawals(ofReturning: [due], now: Bench.at(4)) { bench.apply(command) }
-        #expect([due, Bench.id(8)].map { bench.state.job($0)?.hasPromise } == [false, true])
+        #expect([due, Bench.id(8)].map { bench.state.job($0)?.hasAdmittedDeadline } == [false, true])
     }
 }

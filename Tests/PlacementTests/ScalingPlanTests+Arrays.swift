@@ -20,7 +20,7 @@ extension ScalingPlanTests {
         cloud.set { ($0.maximum, $0.price, $0.currency) = (maximum, 36, "EUR") }
         let array = sweep(within: frame)
         #expect(cloud.offer == sentence)
-        #expect(cloud.state.job(array)?.hasPromise == (sentence?.hasPrefix("On time") == true))
+        #expect(cloud.state.job(array)?.hasAdmittedDeadline == (sentence?.hasPrefix("On time") == true))
         cloud.run(20)
         #expect(cloud.state.machines.all.count { $0.power == .booting } == maximum)
         cloud.run(380)
@@ -32,7 +32,7 @@ extension ScalingPlanTests {
         cloud = Cloud(vcpus: 4)
         cloud.set { $0.maximum = 2 }
         let array = sweep(within: 400)
-        for _ in 1...6 { cloud.submit(runs: 300) { $0.terms.priority = 100 } }
+        for _ in 1...6 { cloud.submit(runs: 300) { $0.scheduling.priority = 100 } }
         cloud.run(10)
         let task = try #require(cloud.state.activeJobs.first { $0.parent == array && $0.assignedNode != nil })
         #expect(task.heldAllocation == 4)
@@ -52,7 +52,7 @@ extension ScalingPlanTests {
         #expect(verdict(work: 800).verdict == .feasibleAfterScaling)
         cloud.set { $0.maximum = 2 }
         let second = sweep(within: 350)
-        #expect(cloud.state.job(second)?.hasPromise == false)
+        #expect(cloud.state.job(second)?.hasAdmittedDeadline == false)
         cloud.run(380)
         #expect(cloud.state.job(array)?.state == .completed)
     }
@@ -61,9 +61,9 @@ extension ScalingPlanTests {
         cloud.set { $0.maximum = 3 }
         cloud.build = { $0.vcpus = 3.9 }
         let array = sweep(within: 400)
-        #expect(cloud.state.job(array)?.hasPromise == true)
+        #expect(cloud.state.job(array)?.hasAdmittedDeadline == true)
         cloud.run(400)
-        #expect(cloud.state.job(array)?.hasPromise == false)
+        #expect(cloud.state.job(array)?.hasAdmittedDeadline == false)
         #expect(cloud.state.job(array)?.state == .completed)
     }
 
@@ -74,7 +74,7 @@ extension ScalingPlanTests {
         let first = vcpus.map { _ in cloud.submit(due: (1200, 400), isOfFlow: true) }
         let second = cloud.submit(due: (1200, 400), isOfFlow: true)
         cloud.run(70)
-        #expect(first.flatMap(cloud.state.job)?.hasPromise != true)
+        #expect(first.flatMap(cloud.state.job)?.hasAdmittedDeadline != true)
         #expect(cloud.state.job(second)?.node?.rawValue == (maximum == 1 ? "a-1" : "node1"))
         check(
             cloud.state.job(second)?.admission?.reason,
@@ -89,7 +89,7 @@ extension ScalingPlanTests {
         cloud.run(30)
         cloud.fault = nil
         cloud.run(100)
-        #expect(cloud.count("refuses") > 0 && cloud.state.job(array)?.hasPromise == true)
+        #expect(cloud.count("refuses") > 0 && cloud.state.job(array)?.hasAdmittedDeadline == true)
     }
 
     @Test mutating func anArrayLeavesAnOlderDeadlineItsVCPUs() {
@@ -149,13 +149,13 @@ extension ScalingPlanTests {
             ($0.array, $0.schedule) = (.init(indices: .init(count: 8)), isTurn ? .init(when: "R//PT1H") : nil)
         }
         cloud.run(290)
-        #expect(cloud.state.job(array)?.hasPromise == false)
+        #expect(cloud.state.job(array)?.hasAdmittedDeadline == false)
         cloud.run(30)
         if isTurn { array = array.child(1) }
         let judged = try #require(cloud.state.job(array))
         check(judged.admission?.reason, has: maximum == 2 ? "On time with two more `a`" : " guarantee")
-        #expect(judged.hasPromise == (maximum == 2) && !judged.awaitsAdmission)
-        #expect(cloud.state.jobs(in: .children(of: array)).allSatisfy { $0.hasPromise == judged.hasPromise })
+        #expect(judged.hasAdmittedDeadline == (maximum == 2) && !judged.awaitsAdmission)
+        #expect(cloud.state.jobs(in: .children(of: array)).allSatisfy { $0.hasAdmittedDeadline == judged.hasAdmittedDeadline })
         cloud.run(380)
         #expect((cloud.state.job(array)?.state == .completed) == (maximum == 2))
     }

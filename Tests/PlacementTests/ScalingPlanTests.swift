@@ -168,7 +168,7 @@ struct ScalingPlanTests {
         cloud = Cloud(vcpus: 4)
         cloud.set { $0.minimum = 3 }
         cloud.run(40)
-        let jobs = (1...4).map { _ in cloud.submit { ($0.resources.cpus, $0.terms) = (2, SchedulingOptions()) } }
+        let jobs = (1...4).map { _ in cloud.submit { ($0.resources.cpus, $0.scheduling) = (2, SchedulingOptions()) } }
         cloud.run()
         for (job, node) in zip(jobs, ["node1", "node1", "a-1", "a-1"]) { check(job, isOn: node) }
     }
@@ -229,7 +229,7 @@ struct ScalingPlanTests {
         cloud.run(50)
         cloud.ask(.reclaim(first, time: cloud.time))
         cloud.run(20, "a-1 draining")
-        #expect(cloud.state.job(job)?.request?.isMovingAway == true)
+        #expect(cloud.state.job(job)?.request?.isEviction == true)
     }
 
     @Test mutating func aMachineGoesWithItsNode() {
@@ -350,7 +350,7 @@ struct ScalingPlanTests {
         let name = ReservationID(rawValue: "r")
         let held = Reservation(name: name, start: cloud.time, end: Bench.at(9000), nodes: [Bench.node(1)], each: nil)
         cloud.bench.apply(.share(.reserve(held, by: Bench.user, time: cloud.time)))
-        let job = cloud.submit(due: (400, 220)) { $0.terms.reservation = name }
+        let job = cloud.submit(due: (400, 220)) { $0.scheduling.reservation = name }
         #expect(cloud.state.job(job)?.awaitsMachine == false)
     }
 

@@ -13,7 +13,7 @@ extension Bench {
         _ change: (inout JobSpecification) -> Void = { _ in }
     ) {
         job(number, at: Double(number) / 1000) {
-            ($0.resources.cpus, $0.terms.longestRun) = (VCPUCount(cpus), runs.map { .seconds($0) })
+            ($0.resources.cpus, $0.scheduling.timeLimit) = (VCPUCount(cpus), runs.map { .seconds($0) })
             change(&$0)
         }
     }
@@ -90,7 +90,7 @@ struct SchedulerTests {
     @Test mutating func aQuotaGoesToTheHigherPriority() {
         bench.limit(jobs: 1)
         bench.job(1)
-        bench.queued(2, cpus: 1) { $0.terms.priority = 1 }
+        bench.queued(2, cpus: 1) { $0.scheduling.priority = 1 }
         bench.expect("Waits for its quota: account 'ada' may have 1 job at once.", "Goes")
     }
 
@@ -99,7 +99,7 @@ struct SchedulerTests {
         bench.queued(1, cpus: 1, runs: 200)
         bench.queued(2, cpus: 1)
         bench.queued(3, cpus: 1, runs: nil)
-        bench.queued(4, cpus: 1) { $0.terms.reservation = .init(rawValue: "r") }
+        bench.queued(4, cpus: 1) { $0.scheduling.reservation = .init(rawValue: "r") }
         let kept = "Waits for the end of reservation 'r'"
         bench.expect(kept, "Goes", kept, "Waits for its reservation")
         bench.expect(at: 150, kept, "Goes", kept, "Goes")
@@ -141,7 +141,7 @@ struct SchedulerTests {
     mutating func tasksWithoutRecordsStandInLine(atOnce: Int?, started: Int, start: Double?) throws {
         var array = JobSpecification(name: "a", kind: .batch, image: .rootFolder(path: "/r"))
         array.array = .init(indices: try TaskIndices(text: "1-80"), atOnce: atOnce)
-        (array.resources.cpus, array.terms.longestRun) = (0.5, .seconds(100))
+        (array.resources.cpus, array.scheduling.timeLimit) = (0.5, .seconds(100))
         var submission = Submission(id: Bench.id(1), specification: array, submitter: Bench.user, time: Bench.at(0))
         submission.flow = Flow()
         bench.apply(.flow(.submitTogether(first: submission, others: [])))
@@ -167,8 +167,8 @@ struct SchedulerTests {
         for step in 1...60 {
             let (now, node) = (Bench.at(Double(step * 12)), Bench.node(1 + below(3)))
             bench.queued(step, cpus: Double(1 + below(4)), runs: below(5) == 0 ? nil : 20 + below(90)) {
-                ($0.resources.memory, $0.terms.priority) = (.gibibytes(Int64(1 + below(5))), below(4) / 3)
-                if below(2) == 0 { $0.terms.account = .init(rawValue: "lab") }
+                ($0.resources.memory, $0.scheduling.priority) = (.gibibytes(Int64(1 + below(5))), below(4) / 3)
+                if below(2) == 0 { $0.scheduling.account = .init(rawValue: "lab") }
             }
             switch below(16) {
             case 0: bench.apply(.node(.cordon(node: node, by: Bench.user, time: now)))

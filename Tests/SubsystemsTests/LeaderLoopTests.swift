@@ -126,7 +126,7 @@ struct LeaderLoopTests {
         )
         if isScheduled {
             submission.flow = Flow()
-            submission.flow?.turns = Turns(due: bench.time.now, zone: nil)
+            submission.flow?.schedule = ScheduleStatus(due: bench.time.now, zone: nil)
         }
         try await bench.propose(.job(.submit(submission)))
         #expect(await leader.concern() == nil)

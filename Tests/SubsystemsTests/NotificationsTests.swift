@@ -31,14 +31,14 @@ struct NotificationsTests {
         (job.notify, rules.urls) = (.init(url: "https://a.invalid/token"), [allowed])
         let id = try await bench.running(job)
         bench.host.end(bench.key(id), .exited(code: 0))
-        try await bench.until(id, "it has ended") { !$0.owedNotifications.isEmpty }
+        try await bench.until(id, "it has ended") { !$0.pendingNotifications.isEmpty }
         let notifier = Notifier(rules, sendmail: "/absent", http: server)
         let service = NotificationService(replica: bench.replica, notifier: notifier, pauses: [.zero]) {
             bench.time.now
         }
         let running = Task { try await service.run() }
         defer { running.cancel() }
-        try await bench.until(id, "it is settled") { $0.owedNotifications.isEmpty }
+        try await bench.until(id, "it is settled") { $0.pendingNotifications.isEmpty }
         let last = try await bench.replica.decisions(of: id, after: 0, limit: 100).last?.decision.sentence ?? ""
         #expect(last.contains(words) && !last.contains("token"), "\(last)")
         let unasked = server.statuses.withLock { $0 }

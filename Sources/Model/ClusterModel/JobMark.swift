@@ -1,5 +1,5 @@
 /// Where a job stands in a list by time; still a place to go on from when the job is gone.
-package struct JobMark: Sendable, Comparable {
+package struct JobSortKey: Sendable, Comparable {
     package var time: Timestamp
     package var id: JobID
 

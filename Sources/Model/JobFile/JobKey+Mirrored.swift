@@ -56,7 +56,7 @@ extension JobSpecificationParser {
             guard let place = root[other]?.place else { continue }
             reader.report(place, other, "a job with `\(key)` cannot have this key: \(why); remove it")
         }
-        if job.terms.warning != nil, let place = root["timeLimit"]?.place {
+        if job.scheduling.warning != nil, let place = root["timeLimit"]?.place {
             reader.report(place, "timeLimit", "write only the time, and ask for a signal with #SBATCH --signal")
         }
         guard let text = reader.text(node, path: key, expected: "a path such as ./job.sh") else { return }

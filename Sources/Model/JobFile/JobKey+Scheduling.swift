@@ -106,23 +106,23 @@ extension JobKey {
             .field(\.weight, .number(0.01...100)),
     ]
 
-    static let terms: [JobKey] = [
+    static let scheduling: [JobKey] = [
         JobKey("account", "a name", default: "the user's").since(9).help(
             "the account whose fair share and quotas the job uses"
         )
-        .optionalField(\.terms.account, .identifier),
+        .optionalField(\.scheduling.account, .identifier),
         JobKey("queue", "a name", default: "the default queue, if any").since(9)
             .help("the queue (partition) on whose nodes the job runs")
-            .optionalField(\.terms.queue, .identifier),
+            .optionalField(\.scheduling.queue, .identifier),
         JobKey("reservation", "a name", default: "none").since(9).help("the reservation whose capacity the job uses")
-            .optionalField(\.terms.reservation, .identifier),
+            .optionalField(\.scheduling.reservation, .identifier),
         JobKey("priority", "-1000 to 1000", default: "0").since(9)
             .help("higher priorities start first; the account limits values above 0")
-            .field(\.terms.priority, .integer(SchedulingOptions.priorities)),
+            .field(\.scheduling.priority, .integer(SchedulingOptions.priorities)),
         JobKey("timeLimit", "duration, or the keys below", default: "the maximum that account and queue allow")
             .since(9)
             .help("the job is killed and fails after running this long; time spent waiting or paused does not count")
-            .field(\.terms, read: { $0.termsWithTimeLimit($1) }, write: { $0.timeLimitDocument }),
+            .field(\.scheduling, read: { $0.schedulingWithTimeLimit($1) }, write: { $0.timeLimitDocument }),
         JobKey("timeLimit.time", "duration, `1s` to 10 years").help("the time limit"),
         JobKey(
             "timeLimit.signal",

@@ -10,7 +10,7 @@ package struct JobKey: Sendable {
         case resources = "Resources"
         case network = "Network"
         case objective = "Deadline"
-        case terms = "Queueing and time limit"
+        case scheduling = "Queueing and time limit"
         case place = "Placement"
         case gang = "Jobs on several nodes"
         case failure = "Retries and checkpoints"
@@ -27,7 +27,7 @@ package struct JobKey: Sendable {
             case .resources: JobKey.resources
             case .network: JobKey.network
             case .objective: JobKey.objective
-            case .terms: JobKey.terms + JobKey.start
+            case .scheduling: JobKey.scheduling + JobKey.start
             case .place: JobKey.place
             case .gang: JobKey.gang
             case .failure: JobKey.failure
@@ -64,7 +64,7 @@ package struct JobKey: Sendable {
             case .mirrored:
                 "Slurm runs a mirrored job, without a container. The paths in `files[].to` and `output.paths` start at "
                     + "its working folder, and #SBATCH lines take the place of `resources`."
-            case .terms: "`godwit account list` and `godwit queue list` show what administrators have set."
+            case .scheduling: "`godwit account list` and `godwit queue list` show what administrators have set."
             case .network: "Without `network`, a container shares its node's network."
             case .objective:
                 "Without an `objective`, a job is best effort: it uses the CPU that jobs with deadlines leave free."

@@ -69,7 +69,7 @@ extension [Ulimit] {
 
 extension SchedulingOptions {
     var timeLimitDocument: DocumentNode? {
-        guard let time = longestRun.map(DocumentNode.duration) else { return nil }
+        guard let time = timeLimit.map(DocumentNode.duration) else { return nil }
         guard let warning else { return time }
         return .mapping([("time", time), ("signal", .text(warning.signalName)), ("grace", .duration(warning.grace))])
     }

@@ -10,22 +10,22 @@ extension JobSpecificationParser {
         return Name(rawValue: text)
     }
 
-    mutating func termsWithTimeLimit(_ node: DocumentNode) -> SchedulingOptions {
-        var terms = job.terms
+    mutating func schedulingWithTimeLimit(_ node: DocumentNode) -> SchedulingOptions {
+        var terms = job.scheduling
         timeLimit(node, into: &terms)
         return terms
     }
 
     private mutating func timeLimit(_ node: DocumentNode, into terms: inout SchedulingOptions) {
         guard case .mapping = node.content, let mapping = reader.mapping(node, path: "timeLimit") else {
-            terms.longestRun = reader.duration(node, path: "timeLimit", in: SchedulingOptions.runs)
+            terms.timeLimit = reader.duration(node, path: "timeLimit", in: SchedulingOptions.timeLimits)
             return
         }
         guard let given = mapping["time"] else {
             return reader.report(node.place, "timeLimit.time", "say how long the job may run; add time: 2h")
         }
-        terms.longestRun = reader.duration(given, path: "timeLimit.time", in: SchedulingOptions.runs)
-        guard let time = terms.longestRun, (mapping["signal"] ?? mapping["grace"]) != nil else { return }
+        terms.timeLimit = reader.duration(given, path: "timeLimit.time", in: SchedulingOptions.timeLimits)
+        guard let time = terms.timeLimit, (mapping["signal"] ?? mapping["grace"]) != nil else { return }
         var warning = SchedulingOptions.Warning(
             signal: 15,
             grace: min(.seconds(30), .nanoseconds(time.nanoseconds / 2))

@@ -52,7 +52,7 @@ extension JobSpecification {
         if files.usesStaging { return 10 }
         if usesDatasets { return 10 }
         if resources.givenGPUOptions != nil { return 10 }
-        if hasFlow || hasTerms || hasFiles || givenContainer != nil || notify != nil { return 9 }
+        if hasFlow || hasSchedulingKeys || hasFiles || givenContainer != nil || notify != nil { return 9 }
         if retries.finalExitCodes != nil { return 9 }
         if !arguments.isEmpty { return 7 }
         // In this order, as version 6 has it: a submission with both may stand in a log as accepted at version 5.

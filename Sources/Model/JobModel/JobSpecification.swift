@@ -47,7 +47,7 @@ package struct JobSpecification: Sendable, Codable, Equatable {
     var partitionRule: PartitionRule?
     @Rare var givenConstraints: Constraints?
     var givenSpread: Spread?
-    @Rare var givenTerms: SchedulingOptions?
+    @Rare var givenScheduling: SchedulingOptions?
     var givenArguments: [String]?
     @Rare var givenContainer: ContainerSetup?
     @Rare var givenFiles: JobFiles?
@@ -76,7 +76,7 @@ package struct JobSpecification: Sendable, Codable, Equatable {
         case partitionRule = "onPartition"
         case givenConstraints = "constraints"
         case givenSpread = "spread"
-        case givenTerms = "terms"
+        case givenScheduling = "terms"
         case array, schedule, after, ifNever, notify, service, function, gang
         case datasets, allowedSites
         case givenArguments = "arguments"

@@ -2,7 +2,7 @@ extension JobSpecification {
     /// Who is told of the job's end.
     package struct Notify: Sendable, Codable, Equatable {
         /// How a notification travels.
-        package enum Way: String, Sendable, Codable, CaseIterable {
+        package enum Channel: String, Sendable, Codable, CaseIterable {
             case url, mail
         }
 
@@ -19,22 +19,22 @@ extension JobSpecification {
         }
 
         /// Those that it names.
-        package var ways: [Way] { (url == nil ? [] : [.url]) + (mail == nil ? [] : [.mail]) }
+        package var channels: [Channel] { (url == nil ? [] : [.url]) + (mail == nil ? [] : [.mail]) }
     }
 }
 
 extension NotifyRules {
     /// Why a notification may not go this way, with the remedy; nil when it may.
-    package func refusal(of notify: JobSpecification.Notify, by way: JobSpecification.Notify.Way) -> String? {
+    package func refusal(of notify: JobSpecification.Notify, by channel: JobSpecification.Notify.Channel) -> String? {
         let remedy = "take it out, or ask an administrator to add it to the agents'"
-        if way == .url, let url = notify.url {
+        if channel == .url, let url = notify.url {
             func isBelow(_ base: String) -> Bool {
                 url.hasPrefix(base)
                     && (base.hasSuffix("/") || [nil, "/", "?"].contains(url.dropFirst(base.count).first))
             }
             return urls.contains(where: isBelow) ? nil : "`notify.url` is not allowed here; \(remedy) `notify.urls`"
         }
-        guard let domain = notify.mail?.split(separator: "@").last?.lowercased(), way == .mail else { return nil }
+        guard let domain = notify.mail?.split(separator: "@").last?.lowercased(), channel == .mail else { return nil }
         return mailDomains.contains { $0 == "*" || $0 == domain }
             ? nil : "`notify.mail` to \(domain) is not allowed here; \(remedy) `notify.mailDomains`"
     }

@@ -31,8 +31,14 @@ package struct SchedulingOptions: Sendable, Codable, Hashable {
     /// Higher ones start first.
     package var priority = 0
     /// The job is killed when it has run so long.
-    package var longestRun: Duration?
+    package var timeLimit: Duration?
     package var warning: Warning?
+
+    // A field that is missing here is not stored.
+    private enum CodingKeys: String, CodingKey {
+        case account, queue, reservation, priority, warning
+        case timeLimit = "longestRun"
+    }
 
     /// Those of a job that says nothing.
     package init() {}
@@ -40,11 +46,11 @@ package struct SchedulingOptions: Sendable, Codable, Hashable {
 
 extension JobSpecification {
     /// On which terms it waits and runs.
-    package var terms: SchedulingOptions {
-        get { givenTerms ?? SchedulingOptions() }
-        set { givenTerms = newValue == SchedulingOptions() ? nil : newValue }
+    package var scheduling: SchedulingOptions {
+        get { givenScheduling ?? SchedulingOptions() }
+        set { givenScheduling = newValue == SchedulingOptions() ? nil : newValue }
     }
 
     /// Whether it has terms or names a kind of GPU, which agents before version 9 would overlook.
-    package var hasTerms: Bool { givenTerms != nil || resources.gpuKind != nil }
+    package var hasSchedulingKeys: Bool { givenScheduling != nil || resources.gpuKind != nil }
 }

@@ -29,8 +29,8 @@ package struct DrainPlan: Sendable {
         var commands: [Command] = []
         for record in draining {
             let jobs = state.activeJobs(on: record.node).filter { $0.state.mayHaveContainer && $0.node == record.node }
-            var room = limitForNode - jobs.count { $0.request?.isMovingAway == true }
-            for job in jobs where room > 0 && job.mayMoveAway(at: now) {
+            var room = limitForNode - jobs.count { $0.request?.isEviction == true }
+            for job in jobs where room > 0 && job.canEvictWithCheckpoint(at: now) {
                 let views = nodes ?? NodeView.all(of: state, suspects: suspects, now: now)
                 nodes = views
                 if state.has(.migrations), migration.movesLive(job, among: views, now: now) { continue }

@@ -183,7 +183,7 @@ package struct MigrationPlan: Sendable {
                 let reason = "Node \(record.node) is being drained. \(choice.reason)"
                 let order = MigrationOrder(job: jobs[index].id, to: to, by: nil, reason: reason, time: now)
                 commands.append(.migration(.beginMigration(order)))
-                jobs[index] = jobs[index].moving(order)
+                jobs[index] = jobs[index].migrating(order)
                 // The next one finds its room taken.
                 if let target = nodes.firstIndex(where: { $0.record.node == to }) {
                     nodes[target].add(PlacementCandidate(jobs[index], now: now))
@@ -215,7 +215,7 @@ package struct MigrationPlan: Sendable {
                 }
             return (migration.destination, what, false)
         }
-        if job.request?.isMovingAway == true, job.state == .running || job.state == .checkpointing {
+        if job.request?.isEviction == true, job.state == .running || job.state == .checkpointing {
             return (nil, "stops with a final checkpoint and resumes on another node", false)
         }
         if job.specification.isMirrored, job.request == nil {

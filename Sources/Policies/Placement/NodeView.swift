@@ -105,13 +105,13 @@ package struct NodeView: Sendable {
         if let demand = job.demand {
             let place = demands.firstIndex { $0.deadline > demand.deadline } ?? demands.endIndex
             demands.insert(demand, at: place)
-            if job.hasPromise { promises.append(demand) }
+            if job.hasAdmittedDeadline { promises.append(demand) }
         } else if let vcpus = job.pinned {
             pinned += vcpus.rawValue
         } else if job.isBestEffort {
             bestEffortCount += 1
         }
-        if job.hasPromise, job.work != nil {
+        if job.hasAdmittedDeadline, job.work != nil {
             isPromised = (isPromised.vcpus || job.pinned != nil, isPromised.memory || job.memory > .zero)
         }
         // It gets one when it begins.

@@ -24,7 +24,7 @@ package struct PlacementCandidate: Sendable {
     /// The same, of a pinned job as well.
     let work: FluidDemand?
     /// Whether its deadline was admitted.
-    private(set) var hasPromise = false
+    private(set) var hasAdmittedDeadline = false
     /// Where the checkpoint is that it goes on from; nil when it starts from the beginning.
     package let checkpoint: CheckpointWay?
     /// Where its memory is from, when it goes on with that.
@@ -81,7 +81,7 @@ package struct PlacementCandidate: Sendable {
             address: record.address,
             now: now
         )
-        (holdsCPU, hasPromise, submitter) = (record.holdsCPU, record.hasPromise, record.submitter)
+        (holdsCPU, hasAdmittedDeadline, submitter) = (record.holdsCPU, record.hasAdmittedDeadline, record.submitter)
         runTimeLeft = record.runTimeLeft(at: now)
         if devices > 0 {
             gpuRequest = record.gpuRequest
@@ -120,7 +120,7 @@ package struct PlacementCandidate: Sendable {
         self.specification = specification
         submitted = view.submitted
         self.now = now
-        runTimeLeft = specification.terms.longestRun
+        runTimeLeft = specification.scheduling.timeLimit
         self.memory = memory ?? .zero
         pinned = view.pinnedAllocation
         deadline = view.deadline
@@ -141,7 +141,7 @@ package struct PlacementCandidate: Sendable {
         isUnconstrained =
             checkpoint == nil && !isRestricted && specification.network == nil
             && specification.constraints == JobSpecification.Constraints()
-            && specification.terms.queue == nil && specification.resources.gpus == 0
+            && specification.scheduling.queue == nil && specification.resources.gpus == 0
             && specification.container.addedCapabilities == nil && specification.container.disk == nil
             && specification.requiredCPUs == nil && !specification.isMirrored && !specification.isExclusive
             && specification.volumes.isEmpty

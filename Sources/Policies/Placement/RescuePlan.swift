@@ -158,7 +158,7 @@ package struct RescuePlan: Sendable {
 
     /// Nobody makes way for a job that could not take the place.
     static func lacksOnlyRoom(_ job: JobRecord, _ state: ClusterState, now: Timestamp) -> Bool {
-        let terms = job.specification.terms
+        let terms = job.specification.scheduling
         let account = job.shareAccount
         return !job.isOnHold && !job.isGated && terms.queue.flatMap(state.shares.queue)?.isStopped != true
             && terms.reservation.flatMap(state.shares.reservation)?.end ?? now <= now
@@ -177,8 +177,8 @@ package struct RescuePlan: Sendable {
             let origin = scenes[index].view.record
             scenes[index].jobs.append((record, record.state.mayHaveContainer ? candidate.leaving(origin) : candidate))
             let isLeaving =
-                record.migration != nil || record.request?.isMovingAway == true || record.state == .stopping
-                || state.gang(of: record)?.request?.isMovingAway == true
+                record.migration != nil || record.request?.isEviction == true || record.state == .stopping
+                || state.gang(of: record)?.request?.isEviction == true
             if isLeaving { scenes[index].isBeingHelped = true }
         }
         return scenes
@@ -344,13 +344,13 @@ package struct RescuePlan: Sendable {
         func standsBehind(_ other: JobRecord) -> Bool {
             let shares = situation.state.shares
             let lead = shares.priority(of: record.specification) - shares.priority(of: other.specification)
-            return record.hasPromise || lead > 0
+            return record.hasAdmittedDeadline || lead > 0
                 || lead == 0 && other.shareAccount == record.shareAccount
         }
         // The least weight first, then who frees most, so that few are disturbed.
         let candidates = scene.jobs.filter {
             $0.candidate.isBestEffort && $0.record.specification.weight <= record.specification.weight
-                && $0.record.specification.terms.reservation.flatMap(situation.state.shares.reservation) == nil
+                && $0.record.specification.scheduling.reservation.flatMap(situation.state.shares.reservation) == nil
                 && standsBehind($0.record) && (mayMove($0.record, now) || mayYield($0.record, now))
         }.sorted { left, right in
             let first = left.record.specification.weight
@@ -410,7 +410,7 @@ package struct RescuePlan: Sendable {
     private static func preemption(for record: JobRecord, on index: Int, _ situation: Situation) -> Option? {
         let view = situation.scenes[index].view
         let state = situation.state
-        guard record.hasPromise,
+        guard record.hasAdmittedDeadline,
             let found = GangPreemption(
                 for: PlacementCandidate(record, now: situation.now),
                 on: view,
@@ -443,7 +443,7 @@ package struct RescuePlan: Sendable {
     }
 
     private func mayYield(_ record: JobRecord, _ now: Timestamp) -> Bool {
-        hasStayed(record, now) && record.migration == nil && record.mayMoveAway(at: now)
+        hasStayed(record, now) && record.migration == nil && record.canEvictWithCheckpoint(at: now)
             && !record.specification.resources.hasUnsavableGPUs
     }
 

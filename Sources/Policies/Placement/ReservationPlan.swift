@@ -85,15 +85,15 @@ package enum ReservationPlan {
 
     private static func eviction(of job: JobRecord, why: String, isDue: Bool, now: Timestamp) -> Command? {
         guard job.state == .running, job.request == nil else { return nil }
-        if job.mayMoveAway(at: now), !job.specification.resources.hasUnsavableGPUs,
+        if job.canEvictWithCheckpoint(at: now), !job.specification.resources.hasUnsavableGPUs,
             !isDue || job.failedCheckpoints ?? 0 == 0
         {
             let reason = "\(why) It is preempted with a checkpoint and resumes when capacity is free."
-            return .migration(.makeWay(job: job.id, checkpoints: true, reason: reason, time: now))
+            return .migration(.preemptForReservation(job: job.id, checkpoints: true, reason: reason, time: now))
         }
         guard isDue, job.instance != nil || job.specification.checkpoint.recovery != .fail else { return nil }
         let reason = "\(why) The job cannot be \(job.instance == nil ? "checkpointed" : "migrated"), so it is stopped."
-        return .migration(.makeWay(job: job.id, checkpoints: false, reason: reason, time: now))
+        return .migration(.preemptForReservation(job: job.id, checkpoints: false, reason: reason, time: now))
     }
 
     /// Of a part of a node, those that do not fit beside it: deadlines stay first, then priorities, then the old.
@@ -107,7 +107,7 @@ package enum ReservationPlan {
         let together = state.shares.reservations.filter {
             $0.nodes.contains(node.node) && ($0.start..<$0.end).contains(moment)
         }
-        func rank(_ job: JobRecord) -> (Int, JobMark) {
+        func rank(_ job: JobRecord) -> (Int, JobSortKey) {
             (job.deadline == nil ? -state.shares.priority(of: job.specification) : .min, job.mark)
         }
         let jobs = state.activeJobs(on: node.node).filter { job in
@@ -118,7 +118,7 @@ package enum ReservationPlan {
                 end.map { $0 <= reservation.start } == true
                 || job.deadline.map { $0 > now && $0 <= reservation.start } == true
             return (job.state.mayHaveContainer ? job.node : job.assignedNode) == node.node && !isDone
-                && !together.contains { $0.name == job.specification.terms.reservation }
+                && !together.contains { $0.name == job.specification.scheduling.reservation }
         }.sorted { rank($0) < rank($1) }
         guard reservation.each != nil else { return jobs }
         var left = Room(together.reduce(node.amounts) { $0 - ($1.each ?? node.amounts) })

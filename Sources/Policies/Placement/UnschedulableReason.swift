@@ -249,7 +249,7 @@ package enum UnschedulableReason: Sendable, Equatable {
         for mount in specification.volumes where mount.nodes.map(record.hasStorage) == false {
             return .volume(mount.name)
         }
-        if let queue = specification.terms.queue, !record.serves(queue) { return .queue(queue) }
+        if let queue = specification.scheduling.queue, !record.serves(queue) { return .queue(queue) }
         if let kind = specification.resources.gpuKind, record.gpuCount(of: kind) < specification.resources.gpus {
             return .gpuKind(kind)
         }
@@ -324,7 +324,7 @@ package enum UnschedulableReason: Sendable, Equatable {
         if record.isCordoned { return .cordoned }
         if record.vcpus <= .zero { return .vcpus }
         if let pinned = job.pinned, pinned > record.vcpus { return .pinned(total: record.vcpus, wanted: pinned) }
-        let others = node.reservations.filter { $0.name != job.specification.terms.reservation }
+        let others = node.reservations.filter { $0.name != job.specification.scheduling.reservation }
         if others.contains(where: { $0.each == nil }) { return .reserved }
         let free = record.memory - node.memory
         if job.memory > free, job.memory > .zero {

@@ -31,7 +31,7 @@ extension ClusterState {
         guard isLarge else { return try StateCoding.encode(self) }
         var parts = PackedParts()
         try parts.append(replacingJobs(by: []))
-        var mark: JobMark?
+        var mark: JobSortKey?
         while case let part = Array(jobs(in: .all, after: mark).prefix(Self.jobsPerPart)), let last = part.last {
             try Task.checkCancellation()
             try parts.append(part)

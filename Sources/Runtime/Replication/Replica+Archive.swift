@@ -16,7 +16,7 @@ extension Replica {
 
     /// The record of a job; nil when it is forgotten.
     package func job(_ id: JobID) async throws -> JobRecord? {
-        if let record = state.job(id) ?? state.unborn(id) { return record }
+        if let record = state.job(id) ?? state.implicitTask(id) { return record }
         if let record = try await archived(.id(id)).first { return record }
         // A task that was cancelled before it had a record.
         guard let (parent, index) = id.lineage, let array = try await job(parent),
@@ -62,7 +62,7 @@ extension Replica {
                 )
             } else if parent.isGang {
                 reference = try parent.id(ofMember: index).rawValue
-            } else if let turn = try parent.name(ofTurn: index) {
+            } else if let turn = try parent.name(ofRun: index) {
                 reference = "\(parent.submitter)/\(turn)"
             } else if let task = try parent.task(at: parent.position(ofTask: index)) {
                 return try await job(task.id) ?? task

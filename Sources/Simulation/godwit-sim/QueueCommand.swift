@@ -202,7 +202,7 @@ private struct QueueReplay: ParsableCommand {
             var job = JobSpecification(name: traced.name, kind: .batch, image: .rootFolder(path: "/r"))
             job.resources.cpus = VCPUCount(cpus)
             job.resources.memory = .mebibytes(mebibytes)
-            job.terms.longestRun = .seconds(length + 60)
+            job.scheduling.timeLimit = .seconds(length + 60)
             if traced.nodeClass != "any" { job.constraints.labels = [.init(key: "class", value: traced.nodeClass)] }
             try cluster.submit(job, by: UserID(rawValue: "someone"), runs: length + overhead)
             try cluster.settle()

@@ -8,11 +8,11 @@ extension ClusterState {
     }
 
     /// The record that a task will get; nil for any other identity.
-    package func unborn(_ id: JobID) -> JobRecord? { jobTable.unborn(id) }
+    package func implicitTask(_ id: JobID) -> JobRecord? { jobTable.implicitTask(id) }
 
     /// What a leader proposes for the schedules that are due; `zone` reads its own files.
-    package func dueTurns(at now: Timestamp, zone: (String) -> ZoneRules? = { _ in nil }) -> [Command] {
-        jobTable.dueTurns(at: now, in: context, zone: zone).map(Command.flow)
+    package func dueRuns(at now: Timestamp, zone: (String) -> ZoneRules? = { _ in nil }) -> [Command] {
+        jobTable.dueRuns(at: now, in: context, zone: zone).map(Command.flow)
     }
 
     /// The records that a run of a schedule is copied from: the schedule, or the jobs of its workflow.

@@ -50,14 +50,14 @@ extension ClusterState {
     package var waitingJobCount: Int { count(of: .waiting) }
 
     /// The jobs of a group by rising submission time, all or those after a mark.
-    package func jobs(in group: JobGroup, after mark: JobMark? = nil) -> JobSequence {
+    package func jobs(in group: JobGroup, after mark: JobSortKey? = nil) -> JobSequence {
         jobTable.jobs(in: group, after: mark)
     }
 
     /// Shows the jobs of a group in the order of their submission, without the cost of copying their records.
     package func visit(
         _ group: JobGroup,
-        beyond mark: JobMark? = nil,
+        beyond mark: JobSortKey? = nil,
         newestFirst: Bool = false,
         while goesOn: (JobRecord) -> Bool
     ) { jobTable.visit(group, beyond: mark, newestFirst: newestFirst, while: goesOn) }

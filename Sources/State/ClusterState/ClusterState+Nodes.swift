@@ -91,7 +91,7 @@ extension ClusterState {
                     + "it is declared lost."
             )
         }
-        try jobTable.requireHarmless(departure, in: context)
+        try jobTable.requireSafeDeparture(departure, in: context)
         try requireDatasetCopies(before: departure)
         try requireVolumeAccess(after: departure)
         nodeTable.leave(departure, audit: &auditLog)

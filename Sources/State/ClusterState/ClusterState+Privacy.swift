@@ -72,7 +72,7 @@ extension ClusterState {
 
     /// Whether a viewer sees the job with this ID; one that has left the state counts as hidden.
     package func shows(_ job: JobID, to viewer: Visibility) -> Bool {
-        !viewer.isRestricted || (self.job(job) ?? unborn(job)).map(viewer.includes) == true
+        !viewer.isRestricted || (self.job(job) ?? implicitTask(job)).map(viewer.includes) == true
     }
 
     /// Whether a viewer sees an audit entry: their own requests, those about work that they see, and events of nodes.

@@ -42,7 +42,7 @@ extension ServiceView {
     /// Refuses a removal that would discard the unsaved data of a sleeping instance, which a lock keeps from waking.
     package func requireWakeable() throws(Refusal) {
         for job in instances where job.needsWakeToStop && job.instance?.retirement?.purpose != .stop {
-            guard let lock = job.lockSentence else { continue }
+            guard let lock = job.lockMessage else { continue }
             throw Refusal(
                 .conflict,
                 "'\(job.specification.name)' sleeps, and cannot be woken to save its data. \(lock) Then remove the "

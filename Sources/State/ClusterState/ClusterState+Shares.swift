@@ -12,12 +12,12 @@ extension ClusterState {
 
     mutating func accept(_ command: ShareCommand) throws(Refusal) -> Acceptance {
         switch command {
-        case .removeQueue(let name, _, _): try requireUnused("queue", name) { $0.specification.terms.queue == name }
+        case .removeQueue(let name, _, _): try requireUnused("queue", name) { $0.specification.scheduling.queue == name }
         case .removeAccountShare(let name, _, _):
             try requireUnused("account", name) { $0.shareAccount == name && $0.submitter.rawValue != name.rawValue }
         // The jobs of an earlier one of that name would get into it, whatever their account.
         case .reserve(let new, _, let time) where shares.reservation(new.name).map({ $0.end > time }) != true:
-            try requireUnused("reservation", new.name) { $0.specification.terms.reservation == new.name }
+            try requireUnused("reservation", new.name) { $0.specification.scheduling.reservation == new.name }
         default: break
         }
         try shares.apply(recordingMembers(of: command), usage: &jobTable.usage, audit: &auditLog)

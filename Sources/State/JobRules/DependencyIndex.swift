@@ -6,9 +6,9 @@ import JobModel
 /// groups of the dependencies that changed.
 struct DependencyIndex: Sendable {
     /// With the number of that job's unmet dependencies on that name.
-    private var waiting = SortedMap<String, SortedMap<JobMark, Int>>()
+    private var waiting = SortedMap<String, SortedMap<JobSortKey, Int>>()
 
-    subscript(name: String) -> SortedMap<JobMark, Int> { waiting[name] ?? SortedMap() }
+    subscript(name: String) -> SortedMap<JobSortKey, Int> { waiting[name] ?? SortedMap() }
 
     mutating func replace(_ old: JobRecord?, by new: JobRecord?) {
         let before = Self.dependencies(of: old)
@@ -25,11 +25,11 @@ struct DependencyIndex: Sendable {
         }
     }
 
-    private static func dependencies(of job: JobRecord?) -> [Awaited] {
+    private static func dependencies(of job: JobRecord?) -> [DependencyStatus] {
         job?.state.isFinal == false ? job?.flow?.awaited ?? [] : []
     }
 
-    private mutating func add(_ change: Int, _ awaited: Awaited, of mark: JobMark) {
+    private mutating func add(_ change: Int, _ awaited: DependencyStatus, of mark: JobSortKey) {
         guard !awaited.isMet else { return }
         for name in awaited.index == nil ? [awaited.name] : [awaited.name, awaited.reference] {
             waiting.update(name) { members in

@@ -70,6 +70,6 @@ extension JobRecord {
     /// How long failed starts are repeated; longer where failing would lose completed iterations.
     fileprivate var startTimeout: Duration {
         let longest = Duration.seconds(completedIterations > 0 ? 86400 : 600)
-        return min(longest, specification.terms.longestRun ?? longest)
+        return min(longest, specification.scheduling.timeLimit ?? longest)
     }
 }

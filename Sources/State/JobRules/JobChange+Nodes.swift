@@ -186,7 +186,7 @@ extension JobChange {
         guard nodes.isDraining(record.node) else {
             throw refuse("its node is not being drained", "There is nothing to do.")
         }
-        guard record.mayMoveAway(at: time) else {
+        guard record.canEvictWithCheckpoint(at: time) else {
             throw refuse("it cannot leave its node with a checkpoint now", "Wait.")
         }
         record.request = .checkpoint(stops: true, requested: time, moves: true)
@@ -194,7 +194,7 @@ extension JobChange {
 
     /// Asks for a last checkpoint of a job whose place another one needs; it goes on from it when there is room.
     mutating func preempt(for other: JobID, because reason: String) throws(Refusal) {
-        guard other != record.id, record.mayMoveAway(at: time), record.migration == nil else {
+        guard other != record.id, record.canEvictWithCheckpoint(at: time), record.migration == nil else {
             throw refuse("it cannot be preempted with a checkpoint now", "Wait.")
         }
         record.request = .checkpoint(stops: true, requested: time, moves: true, yieldsTo: other)
@@ -202,9 +202,9 @@ extension JobChange {
     }
 
     /// Takes a job out of the way of a reservation; it goes on when there is room.
-    mutating func makeWay(checkpoints: Bool, because reason: String) throws(Refusal) {
+    mutating func preemptForReservation(checkpoints: Bool, because reason: String) throws(Refusal) {
         if drainInstance() { return decide(.reported(.preempted, reason)) }
-        if checkpoints, record.mayMoveAway(at: time) {
+        if checkpoints, record.canEvictWithCheckpoint(at: time) {
             record.request = .checkpoint(stops: true, requested: time, moves: true, yieldsTo: record.id)
         } else if !checkpoints, record.state == .running, record.request == nil, record.migration == nil,
             // The room is promised to another.
@@ -222,7 +222,7 @@ extension JobChange {
         if let migration = record.migration, migration.by == nil, !migration.isHandedOver {
             abandonMigration(because: "node \(migration.source) is not being drained any more")
         }
-        guard record.state == .running, record.request?.isMovingAway == true else { return }
+        guard record.state == .running, record.request?.isEviction == true else { return }
         record.request = nil
     }
 

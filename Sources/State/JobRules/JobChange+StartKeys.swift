@@ -6,10 +6,10 @@ extension JobRecord {
     /// When a waiting job must start to have its time limit before `notAfter`; nil for all others.
     package var latestStart: Timestamp? {
         guard state == .queued, assignment == nil, !isMember, let end = specification.notAfter,
-            !isParent || tasks?.unbornCount ?? 0 > 0
+            !isParent || tasks?.implicitCount ?? 0 > 0
         else { return nil }
         // A job that has run keeps its work, and gets the time that is left.
-        return resumption == nil ? end - (specification.terms.longestRun ?? .zero) : end
+        return resumption == nil ? end - (specification.scheduling.timeLimit ?? .zero) : end
     }
 }
 
@@ -39,7 +39,7 @@ extension JobChange {
     mutating func fitTimeLimit() {
         guard let end = record.specification.notAfter else { return }
         let limit = record.runTime(at: time) + max(.seconds(1), end - time)
-        record.specification.terms.longestRun = min(limit, record.specification.terms.longestRun ?? limit)
+        record.specification.scheduling.timeLimit = min(limit, record.specification.scheduling.timeLimit ?? limit)
     }
 }
 
@@ -54,7 +54,7 @@ extension JobTable {
                 return change.finish(JobEvent(.failed, code: "expired", sentence))
             }
             // Tasks with records expire by themselves.
-            for position in 0..<tasks.count where tasks[position].kind == .unborn {
+            for position in 0..<tasks.count where tasks[position].kind == .implicit {
                 change.record.flow?.tasks?[position].kind = .failed
             }
         }

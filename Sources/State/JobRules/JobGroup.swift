@@ -6,14 +6,14 @@ package enum JobGroup: Sendable, Comparable {
     /// Those that have not ended.
     case live
     case ended
-    /// Live ones that ``JobRecord/onlyWaits`` is not true of: about as many as the nodes can run.
+    /// Live ones that ``JobRecord/awaitsFirstPlacement`` is not true of: about as many as the nodes can run.
     case active
     /// Those that only wait; there may be very many.
     case waiting
     /// Those that only wait and have an objective.
     case waitingDeadline
     /// Live arrays whose deadlines were admitted.
-    case promisedArray
+    case admittedArrays
     /// Active ones that wait for a node again.
     case interrupted
     /// Live ones that are held because an agent crashed on them.
@@ -41,7 +41,7 @@ package enum JobGroup: Sendable, Comparable {
     /// Those of them that it does not let run yet.
     case throttled(by: JobID)
     /// Those of them that it lets run, and that only wait.
-    case next(of: JobID)
+    case queuedChildren(of: JobID)
     /// The tasks that wait in the blocks of a node.
     case leased(to: NodeID)
     /// The tasks that wait in the block with this first task.
@@ -71,22 +71,22 @@ package enum JobGroup: Sendable, Comparable {
     /// Those of them that do not run yet.
     case startingGangs
     /// Live parents of which a child has started.
-    case begunParents
+    case startedParents
     /// Those with an environment that is sealed under this key; 0: that is not sealed.
     case environment(key: UInt64)
     /// Those with private parts that are not encrypted, as agents before version 10 stored them.
     case plainParts
     /// Ended ones whose end is still to be told.
-    case owingNotifications
+    case withPendingNotifications
     /// Ended ones that nothing keeps in the state; these are in the order of their ends.
-    case leaving
+    case archivable
     /// The tasks among such, which are not in that group: they leave at once, since their array has their end.
-    case leavingTasks
+    case archivableTasks
 }
 
 extension JobRecord {
     /// Whether no node has had anything to do with the job yet.
-    package var onlyWaits: Bool {
+    package var awaitsFirstPlacement: Bool {
         state == .queued && assignment == nil && node == nil && catalog.isEmpty && !hasBeenPlaced
     }
 
@@ -95,7 +95,7 @@ extension JobRecord {
     /// Whether it has ended and nothing needs its record.
     ///
     /// A job whose checkpoint files are still on a disk is kept, so that nobody forgets to delete them.
-    var mayLeaveState: Bool { ended != nil && catalog.isEmpty && owedNotifications.isEmpty && !isKeptForRetry }
+    var mayLeaveState: Bool { ended != nil && catalog.isEmpty && pendingNotifications.isEmpty && !isKeptForRetry }
 
     /// Whether it is in ``JobGroup/needingFiles``.
     package var needsFiles: Bool {
@@ -115,19 +115,19 @@ extension JobRecord {
             groups.append(.environment(key: sealedEnvironment?.key ?? 0))
         }
         if !hasSealedParts, !specification.privateParts.isEmpty { groups.append(.plainParts) }
-        if !owedNotifications.isEmpty { groups.append(.owingNotifications) }
-        if mayLeaveState { groups.append(isTask ? .leavingTasks : .leaving) }
+        if !pendingNotifications.isEmpty { groups.append(.withPendingNotifications) }
+        if mayLeaveState { groups.append(isTask ? .archivableTasks : .archivable) }
         guard !state.isFinal else { return groups + [.ended] + endedCallGroups }
-        groups += [.live, onlyWaits ? .waiting : .active]
+        groups += [.live, awaitsFirstPlacement ? .waiting : .active]
         groups += flowGroups
         groups += volumeGroups
-        if onlyWaits, !isGated, specification.objective != nil { groups.append(.waitingDeadline) }
-        if tasks != nil, hasPromise { groups.append(.promisedArray) }
+        if awaitsFirstPlacement, !isGated, specification.objective != nil { groups.append(.waitingDeadline) }
+        if tasks != nil, hasAdmittedDeadline { groups.append(.admittedArrays) }
         if isQuarantined { groups.append(.quarantined) }
         if latestStart != nil { groups.append(.expiring) }
         if needsFiles { groups.append(.needingFiles) }
         if specification.usesDatasets { groups.append(.usingDatasets) }
-        if !onlyWaits, state == .queued, assignment == nil, !isMember { groups.append(.interrupted) }
+        if !awaitsFirstPlacement, state == .queued, assignment == nil, !isMember { groups.append(.interrupted) }
         if isGang, state.mayHaveContainer { groups.append(.placedGangs) }
         if isGang, state == .starting || state == .restoring { groups.append(.startingGangs) }
         if address != nil || specification.network?.address != nil { groups.append(.addressed) }
@@ -139,5 +139,5 @@ extension JobRecord {
     }
 
     /// Where it stands in lists.
-    package var mark: JobMark { JobMark(time: submitted, id: id) }
+    package var mark: JobSortKey { JobSortKey(time: submitted, id: id) }
 }

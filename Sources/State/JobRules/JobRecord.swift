@@ -121,7 +121,7 @@ package struct JobRecord: Sendable, Codable, Equatable {
     /// The job's way to another node, while it is on it; nil as in states of older versions.
     @Rare package internal(set) var migration: Migration?
     /// How the newest move to another node went that succeeded; nil before the first.
-    @Rare package internal(set) var lastMove: MeasuredMove?
+    @Rare package internal(set) var lastMove: MeasuredMigration?
     /// The number of the newest move; nil before the first.
     package internal(set) var lastMigration: UInt64?
     /// Moves of the present container that came to nothing; nil when none did.
@@ -250,7 +250,7 @@ extension JobRecord {
     /// clock was set back: nobody knows how long ago, so it does not count.
     ///
     /// `fallback` is the interval where the job gives none.
-    package func nextCheckpointDue(now: Timestamp, everyNow fallback: Duration? = nil) -> Timestamp? {
+    package func nextCheckpointDue(now: Timestamp, defaultInterval fallback: Duration? = nil) -> Timestamp? {
         guard let interval = specification.checkpoint.interval ?? fallback, state == .running, !isPaused,
             let started = incarnationStarted
         else {
@@ -269,7 +269,7 @@ extension JobRecord {
 
     /// Whether the job may be asked now to leave its node with a last checkpoint: it runs, its rule allows to go on
     /// from one, and it is time to try again if that failed before.
-    package func mayMoveAway(at now: Timestamp) -> Bool {
+    package func canEvictWithCheckpoint(at now: Timestamp) -> Bool {
         // The checkpoint would cut the requests of an instance, so its service replaces it instead.
         guard !isReplaceable, instance?.retirement == nil else { return false }
         guard state == .running, request == nil, migration == nil, specification.checkpoint.recovery == .restore else {
@@ -346,7 +346,7 @@ package enum PendingRequest: Sendable, Codable, Equatable {
         }
     }
     /// Whether it takes the job from its node with a last checkpoint.
-    package var isMovingAway: Bool { if case .checkpoint(_, _, true, _) = self { true } else { false } }
+    package var isEviction: Bool { if case .checkpoint(_, _, true, _) = self { true } else { false } }
     var isCancel: Bool { if case .cancel = self { true } else { false } }
 }
 
@@ -375,7 +375,7 @@ package struct AdmissionSummary: Sendable, Codable, Equatable {
         case feasible, feasibleAfterScaling, infeasible, bestEffort
 
         /// Whether the deadline was admitted.
-        package var isPromise: Bool { self == .feasible || self == .feasibleAfterScaling }
+        package var isAdmitted: Bool { self == .feasible || self == .feasibleAfterScaling }
     }
 
     package var verdict: Verdict

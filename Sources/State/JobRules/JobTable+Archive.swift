@@ -7,7 +7,7 @@ extension JobTable {
     package static let archiveLimit = 100
 
     /// How many more ended jobs the state has than it is to keep.
-    package var surplusJobCount: Int { max(0, count(of: .leaving) - limits.endedJobs) + count(of: .leavingTasks) }
+    package var surplusJobCount: Int { max(0, count(of: .archivable) - limits.endedJobs) + count(of: .archivableTasks) }
 
     /// Stores and removes records as they are, in a table that follows another one instead of applying commands.
     package mutating func follow(_ changed: [JobRecord], removing removed: [JobID], limits: StateLimits) {
@@ -21,7 +21,7 @@ extension JobTable {
 
     mutating func archiveSurplus() -> Acceptance {
         var acceptance = Acceptance()
-        let oldest = [jobs(in: .leavingTasks), jobs(in: .leaving)].joined()
+        let oldest = [jobs(in: .archivableTasks), jobs(in: .archivable)].joined()
         for id in oldest.prefix(min(surplusJobCount, Self.archiveLimit)).map(\.id) {
             archive(id, into: &acceptance)
         }
@@ -42,9 +42,9 @@ extension JobTable {
     }
 
     mutating func prune(at time: Timestamp, in cluster: JobContext) -> Acceptance {
-        var over = jobs(in: .leaving).prefix { ($0.ended ?? time) + limits.endedRetention <= time }.map(\.id)
+        var over = jobs(in: .archivable).prefix { ($0.ended ?? time) + limits.endedRetention <= time }.map(\.id)
         if !cluster.archivesJobs {
-            let ended = jobs(in: .all).compactMap { job in job.ended.map { JobMark(time: $0, id: job.id) } }
+            let ended = jobs(in: .all).compactMap { job in job.ended.map { JobSortKey(time: $0, id: job.id) } }
             over += ended.sorted().dropLast(limits.endedJobs).map(\.id).filter { records[$0]?.mayLeaveState == true }
         }
         var acceptance = Acceptance()

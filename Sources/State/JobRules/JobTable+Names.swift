@@ -45,7 +45,7 @@ extension JobTable {
         guard (try? splitRange(reference)) == nil else {
             throw Refusal(.invalid, "'\(reference)' is a range, but only one job can be named here. Give one index.")
         }
-        if let task = visible(try task(named: reference, for: viewer) ?? unborn(JobID(rawValue: reference))) {
+        if let task = visible(try task(named: reference, for: viewer) ?? implicitTask(JobID(rawValue: reference))) {
             return task
         }
         if let named { return named }
@@ -107,7 +107,7 @@ package struct QualifiedName: Sendable, CustomStringConvertible {
 extension Visibility {
     /// Whether the viewer sees a job, with its output, history and checkpoints.
     package func includes(_ job: JobRecord) -> Bool {
-        includes(owner: job.submitter, account: job.specification.terms.account)
+        includes(owner: job.submitter, account: job.specification.scheduling.account)
     }
 }
 

@@ -21,7 +21,7 @@ extension JobTable {
         in cluster: JobContext
     ) throws(Refusal) -> Acceptance {
         var gpus: GPUAllocation?
-        if cluster.has(.checkedAssignments), let record = records[job] ?? unborn(job) {
+        if cluster.has(.checkedAssignments), let record = records[job] ?? implicitTask(job) {
             try requireSharing(node, with: record)
             try requireVolumes(of: record)
             gpus = try allocateGPUs(chosen, to: record, on: node, in: cluster)
@@ -86,7 +86,7 @@ extension JobTable {
     }
 
     /// Refuses a departure that would take containers, or work that is nowhere else, with it.
-    package func requireHarmless(_ departure: NodeDeparture, in cluster: JobContext) throws(Refusal) {
+    package func requireSafeDeparture(_ departure: NodeDeparture, in cluster: JobContext) throws(Refusal) {
         let node = departure.node
         // Mirrored jobs stay on a lost node, and must not keep it from being removed.
         let isLost = cluster.nodes[node]?.state == .lost
@@ -201,14 +201,14 @@ extension JobTable {
     /// Makes an admitted deadline one that is only aimed at, of an array with those of its tasks.
     ///
     /// A job that waits for a machine then begins wherever it can, late.
-    package mutating func withdrawPromise(
-        to id: JobID,
+    package mutating func withdrawAdmission(
+        of id: JobID,
         _ sentence: String,
         end: Timestamp?,
         at time: Timestamp,
         in cluster: JobContext
     ) throws(Refusal) -> Acceptance {
-        guard let job = records[id], job.hasPromise, !job.state.isFinal else {
+        guard let job = records[id], job.hasAdmittedDeadline, !job.state.isFinal else {
             throw Refusal(.stale, "Job \(id) has no admitted deadline.")
         }
         var acceptance = Acceptance()
@@ -233,7 +233,7 @@ extension JobTable {
         into acceptance: inout Acceptance
     ) {
         for job in jobs(in: .on(node))
-        where job.node == node && (job.request?.isMovingAway == true || job.migration?.source == node) {
+        where job.node == node && (job.request?.isEviction == true || job.migration?.source == node) {
             var change = JobChange(job, at: time, in: cluster)
             change.stay()
             take(change, into: &acceptance)
@@ -272,19 +272,19 @@ extension JobRecord {
 
     /// Whether it has not begun, and has a deadline of its own that nobody has judged.
     package var awaitsAdmission: Bool {
-        guard admission?.verdict == .bestEffort, admission?.deadline == nil, onlyWaits, !isTask,
+        guard admission?.verdict == .bestEffort, admission?.deadline == nil, awaitsFirstPlacement, !isTask,
             !specification.hasFixedCPUs
         else { return false }
         // Any other array was judged when it was submitted.
         let isLate = parent != nil || flow?.awaited != nil
-        return deadline != nil || deadlineOfTasks != nil && isLate && mayBeget && firstStarted == nil
+        return deadline != nil || deadlineOfTasks != nil && isLate && mayQueueChildren && firstStarted == nil
     }
 
     /// Whether its deadline was admitted with a machine that was still to come, and it has no node yet.
     ///
     /// Tasks, gangs and jobs with a declared run time wait for no machine in particular.
     package var awaitsMachine: Bool {
-        state == .queued && assignment == nil && admission?.verdict == .feasibleAfterScaling && !isOfPromisedArray
+        state == .queued && assignment == nil && admission?.verdict == .feasibleAfterScaling && !sharesAdmittedArrayDeadline
             && !specification.hasFixedCPUs
     }
 }

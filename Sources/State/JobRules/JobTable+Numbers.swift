@@ -15,7 +15,7 @@ extension JobTable {
     /// The job or task with a number; nil when the state does not have it.
     package func job(numbered number: JobNumber) -> JobRecord? {
         let found = records.job(numberedUpTo: number.value).flatMap { records[$0]?.itselfOrTask(number) }
-        return found.map { records[$0.id] ?? unborn($0.id) ?? $0 }
+        return found.map { records[$0.id] ?? implicitTask($0.id) ?? $0 }
     }
 }
 

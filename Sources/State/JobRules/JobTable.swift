@@ -81,12 +81,12 @@ extension JobTable {
     package var activeJobs: [JobRecord] { Array(jobs(in: .active)) }
 
     /// The jobs of a group by rising submission time, all or those after a mark.
-    package func jobs(in group: JobGroup, after mark: JobMark? = nil) -> JobSequence {
+    package func jobs(in group: JobGroup, after mark: JobSortKey? = nil) -> JobSequence {
         records.jobs(in: group, after: mark)
     }
 
     /// Shows the jobs of a group in the order of their submission, without the cost of copying their records.
-    package func visit(_ group: JobGroup, beyond mark: JobMark?, newestFirst: Bool, while goesOn: (JobRecord) -> Bool) {
+    package func visit(_ group: JobGroup, beyond mark: JobSortKey?, newestFirst: Bool, while goesOn: (JobRecord) -> Bool) {
         records.visit(group, beyond: mark, newestFirst: newestFirst, while: goesOn)
     }
 
@@ -143,7 +143,7 @@ extension JobTable {
         in cluster: JobContext,
         _ body: (inout JobChange) throws(Refusal) -> Void
     ) throws(Refusal) -> Acceptance {
-        guard let record = records[id] ?? unborn(id) else {
+        guard let record = records[id] ?? implicitTask(id) else {
             throw Refusal(.notFound, "There is no job \(id); its record may have been deleted.")
         }
         var change = JobChange(record, at: time, in: cluster)

@@ -9,7 +9,7 @@ extension NodeOwner {
     /// withdrawal can delete them.
     package func admits(_ job: JobSpecification, of submitter: UserID?) -> Bool {
         guard let submitter, job.service == nil, !job.isWarm, !job.usesDatasets else { return false }
-        return submitter == user || account == job.terms.account ?? AccountID(rawValue: submitter.rawValue)
+        return submitter == user || account == job.scheduling.account ?? AccountID(rawValue: submitter.rawValue)
     }
 }
 

@@ -6,7 +6,7 @@ struct RecordTable: Sendable, Equatable {
     fileprivate final class Box: Sendable {
         let record: JobRecord
         // Kept, since they are needed again when the record is replaced.
-        let places: [(group: JobGroup, mark: JobMark)]
+        let places: [(group: JobGroup, mark: JobSortKey)]
         let textByteCount: Int
         let listByteCount: Int
 
@@ -22,7 +22,7 @@ struct RecordTable: Sendable, Equatable {
     struct NameKey: Comparable {
         let name: String
         let rank: Int
-        let mark: JobMark
+        let mark: JobSortKey
         let owner: UserID
         let account: AccountID?
 
@@ -33,7 +33,7 @@ struct RecordTable: Sendable, Equatable {
             rank = record.state.isFinal ? 1 : 0
             mark = record.mark
             owner = record.submitter
-            account = record.specification.terms.account
+            account = record.specification.scheduling.account
         }
 
         static func < (left: Self, right: Self) -> Bool {
@@ -42,7 +42,7 @@ struct RecordTable: Sendable, Equatable {
     }
 
     private var boxes = SortedMap<String, Box>()
-    private var groups = SortedMap<JobGroup, SortedMap<JobMark, Box>>()
+    private var groups = SortedMap<JobGroup, SortedMap<JobSortKey, Box>>()
     private var dependents = DependencyIndex()
     private var names = SortedMap<NameKey, JobID>()
     private var submissions = SortedMap<String, JobID>()
@@ -96,7 +96,7 @@ struct RecordTable: Sendable, Equatable {
         return groups[group]?.count ?? 0
     }
 
-    func jobs(in group: JobGroup, after mark: JobMark? = nil) -> JobSequence {
+    func jobs(in group: JobGroup, after mark: JobSortKey? = nil) -> JobSequence {
         var members = groups[group] ?? SortedMap()
         if case .after(let name) = group {
             for (mark, _) in dependents[name] { members[mark] = boxes[mark.id.rawValue] }
@@ -104,7 +104,7 @@ struct RecordTable: Sendable, Equatable {
         return JobSequence(entries: members.entries { key in mark.map { key > $0 } ?? true })
     }
 
-    func visit(_ group: JobGroup, beyond mark: JobMark?, newestFirst: Bool, while goesOn: (JobRecord) -> Bool) {
+    func visit(_ group: JobGroup, beyond mark: JobSortKey?, newestFirst: Bool, while goesOn: (JobRecord) -> Bool) {
         guard let members = groups[group] else { return }
         if newestFirst {
             let entries = members.reversed(before: { key in mark.map { key >= $0 } ?? false })
@@ -150,7 +150,7 @@ struct RecordTable: Sendable, Equatable {
 
 /// The jobs of a group as they were when it was asked for; a record is copied only when its turn comes.
 package struct JobSequence: Sequence, IteratorProtocol, Sendable {
-    fileprivate var entries: SortedMap<JobMark, RecordTable.Box>.Iterator
+    fileprivate var entries: SortedMap<JobSortKey, RecordTable.Box>.Iterator
 
     package mutating func next() -> JobRecord? { entries.next()?.value.record }
 }
@@ -188,10 +188,10 @@ extension JobRecord {
     /// A user's name has no space.
     fileprivate var submissionKey: String? { idempotencyKey.map { "\(submitter) \($0)" } }
 
-    fileprivate var places: [(group: JobGroup, mark: JobMark)] {
+    fileprivate var places: [(group: JobGroup, mark: JobSortKey)] {
         groups.map { group in
-            let time = group == .leaving ? ended : group == .expiring ? latestStart : nil
-            return (group, JobMark(time: time ?? submitted, id: id))
+            let time = group == .archivable ? ended : group == .expiring ? latestStart : nil
+            return (group, JobSortKey(time: time ?? submitted, id: id))
         }
     }
 }

@@ -41,7 +41,7 @@ extension JobRecord {
     func isRepeated(by submission: Submission) -> Bool {
         // The leader settles the terms, and users update them.
         var specification = specification
-        specification.terms = submission.specification.terms
+        specification.scheduling = submission.specification.scheduling
         specification.allowedSites = submission.specification.allowedSites
         let parts = hasSealedParts || submission.sealedEnvironment?.hasParts == true
         return sealedEnvironment == nil && submission.sealedEnvironment == nil

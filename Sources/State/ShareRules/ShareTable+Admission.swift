@@ -13,8 +13,8 @@ extension ShareTable {
         before: SchedulingOptions? = nil,
         at time: Timestamp
     ) throws(Refusal) -> JobSpecification {
-        var terms = specification.terms
-        try check(priority: terms.priority, longestRun: terms.longestRun)
+        var terms = specification.scheduling
+        try check(priority: terms.priority, longestRun: terms.timeLimit)
         let isNewAccount = before == nil || before?.account != terms.account
         if isNewAccount { terms.account = try choose(terms.account, for: user, isAdministrator: isAdministrator) }
         let rules = rules(of: terms.account ?? AccountID(rawValue: user.rawValue))
@@ -34,7 +34,7 @@ extension ShareTable {
             if let name = terms.queue { try requireQueue(name, openTo: isAdministrator ? nil : rules.name) }
         }
         // An administrator may give one job more time than its account has.
-        let isNewRun = before?.longestRun != terms.longestRun
+        let isNewRun = before?.longestRun != terms.timeLimit
         if specification.service != nil {
             // A service never ends: a limit would kill its instances, and to ignore it would let anybody evade it.
             if isNewQueue, !isAdministrator, let (_, whose) = timeLimit(of: terms, by: rules) {
@@ -50,7 +50,7 @@ extension ShareTable {
         if let name = terms.reservation, isNewAccount || before?.reservation != name {
             try requireReservation(name, for: specification, openTo: isAdministrator ? nil : rules.name, at: time)
         }
-        if before == nil, let run = terms.longestRun, case .cpuTime(let work, _) = specification.objective {
+        if before == nil, let run = terms.timeLimit, case .cpuTime(let work, _) = specification.objective {
             let least = specification.declaredRunTime ?? work / specification.resources.cpus.rawValue
             try require(
                 least <= run,
@@ -60,7 +60,7 @@ extension ShareTable {
             )
         }
         var admitted = specification
-        admitted.terms = terms
+        admitted.scheduling = terms
         return admitted
     }
 
@@ -115,9 +115,9 @@ extension ShareTable {
 
     private func boundRun(_ terms: inout SchedulingOptions, by rules: ShareAccount) throws(Refusal) {
         guard let (most, whose) = timeLimit(of: terms, by: rules) else { return }
-        let wanted = terms.longestRun ?? most
+        let wanted = terms.timeLimit ?? most
         try require(wanted <= most, "The time limit of \(whose) is \(most.documentText). Ask for that or less.")
-        terms.longestRun = wanted
+        terms.timeLimit = wanted
     }
 
     private func requireReservation(

@@ -49,7 +49,7 @@ package struct ShareTable: Sendable, Codable, Equatable {
 
     /// That of a job together with its queue's.
     package func priority(of specification: JobSpecification) -> Int {
-        specification.terms.priority + (specification.terms.queue.flatMap(queue)?.priority ?? 0)
+        specification.scheduling.priority + (specification.scheduling.queue.flatMap(queue)?.priority ?? 0)
     }
 
     /// Refuses a reservation for which a node has no room beside the others.
@@ -100,7 +100,7 @@ package struct ShareTable: Sendable, Codable, Equatable {
         case .removeQueue(let name, _, _): sentence = try queues.remove(name, at: \.name, "queue")
         case .unreserve(let name, _, _): sentence = try reservations.remove(name, at: \.name, "reservation")
         case .setHalfLife(let halfLife, _, let time):
-            try require(SchedulingOptions.runs.contains(halfLife), "The half-life is 1 s to 10 years.")
+            try require(SchedulingOptions.timeLimits.contains(halfLife), "The half-life is 1 s to 10 years.")
             usage.setHalfLife(halfLife, at: time)
             sentence = "The half-life of usage is \(halfLife.text)."
         case .labelNode(let node, let given, _, _):
@@ -182,7 +182,7 @@ package struct ShareTable: Sendable, Codable, Equatable {
 
     func check(priority: Int, longestRun: Duration?) throws(Refusal) {
         try require(SchedulingOptions.priorities.contains(priority), "A priority is -1000 to 1000.")
-        try require(longestRun.map(SchedulingOptions.runs.contains) ?? true, "A time limit is 1 s to 10 years.")
+        try require(longestRun.map(SchedulingOptions.timeLimits.contains) ?? true, "A time limit is 1 s to 10 years.")
     }
 
     private func check(names: [some Identifier], limit: Int = 1024) throws(Refusal) {

@@ -40,7 +40,7 @@ extension FileService {
     /// Adds the present digest to the reference of an image in a registry, on the leader.
     package func pinned(_ reference: String, for job: JobSpecification, of owner: UserID) async throws -> String {
         var access = ImageAccess()
-        await connect(&access, for: job.isIsolated ? job.terms.account ?? AccountID(rawValue: owner.rawValue) : nil)
+        await connect(&access, for: job.isIsolated ? job.scheduling.account ?? AccountID(rawValue: owner.rawValue) : nil)
         if let name = job.files.registryLogin {
             access.login = (name, { [secrets] in try await secrets.secret(name, of: owner) })
         }

@@ -25,7 +25,7 @@ extension NodeController {
             guard case .job(.assign(let job, node, _, let time, _)) = command, mayBegin, !isStopping,
                 runners[job]?.operation == nil, runners[job]?.container == nil
             else { continue }
-            let record = state.job(job) ?? state.unborn(job)
+            let record = state.job(job) ?? state.implicitTask(job)
             guard let specification = record?.specification ?? submitted[job], record?.state ?? .queued == .queued,
                 !specification.isMirrored,
                 // Only the applied assignment says which GPUs it has.

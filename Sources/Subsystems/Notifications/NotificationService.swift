@@ -65,17 +65,17 @@ package actor NotificationService: Service {
 
     /// The notifications whose try has come, which count as being sent from now on.
     private func due() async -> [(job: JobRecord, notification: JobNotification, tries: Int)] {
-        guard await replica.state.count(of: .owingNotifications) > 0 || !stages.isEmpty else { return [] }
+        guard await replica.state.count(of: .withPendingNotifications) > 0 || !stages.isEmpty else { return [] }
         // Also when another agent leads by now, who would send them again.
         for case .over(let command) in stages.values { _ = try? await replica.propose(command) }
         // What the leader before has settled may not be applied here yet.
         let leads = await replica.isUpToDate()
         let state = await replica.state
-        stages = stages.filter { state.job($0.key.job)?.owedNotifications.contains($0.key) == true }
+        stages = stages.filter { state.job($0.key.job)?.pendingNotifications.contains($0.key) == true }
         guard leads else { return [] }
         var due: [(JobRecord, JobNotification, Int)] = []
-        for job in state.jobs(in: .owingNotifications).prefix(Self.limits.jobs) {
-            for notification in job.owedNotifications where senders.count < Self.limits.sending {
+        for job in state.jobs(in: .withPendingNotifications).prefix(Self.limits.jobs) {
+            for notification in job.pendingNotifications where senders.count < Self.limits.sending {
                 guard case .resting(let tries, let until) = stages[notification] ?? .resting(tries: 0, until: .now),
                     until <= .now, senders.values.count(where: { $0 == job.submitter }) < Self.limits.ofUser
                 else { continue }
@@ -88,7 +88,7 @@ package actor NotificationService: Service {
     }
 
     private func deliver(_ notification: JobNotification, of job: JobRecord) async -> Notifier.Outcome {
-        guard notification.way == .url, job.hasSealedParts else { return await notifier.deliver(notification, of: job) }
+        guard notification.channel == .url, job.hasSealedParts else { return await notifier.deliver(notification, of: job) }
         do { return await notifier.deliver(notification, of: job, to: try await unsealed(job).notify) } catch {
             return .failed("its URL cannot be decrypted: \(error)")
         }

@@ -47,9 +47,9 @@ package struct Notifier: Sendable {
     ) async -> Outcome {
         guard let notify = decrypted ?? job.specification.notify else { return .refused("the job asks for none") }
         // Another agent may have led when it was submitted.
-        if let refusal = rules.refusal(of: notify, by: notification.way) { return .refused(refusal) }
+        if let refusal = rules.refusal(of: notify, by: notification.channel) { return .refused(refusal) }
         let key = "\(job.id).\(notification.end.rawValue)"
-        return switch notification.way {
+        return switch notification.channel {
         case .url: await call(notify.url ?? "", about: job, key: key)
         case .mail: await mail(to: notify.mail ?? "", about: job, warning: notification.warning, key: key)
         }

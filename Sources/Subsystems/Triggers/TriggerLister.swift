@@ -93,7 +93,7 @@ package final class TriggerLister: TriggerSource {
         let allowed = state.nodes.filter { record in
             guard record.takesMirroredJobs || !needsLoginNode else { return false }
             return record.state == .active && record.admits(function)
-                && specification.terms.queue.map(record.serves) != false
+                && specification.scheduling.queue.map(record.serves) != false
                 && UnschedulableReason.constraint(
                     of: specification.constraints,
                     on: record.node,

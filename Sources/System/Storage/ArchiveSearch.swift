@@ -10,10 +10,10 @@ package struct JobOrder: Sendable {
     package struct Key: Sendable, Equatable {
         /// Empty unless the list is sorted by name.
         package var name: String
-        package var mark: JobMark
+        package var mark: JobSortKey
 
         /// Takes the values as they are.
-        package init(name: String = "", mark: JobMark) {
+        package init(name: String = "", mark: JobSortKey) {
             self.name = name
             self.mark = mark
         }
@@ -30,11 +30,11 @@ package struct JobOrder: Sendable {
     }
 
     /// The key of a job; one that has not ended counts as ending last.
-    package func key(name: String, mark: JobMark, ended: Timestamp?) -> Key {
+    package func key(name: String, mark: JobSortKey, ended: Timestamp?) -> Key {
         switch field {
         case .submitted: Key(mark: mark)
         case .name: Key(name: name, mark: mark)
-        case .ended: Key(mark: JobMark(time: ended ?? Timestamp(rawValue: .max), id: mark.id))
+        case .ended: Key(mark: JobSortKey(time: ended ?? Timestamp(rawValue: .max), id: mark.id))
         }
     }
 

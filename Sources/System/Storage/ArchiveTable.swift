@@ -144,7 +144,7 @@ struct ArchiveTable: JobArchive {
             """
         return try await store.reading { [values] database in
             try database.rows(sql, values + [Self.value(limit)]) { row in
-                let mark = JobMark(time: Timestamp(rawValue: row.integer(1)), id: JobID(rawValue: row.text(2)))
+                let mark = JobSortKey(time: Timestamp(rawValue: row.integer(1)), id: JobID(rawValue: row.text(2)))
                 return (
                     order.key(name: row.text(0), mark: mark, ended: Timestamp(rawValue: row.integer(3))), row.data(4)
                 )

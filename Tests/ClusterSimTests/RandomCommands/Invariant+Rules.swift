@@ -156,7 +156,7 @@ extension Invariant {
             job.state.isFinal || job.parent.map { state.job($0)?.state.isFinal == false } ?? true
         },
         .job("an array or workflow ends with its last job") { job, _ in
-            job.state.isFinal || job.flow?.turns != nil || job.counts?.left != 0
+            job.state.isFinal || job.flow?.schedule != nil || job.counts?.left != 0
         },
         .job("a job starts after its dependencies") { job, _ in
             !job.state.mayHaveContainer || (job.flow?.awaited ?? []).allSatisfy(\.isMet)

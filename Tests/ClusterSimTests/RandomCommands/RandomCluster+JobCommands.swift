@@ -77,7 +77,7 @@ extension RandomCluster {
     }
 
     func flowCommand() -> FlowCommand? {
-        if dice.oneIn(2), let owed = state.jobs(in: .owingNotifications).flatMap(\.owedNotifications).first {
+        if dice.oneIn(2), let owed = state.jobs(in: .withPendingNotifications).flatMap(\.pendingNotifications).first {
             return .settleNotification(owed, isSent: dice.oneIn(2), sentence: "Settled.", time: now)
         }
         if dice.oneIn(5), let job = placedJob() {
@@ -108,7 +108,7 @@ extension RandomCluster {
             case 0: control.priority = dice.priority
             case 1: control.account = AccountID(rawValue: dice.name)
             case 2: control.queue = QueueID(rawValue: dice.name)
-            case 3: control.longestRun = dice.duration
+            case 3: control.timeLimit = dice.duration
             default: control.atOnce = dice.value(2, or: 0, 100_000)
             }
         }
@@ -198,7 +198,7 @@ extension RandomCluster {
         return switch dice.below(8) {
         case 0: .moveAway(job: job.id, time: now)
         case 1: .preempt(job: job.id, yieldsTo: other.id, reason: "For a deadline.", time: now)
-        case 2: .makeWay(job: job.id, checkpoints: dice.oneIn(2), reason: "For a reservation.", time: now)
+        case 2: .preemptForReservation(job: job.id, checkpoints: dice.oneIn(2), reason: "For a reservation.", time: now)
         default: .beginMigration(MigrationOrder(job: job.id, to: anyNode, by: admin, reason: "Requested.", time: now))
         }
     }

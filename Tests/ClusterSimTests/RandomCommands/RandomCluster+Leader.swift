@@ -49,7 +49,7 @@ extension RandomCluster {
         switch planner {
         case .schedules:
             let expired = state.jobs(in: .expiring).filter { $0.latestStart ?? now < now }
-            return state.dueTurns(at: now) + expired.map { .flow(.expire(job: $0.id, time: now)) }
+            return state.dueRuns(at: now) + expired.map { .flow(.expire(job: $0.id, time: now)) }
         case .services:
             leader.load.prune(keeping: Set(state.services.map(\.record.id)), now: now)
             let load = leader.load

@@ -92,19 +92,19 @@ extension RandomCluster {
         var flow = Flow()
         flow.awaited = try job.after?.map { dependency in
             let sibling = earlier.first { $0.specification.name == dependency.job }
-            var awaited = Awaited(
+            var awaited = DependencyStatus(
                 job: try sibling?.id ?? state.resolve(dependency.job).id,
                 name: dependency.job,
                 on: dependency.on
             )
-            if let record = state.job(awaited.job) { try awaited.look(at: record) }
+            if let record = state.job(awaited.job) { try awaited.update(from: record) }
             return awaited
         }
         if let schedule = job.schedule {
             guard let due = try Recurrence(text: schedule.when).first(at: now, in: nil) else {
                 throw Refusal(.invalid, "The schedule has no future run.")
             }
-            flow.turns = Turns(due: due, zone: nil)
+            flow.schedule = ScheduleStatus(due: due, zone: nil)
         }
         return flow
     }

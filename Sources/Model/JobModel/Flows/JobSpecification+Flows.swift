@@ -65,7 +65,7 @@ extension JobSpecification {
     package var hasFlow: Bool { array != nil || schedule != nil || after != nil || startsHeld || notBefore != nil }
 
     /// The same as a job that stands alone, which is what an exported checkpoint becomes.
-    package var untied: JobSpecification {
+    package var standalone: JobSpecification {
         var result = self
         result.name = nameAsLabel
         result.after = nil

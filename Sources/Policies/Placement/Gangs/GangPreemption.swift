@@ -25,7 +25,7 @@ struct GangPreemption {
             let pause = isUnderWay ? .zero : Self.pause(of: gangs)
             var view = node.emptied
             for other in present where !gangs.contains(where: { $0.id == other.parent }) {
-                guard other.hasPromise || other.deadline == nil || !isUnderWay else {
+                guard other.hasAdmittedDeadline || other.deadline == nil || !isUnderWay else {
                     view.add(PlacementCandidate(other, now: now).withoutDemand)
                     continue
                 }
@@ -72,10 +72,10 @@ struct GangPreemption {
     }
 
     private static func mayYield(_ gang: JobRecord, to job: PlacementCandidate, in state: ClusterState) -> Bool {
-        if gang.request?.isMovingAway == true { return true }
+        if gang.request?.isEviction == true { return true }
         let own = gang.specification
-        return gang.deadline == nil && own.weight <= job.specification.weight && own.terms.reservation == nil
-            && (gang.mayMoveAway(at: job.now) || gang.state == .checkpointing && own.checkpoint.recovery == .restore)
+        return gang.deadline == nil && own.weight <= job.specification.weight && own.scheduling.reservation == nil
+            && (gang.canEvictWithCheckpoint(at: job.now) || gang.state == .checkpointing && own.checkpoint.recovery == .restore)
             && own.resources.gpus == 0 && own.container.devices == nil && (own.network != nil || own.memberCount == 1)
             && state.members(of: gang.id).allSatisfy {
                 $0.state.mayHaveContainer && $0.node.flatMap(state.node)?.hasCheckpointFeature(for: own) == true

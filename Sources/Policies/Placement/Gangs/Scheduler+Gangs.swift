@@ -27,7 +27,7 @@ extension Scheduler {
         ticket.expected = ticket.length
         guard let deadline = record.deadline ?? record.deadlineOfTasks else { return ticket }
         ticket.deadline = deadline.seconds
-        ticket.isPromised = record.hasPromise
+        ticket.isPromised = record.hasAdmittedDeadline
         return ticket
     }
 

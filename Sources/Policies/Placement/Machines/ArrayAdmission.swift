@@ -52,7 +52,7 @@ extension Placement {
             let new = growth.startMachines()
             guard let with = growth.course(of: array) else { return nil }
             if isForeseen {
-                guard verdict.isPromise, !with.lastUse.isEmpty, growth.isSurely(with.end, before: deadline) else {
+                guard verdict.isAdmitted, !with.lastUse.isEmpty, growth.isSurely(with.end, before: deadline) else {
                     return nil
                 }
                 let used = with.lastUse.sorted { $0.key < $1.key }.map { ($0.key, $0.value - now.seconds) }
@@ -67,7 +67,7 @@ extension Placement {
             }
             guard with.end < without else { return nil }
             let used = new.compactMap { machine in with.lastUse[machine].map { (machine, $0 - now.seconds) } }
-            guard !used.isEmpty, !verdict.isPromise || growth.isSurely(with.end, before: deadline) else { return nil }
+            guard !used.isEmpty, !verdict.isAdmitted || growth.isSurely(with.end, before: deadline) else { return nil }
             func lateness(_ end: Double) -> String { "\((Timestamp(seconds: end) - deadline).text) late" }
             let outcome = with.end <= deadline.seconds ? "On time" : "It is \(lateness(with.end)) even"
             let otherwise = without < .infinity ? lateness(without) : "no node can run it"
@@ -156,6 +156,6 @@ extension Placement {
 extension ClusterState {
     /// The arrays whose deadlines were admitted and are still to come.
     func promisedArrays(at now: Timestamp) -> [JobRecord] {
-        jobs(in: .promisedArray).filter { $0.deadlineOfTasks ?? now > now }
+        jobs(in: .admittedArrays).filter { $0.deadlineOfTasks ?? now > now }
     }
 }

@@ -39,13 +39,13 @@ struct ArrayDeadlines: Sendable {
     private mutating func withdrawals(_ demand: Demand, _ inventory: MachineInventory) -> [Command] {
         guard inventory.now >= nextReview else { return [] }
         nextReview = inventory.now + Self.period
-        return inventory.state.jobs(in: .promisedArray).compactMap { array in
+        return inventory.state.jobs(in: .admittedArrays).compactMap { array in
             let isPast = array.deadlineOfTasks ?? inventory.now <= inventory.now
             let runs = inventory.state.jobs(in: .children(of: array.id)).contains { !$0.occupiedNodes.isEmpty }
             // These end by themselves, or by a word.
             let isHalted =
                 inventory.classes.indices.contains { inventory.fleet.isPaused($0, now: inventory.now.seconds) }
-                || array.specification.terms.queue.flatMap(inventory.state.shares.queue)?.isStopped == true
+                || array.specification.scheduling.queue.flatMap(inventory.state.shares.queue)?.isStopped == true
             guard isPast || !runs && !isHalted && inventory.course(of: array, demand)?.end == .infinity else {
                 return nil
             }
@@ -81,9 +81,9 @@ extension MachineInventory {
         let waiting = state.jobs(in: .children(of: array.id)).filter {
             $0.state == .queued && $0.assignment == nil && !$0.isOnHold && $0.notBefore ?? now <= now
         }
-        let count = waiting.count + (array.tasks?.unbornCount ?? 0)
+        let count = waiting.count + (array.tasks?.implicitCount ?? 0)
         // A promise holds also while its own tasks fill all places of the array, or its quota.
-        let isDue = array.hasPromise && array.mayBeget && count > 0
+        let isDue = array.hasAdmittedDeadline && array.mayQueueChildren && count > 0
         guard isDue || waiting.contains(where: { RescuePlan.lacksOnlyRoom($0, state, now: now) }) else { return nil }
         return fleet.course(of: array.id, tasks: count, demand, now: now.seconds)
     }

@@ -165,7 +165,7 @@ extension Placement {
         now: Timestamp
     ) -> AdmissionSummary? {
         // A job with a reservation runs on the nodes of that, so nobody would start the machine.
-        guard !state.machines.classes.isEmpty, job.specification.terms.reservation == nil else { return nil }
+        guard !state.machines.classes.isEmpty, job.specification.scheduling.reservation == nil else { return nil }
         let inventory = MachineInventory(state, now: now)
         var cover = DeadlineCover(inventory, supposed: inventory.supposedState(), suspects: suspects)
         let waiting = DeadlineCover.waiting(in: state, now: now)

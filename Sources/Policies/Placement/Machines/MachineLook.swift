@@ -189,7 +189,7 @@ struct MachineLook {
         }
         if case .jobs(let first, let count, let ready) = order.reason {
             let id = JobID(rawValue: String(first.prefix { $0 != "+" }))
-            let name = (state.job(id) ?? state.unborn(id))?.specification.name ?? id.rawValue
+            let name = (state.job(id) ?? state.implicitTask(id))?.specification.name ?? id.rawValue
             order.reason = .jobs(first: name, count: count, ready: ready)
         }
         record.reason = inventory.fleet.sentence(for: order)

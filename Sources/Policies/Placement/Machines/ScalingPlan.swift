@@ -186,7 +186,7 @@ package struct ScalingPlan: Sendable {
         let end = node.allocationEnd
         guard now - since >= (end == nil ? Self.moveTime : Self.pilotMoveTime) else { return [] }
         return state.jobsLeft(on: record.name).filter {
-            $0.mayMoveAway(at: now) && (end == nil || Allocation.canLeave($0.specification, node))
+            $0.canEvictWithCheckpoint(at: now) && (end == nil || Allocation.canLeave($0.specification, node))
         }.map {
             .migration(.moveAway(job: $0.id, time: now))
         }

@@ -17,9 +17,9 @@ extension Scheduler {
         let end = now + .seconds(saturating: inventory.fleet.foresight)
         var upcoming = sleeping().filter { $0.moment <= end }.map { (ticket: $0.ticket, time: $0.moment.seconds) }
         for schedule in state.jobs(in: .scheduled) where schedule.nextRunNeedsCapacity {
-            guard let due = schedule.flow?.turns?.due, due <= end else { continue }
+            guard let due = schedule.flow?.schedule?.due, due <= end else { continue }
             // Of a workflow, the jobs that begin it.
-            for job in state.templates(of: schedule) where !job.isTemplate || job.mayBeget {
+            for job in state.templates(of: schedule) where !job.isTemplate || job.mayQueueChildren {
                 var ticket = ticket(for: job)
                 ticket.array = nil
                 ticket.deadline = .infinity

@@ -24,7 +24,7 @@ extension Scheduler {
         let plan = Placement.admission(ofArray: id, mayPromise: true, in: state, suspects: roster.suspects, now: now) {
             .machine(.admitDeadline(job: id, sentence: "", end: $0.isPromise ? now : nil, time: now))
         }
-        if let plan, plan.verdict.isPromise {
+        if let plan, plan.verdict.isAdmitted {
             return (.machine(.admitDeadline(job: id, sentence: plan.reason, end: plan.predictedEnd, time: now)), true)
         }
         let sentence = (plan.map { $0.reason + " " } ?? "") + "Its deadline is a target, not a guarantee."

@@ -166,7 +166,7 @@ struct Roster: Sendable {
     // MARK: Pools
 
     mutating func pool(of record: JobRecord, avoiding nodes: [NodeID], line: inout Line, now: Timestamp) -> Int {
-        let terms = record.specification.terms
+        let terms = record.specification.scheduling
         let resources = record.specification.resources
         // For a job that runs it tells only whom it competes with.
         let waits = record.state == .queued
@@ -247,7 +247,7 @@ struct Roster: Sendable {
             jobs[view].append(guest)
             views[view].add(guest.job)
             if guest.job.deadline != nil { freshUntil[view] = min(freshUntil[view], now + .seconds(1)) }
-            let reservation = record.specification.terms.reservation
+            let reservation = record.specification.scheduling.reservation
             return partNumbers[Part(view: view, reservation: reservation)] ?? partNumbers[Part(view: view)]
         }
     }

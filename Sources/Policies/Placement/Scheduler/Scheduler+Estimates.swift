@@ -62,12 +62,12 @@ extension Scheduler {
 
     mutating func rests() -> [(ticket: Ticket, count: Int, allowed: Int)] {
         arrays.keys.sorted().compactMap(state.job).compactMap { array in
-            guard array.mayBeget, earliestStart(of: array) == nil, array.specification.hasContainer else { return nil }
+            guard array.mayQueueChildren, earliestStart(of: array) == nil, array.specification.hasContainer else { return nil }
             let throttled = state.count(of: .throttled(by: array.id))
             let live = state.count(of: .children(of: array.id)) - throttled
             // While a function has a backlog, it also has throttled calls; without those its number is out of date.
             let backlog = throttled > 0 ? array.function?.backlog ?? 0 : 0
-            let count = (array.tasks?.unbornCount ?? backlog) + throttled
+            let count = (array.tasks?.implicitCount ?? backlog) + throttled
             let atOnce = array.specification.array?.atOnce ?? array.specification.function?.atOnce ?? 1 << 30
             return count > 0 ? (ticket(for: array), count, atOnce - live) : nil
         }
@@ -80,7 +80,7 @@ extension Scheduler {
         return ids.map { id in
             let record =
                 state.job(id)?.tasks == nil
-                ? state.job(id) : state.jobs(in: .next(of: id)).first { copy.line.waiting($0.id) != nil }
+                ? state.job(id) : state.jobs(in: .queuedChildren(of: id)).first { copy.line.waiting($0.id) != nil }
             guard let record, copy.line.waiting(record.id) != nil else { return nil }
             return copy.reason(for: record, booked)
         }

@@ -92,7 +92,7 @@ extension Scheduler {
             var ticket = offer.ticket
             // A task that was updated by itself says nothing of the others.
             guard let array = ticket.array, let whole = state.job(array),
-                whole.specification.terms == record.specification.terms, whole.demand == record.demand
+                whole.specification.scheduling == record.specification.scheduling, whole.demand == record.demand
             else { continue }
             if upcoming[array]?.isEmpty != false {
                 let taken = upcoming[array]?.endIndex ?? 0
@@ -116,7 +116,7 @@ extension Scheduler {
         return ids.count < nodes.count || ids.allSatisfy(\.isEmpty) ? nil : ids
     }
 
-    func record(_ id: JobID) -> JobRecord? { id == probe?.id ? probe : state.job(id) ?? state.unborn(id) }
+    func record(_ id: JobID) -> JobRecord? { id == probe?.id ? probe : state.job(id) ?? state.implicitTask(id) }
 
     private mutating func choose(
         for record: JobRecord,
@@ -132,7 +132,7 @@ extension Scheduler {
         let views = job.pinned == nil ? offered : offered.filter { !isInTheWayOfPromises(job, on: $0, booked) }
         let selection = Placement.select(job, among: roster.views, only: views, exactBudget: &budget)
         if record.awaitsMachine, selection?.keepsDeadline == false { return nil }
-        if selection?.keepsDeadline == false, record.hasPromise,
+        if selection?.keepsDeadline == false, record.hasAdmittedDeadline,
             let (node, _) = GangPreemption.cheapest(for: job, among: views.map { roster.views[$0] }, in: state)
         {
             let reason = "Goes to \(node), where a job on several nodes is preempted for its deadline."
@@ -158,7 +158,7 @@ extension Scheduler {
         guard job.pinned != nil else { return false }
         var before = view ?? roster.views[number]
         for booking in booked where roster.parts[booking.node].view == number && booking.job != job.id {
-            guard let other = record(booking.job), other.hasPromise, !other.isTask, !other.isGang else { continue }
+            guard let other = record(booking.job), other.hasAdmittedDeadline, !other.isTask, !other.isGang else { continue }
             let waiting = PlacementCandidate(other, now: now)
             before.add(
                 waiting.paused(for: .seconds(saturating: min(1e9, max(0, booking.start - now.seconds)))) ?? waiting
@@ -210,7 +210,7 @@ extension Scheduler {
             }
         }
         // No machine is started for a job with a reservation.
-        guard wait.lacksCapacity, !state.machines.classes.isEmpty, record.specification.terms.reservation == nil else {
+        guard wait.lacksCapacity, !state.machines.classes.isEmpty, record.specification.scheduling.reservation == nil else {
             return wait
         }
         return machines().explaining(wait, of: PlacementCandidate(record, now: now))
@@ -223,7 +223,7 @@ extension Scheduler {
     }
 
     private mutating func directReason(for record: JobRecord, _ booked: [Pass.Booked]) -> WaitReason {
-        let terms = record.specification.terms
+        let terms = record.specification.scheduling
         let own = terms.reservation.flatMap(state.shares.reservation).flatMap { $0.end > now ? $0 : nil }
         if let own, own.start > now { return .reservationPending(own.name, start: own.start) }
         if let queue = terms.queue, state.shares.queue(queue)?.isStopped == true { return .queueStopped(queue) }

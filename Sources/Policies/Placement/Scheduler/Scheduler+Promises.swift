@@ -10,10 +10,10 @@ extension ClusterState {
     /// They need more than they were admitted with, and others may have been admitted on their room. A promise that has
     /// no other beside it stays.
     package func withdrawals(ofReturning returning: [JobID], now: Timestamp) -> [Command] {
-        let own = returning.compactMap(job).filter { $0.hasPromise && !$0.isTask && !$0.state.isFinal }
+        let own = returning.compactMap(job).filter { $0.hasAdmittedDeadline && !$0.isTask && !$0.state.isFinal }
         guard !own.isEmpty else { return [] }
         let all = (activeJobs + jobs(in: .waitingDeadline)).filter {
-            $0.hasPromise && !$0.isTask && $0.deadline ?? now > now
+            $0.hasAdmittedDeadline && !$0.isTask && $0.deadline ?? now > now
         }
         let promises = Set((all + promisedArrays(at: now)).map(\.id))
         let sentence =
@@ -31,7 +31,7 @@ extension Scheduler {
     /// the owners' business.
     package func promise(brokenBy commands: [Command]) -> (promise: JobRecord, cause: JobRecord)? {
         var promises = (state.activeJobs + state.jobs(in: .waitingDeadline)).filter {
-            $0.hasPromise && $0.deadline.map { $0 > now } == true
+            $0.hasAdmittedDeadline && $0.deadline.map { $0 > now } == true
         }
         guard !promises.isEmpty || !promisedArrays.isEmpty else { return nil }
         var new = state
@@ -87,7 +87,7 @@ extension Scheduler {
     private func makesWay(_ record: JobRecord, for weight: Double) -> Bool {
         let job = record.specification
         return record.deadline == nil && record.heldAllocation == nil && job.weight <= weight
-            && job.checkpoint.recovery == .restore && !job.resources.hasUnsavableGPUs && job.terms.reservation == nil
+            && job.checkpoint.recovery == .restore && !job.resources.hasUnsavableGPUs && job.scheduling.reservation == nil
             && Room(state.shares.rules(of: record.shareAccount).quota) == .unlimited
     }
 

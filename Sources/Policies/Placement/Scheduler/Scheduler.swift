@@ -115,7 +115,7 @@ package struct Scheduler: Sendable {
         guard holds != promisesHoldCPUs else { return }
         promisesHoldCPUs = holds
         for record in state.jobs(in: .active)
-        where record.hasPromise || record.pinnedAllocation != nil || record.instance != nil {
+        where record.hasAdmittedDeadline || record.pinnedAllocation != nil || record.instance != nil {
             if line.isRunning(record.id) { read(record.id, record) }
         }
     }
@@ -138,13 +138,13 @@ package struct Scheduler: Sendable {
             return
         }
         if record.tasks != nil || record.function != nil, arrays[id] == nil { arrays[id] = .some(nil) }
-        if record.tasks != nil, record.hasPromise { promisedArrays.insert(id) }
+        if record.tasks != nil, record.hasAdmittedDeadline { promisedArrays.insert(id) }
         if record.tasks != nil, awaitsAdmission(record) { unjudgedArrays.insert(id) }
         if let deadline = record.deadline, deadline > now { wake(id, at: deadline) }
         guard nodes.isEmpty else { return run(record, on: nodes) }
         guard isReady(record) else { return }
-        if record.isGang || record.hasPromise && record.specification.hasFixedCPUs {
-            waitingGangs[id] = record.hasPromise
+        if record.isGang || record.hasAdmittedDeadline && record.specification.hasFixedCPUs {
+            waitingGangs[id] = record.hasAdmittedDeadline
         }
         if record.assignment != nil || !record.isTask && explained.count < explainedLimit {
             explained.insert(id)
@@ -179,7 +179,7 @@ package struct Scheduler: Sendable {
 
     /// The moment of a job's next try or of its reservation, while that is to come.
     func earliestStart(of record: JobRecord) -> Timestamp? {
-        let reservation = record.specification.terms.reservation.flatMap(state.shares.reservation)
+        let reservation = record.specification.scheduling.reservation.flatMap(state.shares.reservation)
         let moment = max(record.notBefore ?? now, reservation?.start ?? now)
         return moment > now ? moment : nil
     }
@@ -226,7 +226,7 @@ package struct Scheduler: Sendable {
         ticket.isExclusive = record.specification.isExclusive
         ticket.neverEnds = record.instance != nil
         ticket.makesWay =
-            record.specification.terms.longestRun == nil && !ticket.holdsCPU && ticket.size.gpus == 0
+            record.specification.scheduling.timeLimit == nil && !ticket.holdsCPU && ticket.size.gpus == 0
             && (record.specification.checkpoint.recovery == .restore || record.instance != nil)
         if !record.isPaused, let left = record.runTimeLeft(at: now) {
             ticket.length = max(0.001, left.inSeconds)
@@ -240,7 +240,7 @@ package struct Scheduler: Sendable {
         guard !record.isPaused, let demand = PlacementCandidate(record, now: now).work else { return ticket }
         let width = min(demand.limit, record.heldAllocation?.rawValue ?? .infinity, roster.mostVCPUs)
         ticket.expected = min(ticket.length, demand.work / width)
-        ticket.isPromised = record.hasPromise
+        ticket.isPromised = record.hasAdmittedDeadline
         ticket.makesWay = ticket.makesWay && ticket.expected < ReservationPlan.horizon.inSeconds / 2
         if ticket.expected <= demand.deadline { ticket.length = min(ticket.length, (deadline - now).inSeconds) }
         return ticket
@@ -308,7 +308,7 @@ extension JobRecord {
         return isTask || specification.array != nil || specification.function != nil
             || specification.hasFixedCPUs || specification.isExclusive
             || specification.objective == nil
-                && (specification.terms != SchedulingOptions() || specification.requiredCPUs != nil)
+                && (specification.scheduling != SchedulingOptions() || specification.requiredCPUs != nil)
     }
 }
 

@@ -50,7 +50,7 @@ package struct SubmissionForecast: Sendable {
         }
         let gangs = GangAdmission(state: state, suspects: suspects, now: now)
         var submission = Submission(id: JobID(rawValue: "candidate"), specification: job, submitter: user, time: now)
-        if admission.verdict.isPromise, !job.hasFixedCPUs, obstacle?.reason.code == .insufficientGPUs,
+        if admission.verdict.isAdmitted, !job.hasFixedCPUs, obstacle?.reason.code == .insufficientGPUs,
             admission.predictedEnd == nil, !preemptForGPUs(submission, gangs)
         {
             let reason = "No GPU is known to be free in time. `objective.runTime` plans by the time on the GPU."
@@ -64,11 +64,11 @@ package struct SubmissionForecast: Sendable {
             if admission.verdict == .infeasible { preemptGangs(for: submission, in: state, suspects: suspects) }
         }
         submission.admission = admission
-        if admission.verdict.isPromise, !job.hasFixedCPUs, gangs.isGangDelayed(by: submission, on: prospect.start?.node)
+        if admission.verdict.isAdmitted, !job.hasFixedCPUs, gangs.isGangDelayed(by: submission, on: prospect.start?.node)
         {
             take(AdmissionSummary(verdict: .infeasible, reason: GangAdmission.conflict, deadline: admission.deadline))
         }
-        guard admission.verdict.isPromise, !state.promisedArrays(at: now).isEmpty else { return }
+        guard admission.verdict.isAdmitted, !state.promisedArrays(at: now).isEmpty else { return }
         var after = state
         _ = after.apply(.job(.submit(submission)))
         guard let array = Placement.array(lateIn: after, since: state, suspects: suspects, now: now) else { return }
@@ -162,13 +162,13 @@ package struct SubmissionForecast: Sendable {
         defer { admission.reason = reason.message + addendum }
         admission.predictedEnd = nil
         if !mayPass { admission.verdict = .infeasible }
-        if admission.verdict.isPromise, prospect.end == nil,
+        if admission.verdict.isAdmitted, prospect.end == nil,
             [.nodeExclusive, .insufficientNodes].contains(reason.reason.code)
         {
             (admission.verdict, addendum) = (.infeasible, " It is not known when a node will be free for it.")
         }
         // The node's verdict shares the CPU from now on, but an exclusive job leaves none until its end.
-        if admission.verdict.isPromise, reason.reason.code == .nodeExclusive, !prospect.rivals.isEmpty {
+        if admission.verdict.isAdmitted, reason.reason.code == .nodeExclusive, !prospect.rivals.isEmpty {
             admission.verdict = .infeasible
             addendum = " Another admitted deadline waits for that node; try again when that job runs."
             return

@@ -106,8 +106,8 @@ struct JobEdit: GodwitCommand {
     /// Whether `update` and `resize` can make the one of the other.
     private static func canChange(_ old: JobSpecification, to new: JobSpecification, isParent: Bool) -> Bool {
         var changed = old
-        changed.terms = new.terms
-        changed.terms.warning = old.terms.warning
+        changed.scheduling = new.scheduling
+        changed.scheduling.warning = old.scheduling.warning
         changed.array?.atOnce = new.array?.atOnce
         if !isParent {
             changed.resources.cpuLimit = new.resources.cpuLimit
@@ -123,17 +123,17 @@ struct JobEdit: GodwitCommand {
         to new: JobSpecification,
         in context: CommandContext
     ) async throws {
-        if new.terms != old.terms || new.array != old.array {
-            let was = old.terms
-            let terms = new.terms
+        if new.scheduling != old.scheduling || new.array != old.array {
+            let was = old.scheduling
+            let terms = new.scheduling
             var request = WireJobSteerRequest.with { ($0.verb, $0.jobs) = ("update", [id]) }
             if terms.priority != was.priority { request.priority = Int32(terms.priority) }
             if new.array != old.array { request.atOnce = UInt32(new.array?.atOnce ?? 0) }
             if terms.account != was.account { request.account = terms.account?.rawValue ?? "" }
             if terms.queue != was.queue { request.queue = terms.queue?.rawValue ?? "" }
             if terms.reservation != was.reservation { request.reservation = terms.reservation?.rawValue ?? "" }
-            if terms.longestRun != was.longestRun {
-                request.longestRunSeconds = try terms.longestRun?.inSeconds ?? Limit.seconds("none")
+            if terms.timeLimit != was.timeLimit {
+                request.longestRunSeconds = try terms.timeLimit?.inSeconds ?? Limit.seconds("none")
             }
             guard try await options.steer(request, "updated", in: context) != .failure else {
                 throw CommandFailure(.failure, "\(old.name) stays as it was")

@@ -21,11 +21,11 @@ extension ClusterSimulation {
             schedule.missed = .all
             schedule.overlap = draw(0..<2) == 0 ? .wait : .allow
             $0.specification.schedule = schedule
-            $0.flow?.turns = Turns(due: Timestamp(seconds: submission.time.seconds.rounded(.down)), zone: nil)
+            $0.flow?.schedule = ScheduleStatus(due: Timestamp(seconds: submission.time.seconds.rounded(.down)), zone: nil)
         }
         let dependents = [nil, 6].map { (index: Int?) in
             job(index == nil ? "last" : "early") {
-                let awaited = Awaited(job: array.id, name: array.specification.name, index: index, on: .end)
+                let awaited = DependencyStatus(job: array.id, name: array.specification.name, index: index, on: .end)
                 $0.specification.after = [.init(job: awaited.reference, on: .end)]
                 $0.flow?.awaited = [awaited]
             }
@@ -43,9 +43,9 @@ extension SimulatedAgent {
     /// What a leader proposes for schedules, and by mistake for tasks, each with a name for its pause.
     func flowCommands(isNewLeadership: Bool) -> [(String, Command)] {
         var commands: [(String, Command)] = []
-        for case .flow(.takeTurn(let job, let due, var next, let time)) in machine.state.dueTurns(at: wall) {
+        for case .flow(.processDueRun(let job, let due, var next, let time)) in machine.state.dueRuns(at: wall) {
             if isNewLeadership, bugs.contains(.countsTurnsFromReign) { next = next.map { max($0, time) } }
-            commands.append(("\(job) \(due)", .flow(.takeTurn(job: job, due: due, next: next, time: time))))
+            commands.append(("\(job) \(due)", .flow(.processDueRun(job: job, due: due, next: next, time: time))))
         }
         for job in isNewLeadership ? machine.state.liveJobs : [] {
             if bugs.contains(.beginsArraysAnew), job.tasks != nil {

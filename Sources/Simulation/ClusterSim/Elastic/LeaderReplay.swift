@@ -189,15 +189,15 @@ package struct LeaderReplay {
         job.constraints.labels = [ReplayedMachines.label(pool: ticket.pool)]
         job.checkpoint.recovery = .restart
         let user = UserID(rawValue: "u\(ticket.account)")
-        job.terms.account = AccountID(rawValue: user.rawValue)
+        job.scheduling.account = AccountID(rawValue: user.rawValue)
         var admission: AdmissionSummary?
         if let frame = traced.deadline {
             job.objective = .cpuTime(amount: .seconds(traced.length * cpus), frame: .seconds(frame))
             admission = admit(job, by: user)
-            if admission?.verdict.isPromise != true { books.report.deadlinesRefused += 1 }
+            if admission?.verdict.isAdmitted != true { books.report.deadlinesRefused += 1 }
             tell?(seconds, "\(job.name): \(admission?.reason ?? "")")
         } else if ticket.length != Ticket.unknownLength {
-            job.terms.longestRun = .seconds(ticket.length)
+            job.scheduling.timeLimit = .seconds(ticket.length)
         }
         try apply(
             .job(.submit(Submission(id: id, specification: job, submitter: user, time: now, admission: admission)))
@@ -223,7 +223,7 @@ package struct LeaderReplay {
     private func view(_ record: JobRecord) -> JobView {
         var view = JobView(id: record.id, specification: record.specification, submitted: record.submitted)
         view.started = record.firstStarted
-        view.hasNoPromise = record.admission.map { !$0.verdict.isPromise }
+        view.hasNoPromise = record.admission.map { !$0.verdict.isAdmitted }
         return view
     }
 

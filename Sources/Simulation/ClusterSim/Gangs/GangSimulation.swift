@@ -97,7 +97,7 @@ package struct GangSimulation {
         if job.isGang {
             (report.gangs, report.attempts) = (report.gangs + 1, report.attempts + Int(job.incarnation.rawValue))
         }
-        guard job.hasPromise, let ended = job.ended, let deadline = job.deadline else { return }
+        guard job.hasAdmittedDeadline, let ended = job.ended, let deadline = job.deadline else { return }
         report.deadlines += 1
         // An end is seen at the next full second.
         check(
@@ -136,8 +136,8 @@ package struct GangSimulation {
     private mutating func submitSmallJob() {
         var job = newJob("small", cpus: 1...3)
         let length = draw(20...60)
-        job.terms.longestRun = .seconds(length + draw(5...20))
-        job.terms.priority = mistake == .favoursSmallJobs ? 1 : 0
+        job.scheduling.timeLimit = .seconds(length + draw(5...20))
+        job.scheduling.priority = mistake == .favoursSmallJobs ? 1 : 0
         job.checkpoint.recovery = .restart
         submit(job, length: Double(length))
     }
@@ -159,7 +159,7 @@ package struct GangSimulation {
                 let work = Duration.seconds(length) * job.resources.cpus.rawValue
                 job.objective = .cpuTime(amount: work, frame: .seconds(length + draw(20...200)))
             } else if draw(0...3) > 0 {
-                job.terms.longestRun = .seconds(length + 20)
+                job.scheduling.timeLimit = .seconds(length + 20)
             }
             job.gang = gang
             job.network = JobSpecification.Network()
@@ -194,7 +194,7 @@ package struct GangSimulation {
         )
         var forecast = SubmissionForecast(AdmissionSummary(answer), prospect)
         forecast.complete(for: job, by: user, in: state, suspects: [], now: now)
-        guard forecast.admission.verdict.isPromise else { return }
+        guard forecast.admission.verdict.isAdmitted else { return }
         submission.admission = forecast.admission
         apply(.job(.submit(submission)))
     }

@@ -89,7 +89,7 @@ extension MigrationSimulation {
         let node = machines[machine].node
         if let source = machines[machine].agent?.source {
             let request = source.request
-            let verdict = record.verdict(on: request.incarnation, at: node, move: request.number)
+            let verdict = record.verdict(on: request.incarnation, at: node, migration: request.number)
             if source.phase == .holding || (source.phase == .handingOver && mistake == .trustsItsMemory) {
                 judge(machine, verdict)
             }

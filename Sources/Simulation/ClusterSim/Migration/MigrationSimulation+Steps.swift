@@ -222,7 +222,7 @@ extension MigrationSimulation {
         case .exit(let incarnation): machines[machine].agent?.ended.removeAll { $0 == incarnation }
         case .handOver, .settle:
             guard let request = machines[machine].agent?.source?.request else { break }
-            switch record.verdict(on: request.incarnation, at: machines[machine].node, move: request.number) {
+            switch record.verdict(on: request.incarnation, at: machines[machine].node, migration: request.number) {
             case .handedOver: tellSource(machine, .handedOver)
             case .isOurs: tellSource(machine, .isOurs(reason: "The state says so"))
             case .released: tellSource(machine, .released)

@@ -96,7 +96,7 @@ package struct GPUSimulation: Sendable {
         var specification = JobSpecification(name: "\(number)", kind: .batch, image: .rootFolder(path: "/r"))
         specification.resources.gpus = 1
         if shares, let share = job.share { specification.resources.shareGPU(share) }
-        specification.terms.account = AccountID(rawValue: job.account)
+        specification.scheduling.account = AccountID(rawValue: job.account)
         // Its end depends on its neighbours, so the queue's own clock must not end it.
         try cluster.submit(specification, by: UserID(rawValue: job.account), runs: .infinity)
     }

@@ -139,8 +139,8 @@ extension QueueSimulation {
         let length = Double((60_000 + below(60_000)) << below(8)) / 1000
         job.resources.cpus = VCPUCount(Double(cpus))
         job.resources.memory = .gibibytes(Int64(cpus * (1 + below(4))))
-        job.terms.longestRun = .seconds(length)
-        job.terms.priority = below(10) == 0 ? 2 * below(2) - 1 : 0
+        job.scheduling.timeLimit = .seconds(length)
+        job.scheduling.priority = below(10) == 0 ? 2 * below(2) - 1 : 0
         return (job, UserID(rawValue: "u\(below(accounts))"), length)
     }
 }

@@ -43,7 +43,7 @@ extension ClusterState {
             if let revoked = owner.revoked, admissionTime(of: job) <= revoked { return .ownerRevoked }
         }
         if shares.account(job.shareAccount)?.excludes(job.submitter) == true { return .membershipEnded }
-        let queue = job.specification.terms.queue.flatMap(shares.queue)
+        let queue = job.specification.scheduling.queue.flatMap(shares.queue)
         return queue?.formerAccounts?.contains(job.shareAccount) == true ? .queueClosed : nil
     }
 
@@ -56,7 +56,7 @@ extension ClusterState {
         if has(.accessLocks), case .setQueue(var queue, let user, let time) = command, let old = shares.queue(queue.name) {
             var former = Set(old.formerAccounts ?? [])
             visit(.live) { job in
-                if job.specification.terms.queue == old.name, old.admits(job.shareAccount) {
+                if job.specification.scheduling.queue == old.name, old.admits(job.shareAccount) {
                     former.insert(job.shareAccount)
                 }
                 return true

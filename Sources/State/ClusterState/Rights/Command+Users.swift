@@ -25,7 +25,7 @@ extension Command {
         case .flow(.trigger(let job, _, _)): .onJob(job, "Started a run of")
         case .flow(.leaseTasks), .flow(.reportTasks), .flow(.returnTasks): nil
         case .flow(.raiseVersion), .flow(.raiseToVersion11), .flow(.expire): nil
-        case .flow(.takeTurn), .flow(.settleNotification), .flow(.keepOutput): nil
+        case .flow(.processDueRun), .flow(.settleNotification), .flow(.keepOutput): nil
         case .flow(.warnOfOutput), .flow(.mirror): nil
         case .job(.requestCancel(let job, _, _, _)): .onJob(job, "Cancelled")
         case .checkpoint(.requestCheckpoint(let job, let stops, _, _)):

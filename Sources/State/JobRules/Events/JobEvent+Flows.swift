@@ -5,7 +5,7 @@ extension JobEvent {
     /// How a job's dependencies stand.
     ///
     /// The state machine compares this sentence with the job's message, so every release must word it alike.
-    static func dependencies(_ awaited: [Awaited]) -> Self {
+    static func dependencies(_ awaited: [DependencyStatus]) -> Self {
         if let broken = awaited.first(where: \.isBroken) {
             let failed = broken.end == .completed ? "" : " --failed"
             let remedy = broken.on == .ready ? "service apply" : "job restart '\(broken.reference)'\(failed)"
@@ -26,7 +26,7 @@ extension JobEvent {
         )
     }
 
-    static func dependencyFailed(_ broken: Awaited) -> Self {
+    static func dependencyFailed(_ broken: DependencyStatus) -> Self {
         Self(.cancelled, reason: Reason(.dependencyFailed, job: broken.job), "\(broken.need), so it does not run.")
     }
 
@@ -34,7 +34,7 @@ extension JobEvent {
     static func childrenEnded(of job: JobRecord, _ summary: String, hasFailures: Bool) -> Self {
         guard hasFailures else { return Self(.completed, summary) }
         let remedy = " `godwit job restart '\(job.specification.name)' --failed` runs the failed ones again."
-        return Self(.failed, job.flow?.turns == nil ? summary + remedy : summary)
+        return Self(.failed, job.flow?.schedule == nil ? summary + remedy : summary)
     }
 
     static func tasksCancelled(_ count: Int, of indices: TaskIndices, by user: UserID) -> Self {
@@ -92,13 +92,13 @@ extension JobEvent {
             case .late(let late): "is \(late.text) late: it is skipped with all missed since."
             case .overlap(let other): "is skipped: \(other) has not ended."
             case .backlogFull:
-                "is skipped with all missed since: \(Turns.backlogLimit) missed runs are waiting already."
+                "is skipped with all missed since: \(ScheduleStatus.backlogLimit) missed runs are waiting already."
             }
         return Self(.warned, code: "runSkipped", "The run of \(due.secondsText) \(what)")
     }
 }
 
-extension Awaited {
+extension DependencyStatus {
     fileprivate var noun: String { on == .ready ? "readiness" : on.rawValue }
 
     /// What a job needed of this broken dependency, and what happened instead.

@@ -14,13 +14,13 @@ package struct Flow: Sendable, Codable, Equatable {
     /// What tells its container which task or turn it is.
     package var variables: [JobSpecification.EnvironmentVariable]?
     /// One for each of the specification's `after`.
-    package var awaited: [Awaited]?
+    package var awaited: [DependencyStatus]?
     /// Of an array.
     @Rare package var tasks: TaskTable?
     /// Of a task that is or was in a block; version 10.
     @Rare package var block: TaskBlock?
     /// Of a schedule.
-    @Rare package var turns: Turns?
+    @Rare package var schedule: ScheduleStatus?
     /// Of a workflow, each behind those that it waits for.
     package var steps: [WorkflowStep]?
     /// Of a scheduled workflow: the jobs that each run gets copies of, each behind those that it waits for.
@@ -42,12 +42,19 @@ package struct Flow: Sendable, Codable, Equatable {
     /// Of a gang: where its members run or last ran, sorted.
     package var memberNodes: [NodeID]?
 
+    // A field that is missing here is not stored.
+    private enum CodingKeys: String, CodingKey {
+        case parent, index, isThrottled, variables, awaited, tasks, block, steps, templates, isTemplate, isSkipped
+        case service, instance, function, call, member, memberNodes
+        case schedule = "turns"
+    }
+
     /// Ties to nothing.
     package init() {}
 }
 
 /// A dependency, bound to the job that its name meant.
-package struct Awaited: Sendable, Codable, Equatable {
+package struct DependencyStatus: Sendable, Codable, Equatable {
     /// The array, where a task is meant.
     package var job: JobID
     /// Of that job, without the index.
@@ -80,7 +87,7 @@ package struct Awaited: Sendable, Codable, Equatable {
     package var reference: String { index.map { "\(name)[\($0)]" } ?? name }
 
     /// Takes note of how the job stands, or refuses an index that it does not have.
-    package mutating func look(at record: JobRecord) throws(Refusal) {
+    package mutating func update(from record: JobRecord) throws(Refusal) {
         guard record.service == nil ? on != .ready : on == .ready || on == .end else {
             let remedy = on == .ready ? "is not a service. Leave `on: ready` out" : "is a service. Write `on: ready`"
             throw Refusal(.invalid, "'\(record.specification.name)' \(remedy).")
@@ -157,7 +164,7 @@ extension JobRecord {
     package var tasks: TaskTable? { flow?.tasks }
     /// Whether it has no container of its own: an array, a schedule, a workflow, a service, a function or a template.
     package var isParent: Bool {
-        isTemplate || tasks != nil || flow?.turns != nil || flow?.steps != nil || service != nil || function != nil
+        isTemplate || tasks != nil || flow?.schedule != nil || flow?.steps != nil || service != nil || function != nil
     }
     /// See ``Flow/isTemplate``.
     package var isTemplate: Bool { flow?.isTemplate == true }
@@ -174,11 +181,11 @@ extension JobRecord {
     var isThrottled: Bool { flow?.isThrottled == true }
     var awaitsOthers: Bool { flow?.awaited?.contains { !$0.isMet } ?? false }
     /// Whether children of it may join the queue.
-    package var mayBeget: Bool { state == .queued && request == nil && !awaitsOthers && !isThrottled && !isOnHold }
+    package var mayQueueChildren: Bool { state == .queued && request == nil && !awaitsOthers && !isThrottled && !isOnHold }
 
     /// How far its children have come; nil unless it is a parent.
     package var counts: FlowCounts? {
-        tasks?.counts ?? flow?.turns?.counts
+        tasks?.counts ?? flow?.schedule?.counts
             ?? flow?.steps?.reduce(into: FlowCounts()) {
                 if $1.isSkipped { $0.skipped += 1 } else { $0.add(1, endedAs: $1.end) }
             }
@@ -191,24 +198,24 @@ extension JobRecord {
         let name = specification.name
         let first = specification.array?.indices[0] ?? max(1, service?.lastInstance ?? function?.lastCall ?? 1)
         let child = flow?.steps?.first?.name ?? "\(name.prefix { $0 != "@" })[\(first)]"
-        let example = flow?.turns.map { "\(name)[\(max(1, $0.last))]" } ?? child
+        let example = flow?.schedule.map { "\(name)[\(max(1, $0.last))]" } ?? child
         throw Refusal(.conflict, "'\(name)' has no container of its own. Name one of its jobs, such as '\(example)'.")
     }
 
     /// The groups that a live job is in for its ties.
     var flowGroups: [JobGroup] {
         guard let flow else { return [] }
-        var groups: [JobGroup] = flow.turns?.due == nil ? [] : [.scheduled]
+        var groups: [JobGroup] = flow.schedule?.due == nil ? [] : [.scheduled]
         if service != nil { groups.append(.services) }
         if function != nil { groups.append(.functions) }
-        if isParent, firstStarted != nil { groups.append(.begunParents) }
+        if isParent, firstStarted != nil { groups.append(.startedParents) }
         if let parent, isTemplate {
             groups.append(.templates(of: parent))
         } else if let parent {
             groups.append(.children(of: parent))
             if flow.block != nil { groups += blockGroups }
             if isThrottled { groups.append(.throttled(by: parent)) }
-            if !isThrottled, onlyWaits { groups.append(.next(of: parent)) }
+            if !isThrottled, awaitsFirstPlacement { groups.append(.queuedChildren(of: parent)) }
         }
         return groups
     }

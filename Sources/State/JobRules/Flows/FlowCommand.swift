@@ -18,7 +18,7 @@ package enum FlowCommand: SubsystemCommand {
     /// Does the same for version 11.
     case raiseToVersion11
     /// Takes the turn that is `due`, unless another leader has; only the leader reads calendars, so it says the `next`.
-    case takeTurn(job: JobID, due: Timestamp, next: Timestamp?, time: Timestamp)
+    case processDueRun(job: JobID, due: Timestamp, next: Timestamp?, time: Timestamp)
     /// The end of a job was told, or that is given up.
     case settleNotification(JobNotification, isSent: Bool, sentence: String, time: Timestamp)
     /// The output of a container that has ended could not be stored or lacks a required path, so the job fails.
@@ -36,7 +36,8 @@ package enum FlowCommand: SubsystemCommand {
 
     /// The names in the stored form.
     package enum CodingKeys: String, CodingKey, CaseIterable {
-        case submitTogether, restartTasks, takeTurn, settleNotification, keepOutput
+        case submitTogether, restartTasks, settleNotification, keepOutput
+        case processDueRun = "takeTurn"
         case cancelRange, trigger, raiseVersion, raiseToVersion11, expire
         case warnOfOutput, mirror
         case leaseTasks, reportTasks, returnTasks
@@ -66,7 +67,7 @@ package enum FlowCommand: SubsystemCommand {
         case .leaseTasks(_, _, _, let time), .reportTasks(_, _, let time), .returnTasks(_, _, _, let time): time
         case .expire(_, let time): time
         case .cancelRange(_, _, _, _, let time), .trigger(_, _, let time), .mirror(_, _, _, let time): time
-        case .restartTasks(_, _, _, _, let time, _), .takeTurn(_, _, _, let time),
+        case .restartTasks(_, _, _, _, let time, _), .processDueRun(_, _, _, let time),
             .settleNotification(_, _, _, let time),
             .keepOutput(_, _, _, let time), .warnOfOutput(_, _, _, let time):
             time
@@ -115,8 +116,8 @@ extension JobTable {
         case .returnTasks(let tasks, let block, let node, let time):
             return returnTasks(tasks, of: block, from: node, at: time, in: cluster)
         case .expire(let job, let time): return try expire(job, at: time, in: cluster)
-        case .takeTurn(let job, let due, let next, let time):
-            return try takeTurn(of: job, due: due, next: next, at: time, in: cluster)
+        case .processDueRun(let job, let due, let next, let time):
+            return try processDueRun(of: job, due: due, next: next, at: time, in: cluster)
         case .settleNotification(let notification, let isSent, let sentence, let time):
             return try change(notification.job, at: time, in: cluster) { (change) throws(Refusal) in
                 try change.settle(notification, isSent: isSent, sentence)

@@ -16,12 +16,12 @@ extension JobTable {
     ) throws(Refusal) -> Acceptance {
         guard let first = records[id], first.fitsBlock, first.state == .starting, first.node == node,
             cluster.nodes[node]?.acceptsAssignments == true,
-            let array = first.parent.flatMap({ records[$0] }), array.mayBeget, first.isScheduled(like: array)
+            let array = first.parent.flatMap({ records[$0] }), array.mayQueueChildren, first.isScheduled(like: array)
         else { throw Refusal(.stale, "Job \(id) cannot begin a block of tasks.") }
         // Blocks shrink towards the end of the array, so that all nodes finish together (guided self-scheduling).
-        let waiting = self.count(of: .next(of: array.id))
+        let waiting = self.count(of: .queuedChildren(of: array.id))
         let placed = self.count(of: .children(of: array.id)) - self.count(of: .throttled(by: array.id)) - waiting
-        let share = (waiting + (array.tasks?.unbornCount ?? 0)) / max(2, placed)
+        let share = (waiting + (array.tasks?.implicitCount ?? 0)) / max(2, placed)
         // Half of the state's limit stays free for submissions.
         let room = isFull ? 0 : limits.liveJobs / 2 - liveJobCount
         let followers = leasableTasks(of: array, limit: max(0, min(count, TaskBlock.followerLimit, share, room)))
@@ -61,14 +61,14 @@ extension JobTable {
     private func leasableTasks(of array: JobRecord, limit: Int) -> [JobRecord] {
         var found: [JobRecord] = []
         visit(.children(of: array.id), beyond: nil, newestFirst: false) { task in
-            if task.flow?.block == nil, task.onlyWaits, task.fitsBlock, task.isScheduled(like: array) {
+            if task.flow?.block == nil, task.awaitsFirstPlacement, task.fitsBlock, task.isScheduled(like: array) {
                 found.append(task)
             }
             return found.count < limit
         }
         guard let tasks = array.tasks else { return [] }
-        let unborn = (tasks.firstUnborn..<tasks.count).lazy.filter { tasks[$0].kind == .unborn }
-        found += Array(unborn.prefix(limit)).compactMap(array.task(at:))
+        let implicit = (tasks.firstImplicit..<tasks.count).lazy.filter { tasks[$0].kind == .implicit }
+        found += Array(implicit.prefix(limit)).compactMap(array.task(at:))
         return Array(found.sorted { $0.index ?? 0 < $1.index ?? 0 }.prefix(limit))
     }
 
@@ -163,7 +163,7 @@ extension JobRecord {
     /// False for a task that was updated or resized by itself.
     fileprivate func isScheduled(like other: JobRecord) -> Bool {
         // Only the task that is placed knows what fraction of a GPU its share is.
-        specification.terms == other.specification.terms && demand.vcpus == other.demand.vcpus
+        specification.scheduling == other.specification.scheduling && demand.vcpus == other.demand.vcpus
             && memoryLimit == other.memoryLimit
     }
 

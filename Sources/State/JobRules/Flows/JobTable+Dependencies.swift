@@ -9,14 +9,14 @@ extension JobTable {
         let specification = change.record.specification
         guard change.record.flow != nil || specification.hasFlow else { return }
         var flow = change.record.flow ?? Flow()
-        guard flow.awaited?.count == specification.after?.count, (flow.turns == nil) == (specification.schedule == nil)
+        guard flow.awaited?.count == specification.after?.count, (flow.schedule == nil) == (specification.schedule == nil)
         else {
             throw Refusal(.invalid, "A job with `after` or `schedule` can only be created with `godwit job submit`.")
         }
         if let task = flow.awaited?.first(where: { $0.on == .start && $0.index != nil }) {
             throw Refusal(.invalid, "No job can wait for the start of the task '\(task.reference)'. Name its array.")
         }
-        if let array = specification.array, flow.turns == nil, flow.tasks == nil, flow.isTemplate == nil {
+        if let array = specification.array, flow.schedule == nil, flow.tasks == nil, flow.isTemplate == nil {
             flow.tasks = TaskTable(count: array.indices.count, of: id)
         }
         for (position, awaited) in (flow.awaited ?? []).enumerated() where awaited.end == nil {
@@ -30,7 +30,7 @@ extension JobTable {
                 flow.awaited?[position].owner = other.submitter
                 continue
             }
-            try flow.awaited?[position].look(at: other)
+            try flow.awaited?[position].update(from: other)
         }
         change.record.flow = flow
         try requireNoCycle(through: change.record)
@@ -89,12 +89,12 @@ extension JobTable {
         in cluster: JobContext,
         into acceptance: inout Acceptance
     ) {
-        for sibling in Array(jobs(in: .children(of: workflow))) where sibling.onlyWaits && sibling.firstStarted == nil {
+        for sibling in Array(jobs(in: .children(of: workflow))) where sibling.awaitsFirstPlacement && sibling.firstStarted == nil {
             // Tasks or runs that are in the queue already cannot be taken back.
             guard count(of: .children(of: sibling.id)) == 0, let all = sibling.flow?.awaited else { continue }
             var change = JobChange(sibling, at: time, in: cluster)
             for (position, awaited) in all.enumerated() where awaited.isMet && awaited.name == job.specification.name {
-                try? change.record.flow?.awaited?[position].look(at: job)
+                try? change.record.flow?.awaited?[position].update(from: job)
             }
             guard change.record.flow?.awaited != all else { continue }
             change.judgeDependencies()
@@ -117,7 +117,7 @@ extension JobTable {
             for (position, awaited) in (dependent.flow?.awaited ?? []).enumerated()
             where !awaited.isMet && dependent.means(job, by: awaited) {
                 // A successor without that task leaves it as it is.
-                try? change.record.flow?.awaited?[position].look(at: job)
+                try? change.record.flow?.awaited?[position].update(from: job)
             }
             guard change.record.flow?.awaited != dependent.flow?.awaited else { continue }
             change.judgeDependencies()
@@ -128,13 +128,13 @@ extension JobTable {
 
 extension JobRecord {
     /// Whether it needed the success of a job that failed outside its workflow; one inside counts where it happened.
-    fileprivate func inheritsFailure(from awaited: Awaited) -> Bool {
+    fileprivate func inheritsFailure(from awaited: DependencyStatus) -> Bool {
         let isSibling = parent != nil && awaited.name.hasPrefix(specification.name.prefix { $0 != "." } + ".")
         return awaited.isBroken && awaited.on == .success && awaited.isSkipped != true && !isSibling
     }
 
     /// Names are free for all, so only a job of the same owner takes another's place.
-    fileprivate func means(_ other: JobRecord, by awaited: Awaited) -> Bool {
+    fileprivate func means(_ other: JobRecord, by awaited: DependencyStatus) -> Bool {
         awaited.job == other.id
             || awaited.isBroken && awaited.name == other.specification.name && other.submitter == awaited.owner
                 && !other.state.isFinal && other.id != id
@@ -150,7 +150,7 @@ extension JobChange {
         guard let awaited = record.flow?.awaited else { return }
         if let broken = awaited.first(where: \.isBroken), record.specification.ifNever != .wait {
             record.flow?.tasks?.cancel { $0.end == nil }
-            record.flow?.turns?.due = nil
+            record.flow?.schedule?.due = nil
             if has(.extendedDependencies), !awaited.contains(where: record.inheritsFailure) { record.flow?.isSkipped = true }
             return finish(.dependencyFailed(broken))
         }

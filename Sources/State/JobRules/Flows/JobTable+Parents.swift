@@ -60,13 +60,13 @@ extension JobTable {
             return noteEnd(of: parent, task: task, for: &pending, at: time, in: cluster, into: &acceptance)
         }
         guard !parent.state.isFinal else { return }
-        if parent.hold != nil, child.hold == nil, child.state == .queued, child.stateSince == time, !child.onlyWaits {
+        if parent.hold != nil, child.hold == nil, child.state == .queued, child.stateSince == time, !child.awaitsFirstPlacement {
             // It ran when its parent was held, and would now begin again.
             var change = JobChange(child, at: time, in: cluster)
             change.record.hold = parent.hold
             take(change, into: &acceptance)
         }
-        if child.isTask, child.isOnHold, child.onlyWaits, !child.isThrottled {
+        if child.isTask, child.isOnHold, child.awaitsFirstPlacement, !child.isThrottled {
             // It would keep the place of one that can run.
             var change = JobChange(child, at: time, in: cluster)
             change.record.throttle()
@@ -160,15 +160,15 @@ extension JobTable {
             try change.requireUnended(else: "nothing is left to cancel.")
             let tasks = change.record.tasks
             let positions = tasks == nil ? [] : try change.record.positions(ofTasks: indices)
-            let unborn = positions.filter { tasks?[$0].kind == .unborn }
-            guard !unborn.isEmpty || !children.isEmpty else {
+            let implicit = positions.filter { tasks?[$0].kind == .implicit }
+            guard !implicit.isEmpty || !children.isEmpty else {
                 throw Refusal(
                     .conflict,
                     "Nothing in that range of '\(change.record.specification.name)' waits or runs."
                 )
             }
-            for position in unborn { change.record.flow?.tasks?[position].kind = .cancelled }
-            change.decide(.tasksCancelled(unborn.count + children.count, of: indices, by: user))
+            for position in implicit { change.record.flow?.tasks?[position].kind = .cancelled }
+            change.decide(.tasksCancelled(implicit.count + children.count, of: indices, by: user))
         }
         for child in children {
             let one = try? cancel(child.id, grace: grace, by: user, at: time, in: cluster)
@@ -200,10 +200,10 @@ extension JobRecord {
         if tasks != nil, let position = child.index.flatMap({ try? self.position(ofTask: $0) }) {
             // The record of an earlier round still changes when its checkpoints go.
             if identity(ofTaskAt: position)?.id == child.id { flow?.tasks?[position].follow(child) }
-        } else if child.state.isFinal, let position = flow?.turns?.live.firstIndex(where: { $0 == child.index }) {
-            flow?.turns?.live.remove(at: position)
-            flow?.turns?.counts.left -= 1
-            flow?.turns?.counts.add(1, endedAs: child.state)
+        } else if child.state.isFinal, let position = flow?.schedule?.live.firstIndex(where: { $0 == child.index }) {
+            flow?.schedule?.live.remove(at: position)
+            flow?.schedule?.counts.left -= 1
+            flow?.schedule?.counts.add(1, endedAs: child.state)
         } else if child.state.isFinal, let position = flow?.steps?.firstIndex(where: { $0.job == child.id }) {
             guard flow?.steps?[position].end == nil else { return }
             flow?.steps?[position].cause = child.flow?.awaited?.first { $0.isBroken && $0.on == .success }?.name
@@ -222,21 +222,21 @@ extension JobChange {
     mutating func cancelParent(grace: Duration, by user: UserID) {
         if record.service != nil, record.request == nil { enter(.queued, .serviceRemoving(by: user)) }
         record.request = .cancel(grace: grace, requested: time, by: user)
-        record.flow?.tasks?.cancel { $0.kind == .unborn }
-        record.flow?.turns?.due = nil
-        record.flow?.turns?.dropBacklog()
+        record.flow?.tasks?.cancel { $0.kind == .implicit }
+        record.flow?.schedule?.due = nil
+        record.flow?.schedule?.dropBacklog()
     }
 
     fileprivate mutating func sumUp() {
         guard let counts = record.counts else { return }
-        let what = "\(record.tasks != nil ? "Tasks" : record.flow?.turns != nil ? "Runs" : "Jobs"): \(counts)."
+        let what = "\(record.tasks != nil ? "Tasks" : record.flow?.schedule != nil ? "Runs" : "Jobs"): \(counts)."
         if case .cancel(_, _, let user) = record.request {
             guard counts.left > 0 else { return finish(.cancelled(by: user, children: what)) }
             return enter(.queued, "Is being stopped: \(user) cancelled it. \(what)")
         }
-        let due = record.flow?.turns?.due
+        let due = record.flow?.schedule?.due
         guard counts.left == 0, due == nil else {
-            if record.mayBeget { enter(.queued, what + (due.map { " The next is at \($0.secondsText)." } ?? "")) }
+            if record.mayQueueChildren { enter(.queued, what + (due.map { " The next is at \($0.secondsText)." } ?? "")) }
             return
         }
         finish(.childrenEnded(of: record, what, hasFailures: counts.failed > 0))

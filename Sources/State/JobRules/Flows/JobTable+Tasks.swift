@@ -55,20 +55,20 @@ extension JobTable {
     /// The tasks without a record that may start now, in their order; a command that names one gives it its record.
     package func upcomingTasks(of id: JobID, limit: Int) -> [JobID] {
         guard let array = records[id], let tasks = array.tasks else { return [] }
-        let count = min(limit, room(of: array), tasks.unbornCount)
+        let count = min(limit, room(of: array), tasks.implicitCount)
         var found: [JobID] = []
-        var position = tasks.firstUnborn
+        var position = tasks.firstImplicit
         while found.count < count {
-            if tasks[position].kind == .unborn, let task = array.identity(ofTaskAt: position) { found.append(task.id) }
+            if tasks[position].kind == .implicit, let task = array.identity(ofTaskAt: position) { found.append(task.id) }
             position += 1
         }
         return found
     }
 
     /// The record that a task will get; nil for any other identity.
-    package func unborn(_ id: JobID) -> JobRecord? {
+    package func implicitTask(_ id: JobID) -> JobRecord? {
         guard let (parent, index) = id.lineage, let array = records[parent],
-            let position = try? array.position(ofTask: index), array.tasks?[position].kind == .unborn,
+            let position = try? array.position(ofTask: index), array.tasks?[position].kind == .implicit,
             var task = array.task(at: position), task.id == id
         else { return nil }
         if room(of: array) == 0 { task.throttle() }
@@ -79,21 +79,21 @@ extension JobTable {
     func task(named reference: String, for viewer: Visibility) throws(Refusal) -> JobRecord? {
         guard let (name, index) = splitIndex(reference), let array = try? resolve(name, for: viewer) else { return nil }
         if array.isGang { return records[try array.id(ofMember: index)] }
-        if let turn = try array.name(ofTurn: index) { return try job(named: "\(array.submitter)/\(turn)", for: viewer) }
-        return try array.task(at: array.position(ofTask: index)).map { records[$0.id] ?? unborn($0.id) ?? $0 }
+        if let turn = try array.name(ofRun: index) { return try job(named: "\(array.submitter)/\(turn)", for: viewer) }
+        return try array.task(at: array.position(ofTask: index)).map { records[$0.id] ?? implicitTask($0.id) ?? $0 }
     }
 
     /// How many more children of a parent may run.
     func room(of parent: JobRecord) -> Int {
-        guard parent.mayBeget else { return 0 }
+        guard parent.mayQueueChildren else { return 0 }
         var limit = parent.specification.array?.atOnce ?? parent.specification.function?.atOnce ?? .max
-        if let schedule = parent.specification.schedule { limit = schedule.overlap == .allow ? Turns.atOnceLimit : 1 }
+        if let schedule = parent.specification.schedule { limit = schedule.overlap == .allow ? ScheduleStatus.atOnceLimit : 1 }
         return max(0, limit - count(of: .children(of: parent.id)) + count(of: .throttled(by: parent.id)))
     }
 
     /// The child that is to stand in the queue next, if another one may.
     func nextChild(of parent: JobRecord) -> JobRecord? {
-        guard room(of: parent) > 0, parent.tasks == nil || count(of: .next(of: parent.id)) < Self.lookahead else {
+        guard room(of: parent) > 0, parent.tasks == nil || count(of: .queuedChildren(of: parent.id)) < Self.lookahead else {
             return nil
         }
         var throttled: JobRecord?
@@ -102,10 +102,10 @@ extension JobTable {
             throttled = child
             return false
         }
-        let unborn = parent.tasks.flatMap { parent.task(at: $0.firstUnborn) }
+        let implicit = parent.tasks.flatMap { parent.task(at: $0.firstImplicit) }
         // The same command may have named it.
-        if let named = unborn.flatMap({ records[$0.id] }) { return named }
-        var next = (throttled?.index ?? .max) < (unborn?.index ?? .max) ? throttled : unborn
+        if let named = implicit.flatMap({ records[$0.id] }) { return named }
+        var next = (throttled?.index ?? .max) < (implicit?.index ?? .max) ? throttled : implicit
         next?.flow?.isThrottled = nil
         if next?.awaitsOthers == false { next?.message = "Waits for its first start." }
         return next
@@ -120,7 +120,7 @@ extension JobTable {
     ) {
         guard let array = records[id], array.tasks != nil, let limit = array.specification.array?.atOnce else { return }
         let excess = count(of: .children(of: id)) - count(of: .throttled(by: id)) - limit
-        for task in Array(jobs(in: .next(of: id))).suffix(max(0, excess)) {
+        for task in Array(jobs(in: .queuedChildren(of: id))).suffix(max(0, excess)) {
             var change = JobChange(task, at: time, in: cluster)
             change.record.throttle()
             take(change, into: &acceptance)

@@ -2,7 +2,7 @@ package import JobModel
 package import StateCore
 
 /// Where a schedule stands.
-package struct Turns: Sendable, Codable, Equatable {
+package struct ScheduleStatus: Sendable, Codable, Equatable {
     /// When the next turn is; nil after the last.
     package internal(set) var due: Timestamp?
     /// The zone as it was at the submission, for a leader that has no file of it.
@@ -37,35 +37,35 @@ package struct Turns: Sendable, Codable, Equatable {
 
 extension JobTable {
     /// What a leader proposes for the schedules that are due; `zone` reads its own files.
-    package func dueTurns(at now: Timestamp, in cluster: JobContext, zone: (String) -> ZoneRules?) -> [FlowCommand] {
+    package func dueRuns(at now: Timestamp, in cluster: JobContext, zone: (String) -> ZoneRules?) -> [FlowCommand] {
         jobs(in: .scheduled).compactMap { job in
-            guard let turns = job.flow?.turns, let due = turns.due, due <= now, takesTurns(job, in: cluster),
+            guard let turns = job.flow?.schedule, let due = turns.due, due <= now, takesTurns(job, in: cluster),
                 let schedule = job.specification.schedule, let recurrence = try? Recurrence(text: schedule.when)
             else { return nil }
             var past = due
-            if now - due > schedule.missedAfter, schedule.missed != .all || turns.backlog?.count == Turns.backlogLimit {
+            if now - due > schedule.missedAfter, schedule.missed != .all || turns.backlog?.count == ScheduleStatus.backlogLimit {
                 past = schedule.missed == .once ? now : now - schedule.missedAfter
             }
             let rules = schedule.zone.flatMap(zone) ?? turns.zone
             let next = recurrence.next(after: past, submitted: job.submitted, in: rules)
-            return .takeTurn(job: job.id, due: due, next: next, time: now)
+            return .processDueRun(job: job.id, due: due, next: next, time: now)
         }
     }
 
     /// At most one run waits for another; later ones stay due meanwhile, as do all while the cluster is full.
     private func takesTurns(_ job: JobRecord, in cluster: JobContext) -> Bool {
         let replacesWaiting = job.hasBacklog(in: cluster) && job.specification.schedule?.overlap == .replace
-        return job.mayBeget && !isFull && (replacesWaiting || count(of: .throttled(by: job.id)) == 0)
+        return job.mayQueueChildren && !isFull && (replacesWaiting || count(of: .throttled(by: job.id)) == 0)
     }
 
-    mutating func takeTurn(
+    mutating func processDueRun(
         of id: JobID,
         due: Timestamp,
         next: Timestamp?,
         at time: Timestamp,
         in cluster: JobContext
     ) throws(Refusal) -> Acceptance {
-        guard let job = records[id], let turns = job.flow?.turns, let schedule = job.specification.schedule,
+        guard let job = records[id], let turns = job.flow?.schedule, let schedule = job.specification.schedule,
             turns.due == due, next.map({ $0 > due }) ?? true, takesTurns(job, in: cluster)
         else { throw Refusal(.stale, "The run of \(due.secondsText) of job \(id) is not due.") }
         var acceptance = Acceptance()
@@ -78,21 +78,21 @@ extension JobTable {
             ? due <= turns.caughtUp ?? .epoch || isMissed && schedule.overlap == .skip
             : schedule.missed == .all && (isMissed || jobs(in: .children(of: id)).contains { $0.submitted >= due })
         func skip(_ cause: JobEvent.SkipCause) {
-            change.record.flow?.turns?.counts.skipped += 1
+            change.record.flow?.schedule?.counts.skipped += 1
             change.decide(.runSkipped(due: due, cause))
         }
-        change.record.flow?.turns?.due = next
+        change.record.flow?.schedule?.due = next
         if isMissed, schedule.missed == .skip {
             skip(.late(time - due))
         } else if schedule.overlap == .skip, !isBehind, let other = turns.live.last {
             skip(.overlap(with: "\(job.specification.name)[\(other)]"))
-        } else if isBehind, turns.backlog?.count == Turns.backlogLimit {
+        } else if isBehind, turns.backlog?.count == ScheduleStatus.backlogLimit {
             skip(.backlogFull)
         } else {
-            if hasBacklog, due > turns.caughtUp ?? .epoch { change.record.flow?.turns?.caughtUp = time }
+            if hasBacklog, due > turns.caughtUp ?? .epoch { change.record.flow?.schedule?.caughtUp = time }
             if hasBacklog, isBehind {
-                change.record.flow?.turns?.backlog = (turns.backlog ?? []) + [due]
-                change.record.flow?.turns?.counts.left += 1
+                change.record.flow?.schedule?.backlog = (turns.backlog ?? []) + [due]
+                change.record.flow?.schedule?.counts.left += 1
             } else {
                 let cause = JobEvent.RunCause.due(
                     due,
@@ -118,7 +118,7 @@ extension JobTable {
         var change = JobChange(job, at: time, in: cluster)
         var acceptance = Acceptance()
         let name = job.specification.name
-        guard let turns = job.flow?.turns, let overlap = job.specification.schedule?.overlap else {
+        guard let turns = job.flow?.schedule, let overlap = job.specification.schedule?.overlap else {
             throw Refusal(.conflict, "'\(name)' is not a schedule. `godwit job restart` runs an ended job again.")
         }
         try change.requireUnended(else: "`godwit job restart \(name)` starts the schedule again.")
@@ -126,7 +126,7 @@ extension JobTable {
         if job.isOnHold {
             throw change.refuse("it is held or paused", "Continue it with `godwit job release` or `resume` first.")
         }
-        guard job.mayBeget else { throw change.refuse("it starts no runs now", job.message) }
+        guard job.mayQueueChildren else { throw change.refuse("it starts no runs now", job.message) }
         guard !isFull else {
             throw Refusal(.exhausted, "The cluster has reached its limit of jobs. Wait for some to end.")
         }
@@ -142,18 +142,18 @@ extension JobTable {
             in: cluster,
             into: &acceptance
         )
-        acceptance.submitted = change.record.flow?.turns.map { id.child($0.last) }
+        acceptance.submitted = change.record.flow?.schedule.map { id.child($0.last) }
         take(change, into: &acceptance)
         return acceptance
     }
 
     /// Starts the oldest missed run of a schedule, once no other is live.
     mutating func makeUpRun(of change: inout JobChange, in cluster: JobContext, into acceptance: inout Acceptance) {
-        guard let turns = change.record.flow?.turns, let backlog = turns.backlog, turns.live.isEmpty,
-            change.record.mayBeget
+        guard let turns = change.record.flow?.schedule, let backlog = turns.backlog, turns.live.isEmpty,
+            change.record.mayQueueChildren
         else { return }
-        change.record.flow?.turns?.backlog = backlog.count > 1 ? Array(backlog.dropFirst()) : nil
-        change.record.flow?.turns?.counts.left -= 1
+        change.record.flow?.schedule?.backlog = backlog.count > 1 ? Array(backlog.dropFirst()) : nil
+        change.record.flow?.schedule?.counts.left -= 1
         let due = backlog[0]
         let late = change.time - backlog[0]
         addRun(to: &change, due: due, because: .due(due, late: late), replaces: false, in: cluster, into: &acceptance)
@@ -170,7 +170,7 @@ extension JobTable {
     ) {
         let job = change.record
         let time = change.time
-        guard var turns = job.flow?.turns else { return }
+        guard var turns = job.flow?.schedule else { return }
         let isReplacing = replaces && !turns.live.isEmpty
         if replaces {
             turns.dropBacklog()
@@ -192,7 +192,7 @@ extension JobTable {
         let admitted = JobEvent.runStarted(.admitted, name, cause, replaces: isReplacing)
         run.decide(admitted)
         change.decide(.runStarted(.queued, name, cause, replaces: isReplacing))
-        change.record.flow?.turns = turns
+        change.record.flow?.schedule = turns
         take(run, into: &acceptance)
         for record in steps {
             var step = JobChange(record, at: time, in: cluster)
@@ -208,11 +208,11 @@ extension JobRecord {
     ///
     /// It does not when it will be skipped, or will wait for or replace a run whose capacity it then gets.
     package var nextRunNeedsCapacity: Bool {
-        guard mayBeget, let live = flow?.turns?.live else { return false }
-        return live.count < (specification.schedule?.overlap == .allow ? Turns.atOnceLimit : 1)
+        guard mayQueueChildren, let live = flow?.schedule?.live else { return false }
+        return live.count < (specification.schedule?.overlap == .allow ? ScheduleStatus.atOnceLimit : 1)
     }
 
-    /// Whether missed runs wait in ``Turns/backlog``, so that `overlap` still applies to the runs that are on time.
+    /// Whether missed runs wait in ``ScheduleStatus/backlog``, so that `overlap` still applies to the runs that are on time.
     fileprivate func hasBacklog(in cluster: JobContext) -> Bool {
         guard cluster.has(.extendedSchedules), let schedule = specification.schedule, schedule.missed == .all else {
             return false
@@ -221,9 +221,9 @@ extension JobRecord {
     }
 
     /// Nil unless it is a schedule or a template; refuses a run that a schedule has not had.
-    package func name(ofTurn number: Int) throws(Refusal) -> String? {
-        guard isTemplate || flow?.turns != nil else { return nil }
-        if let last = flow?.turns?.last, number < 1 || number > last {
+    package func name(ofRun number: Int) throws(Refusal) -> String? {
+        guard isTemplate || flow?.schedule != nil else { return nil }
+        if let last = flow?.schedule?.last, number < 1 || number > last {
             let newest = last == 0 ? "it has had none so far" : "its newest is \(last)"
             throw Refusal(.notFound, "'\(specification.name)' has no run \(number); \(newest).")
         }

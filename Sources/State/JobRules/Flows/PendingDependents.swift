@@ -8,7 +8,7 @@ import StateCore
 struct PendingDependents {
     private struct Key: Comparable {
         let width: Int
-        let mark: JobMark
+        let mark: JobSortKey
 
         static func < (left: Self, right: Self) -> Bool { (left.width, left.mark) < (right.width, right.mark) }
     }
@@ -59,7 +59,7 @@ extension JobTable {
         }
         var awaited = before
         for position in before.indices where !before[position].isMet && ended.contains(before[position].job) {
-            if let job = records[before[position].job] { try? awaited[position].look(at: job) }
+            if let job = records[before[position].job] { try? awaited[position].update(from: job) }
         }
         guard awaited != before else { return true }
         var change = JobChange(dependent, at: time, in: cluster)

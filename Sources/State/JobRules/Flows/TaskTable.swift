@@ -2,12 +2,12 @@ package import JobModel
 package import StateCore
 
 /// What an array keeps of one task.
-package struct TaskMark: Sendable, Equatable {
+package struct TaskStatus: Sendable, Equatable {
     /// The letters are those of the stored form.
     enum Kind: Character {
         /// It has no record yet.
-        case unborn = "u"
-        case born = "b"
+        case implicit = "u"
+        case recorded = "b"
         case completed = "d"
         case exited = "e"
         case signalled = "s"
@@ -17,7 +17,7 @@ package struct TaskMark: Sendable, Equatable {
         case cancelled = "c"
     }
 
-    var kind = Kind.unborn
+    var kind = Kind.implicit
     /// The exit code or the signal.
     var code: UInt8 = 0
     /// The restart of the array that it last ran in.
@@ -26,7 +26,7 @@ package struct TaskMark: Sendable, Equatable {
     /// Nil while it waits or runs.
     package var end: JobState? {
         switch kind {
-        case .unborn, .born: nil
+        case .implicit, .recorded: nil
         case .completed: .completed
         case .exited, .signalled, .outOfMemory, .failed: .failed
         case .cancelled: .cancelled
@@ -38,7 +38,7 @@ package struct TaskMark: Sendable, Equatable {
         switch kind {
         case .completed, .exited: .exited(code: Int32(code))
         case .signalled, .outOfMemory: .signalled(number: Int32(code), isOutOfMemory: kind == .outOfMemory)
-        case .unborn, .born, .failed, .cancelled: nil
+        case .implicit, .recorded, .failed, .cancelled: nil
         }
     }
 
@@ -53,7 +53,7 @@ package struct TaskMark: Sendable, Equatable {
             kind = isOutOfMemory ? .outOfMemory : .signalled
             code = UInt8(clamping: number)
         case (.failed, _): kind = .failed
-        default: kind = .born
+        default: kind = .recorded
         }
     }
 }
@@ -61,41 +61,41 @@ package struct TaskMark: Sendable, Equatable {
 /// The marks of an array's tasks, by position.
 package struct TaskTable: Sendable, Equatable {
     /// The state is copied with every write, and a change then copies one page.
-    private var pages: [[TaskMark]] = []
+    private var pages: [[TaskStatus]] = []
     /// The array that began each round: one that had ended is restarted as a new job.
     package private(set) var rounds: [JobID]
     /// How many tasks there are.
     package private(set) var count = 0
     package private(set) var counts = FlowCounts()
     /// How many wait without a record.
-    package private(set) var unbornCount = 0
+    package private(set) var implicitCount = 0
     /// ``count`` when there is none.
-    private(set) var firstUnborn = 0
+    private(set) var firstImplicit = 0
 
     private static let pageSize = 256
     private static let roundLimit = 1000
 
     init(count: Int, of array: JobID) {
         rounds = [array]
-        append(TaskMark(), times: count)
+        append(TaskStatus(), times: count)
     }
 
     /// The mark at a position below ``count``.
-    package internal(set) subscript(position: Int) -> TaskMark {
+    package internal(set) subscript(position: Int) -> TaskStatus {
         get { pages[position / Self.pageSize][position % Self.pageSize] }
         set {
             guard newValue != self[position] else { return }
             tally(self[position], times: -1)
             tally(newValue, times: 1)
             pages[position / Self.pageSize][position % Self.pageSize] = newValue
-            if newValue.kind == .unborn { firstUnborn = min(firstUnborn, position) }
-            while firstUnborn < count, self[firstUnborn].kind != .unborn { firstUnborn += 1 }
+            if newValue.kind == .implicit { firstImplicit = min(firstImplicit, position) }
+            while firstImplicit < count, self[firstImplicit].kind != .implicit { firstImplicit += 1 }
         }
     }
 
     /// Equal marks that follow each other.
-    package var runs: [(positions: Range<Int>, mark: TaskMark)] {
-        var runs: [(positions: Range<Int>, mark: TaskMark)] = []
+    package var runs: [(positions: Range<Int>, mark: TaskStatus)] {
+        var runs: [(positions: Range<Int>, mark: TaskStatus)] = []
         var start = 0
         while start < count {
             var end = start + 1
@@ -120,28 +120,28 @@ package struct TaskTable: Sendable, Equatable {
                 "No such task has \(onlyFailed ? "failed" : "ended"). There is nothing to restart."
             )
         }
-        for position in chosen { self[position] = TaskMark(round: UInt16(rounds.count)) }
+        for position in chosen { self[position] = TaskStatus(round: UInt16(rounds.count)) }
         rounds.append(array)
         return chosen.count
     }
 
-    mutating func cancel(where isChosen: (TaskMark) -> Bool) {
+    mutating func cancel(where isChosen: (TaskStatus) -> Bool) {
         for position in 0..<count where isChosen(self[position]) { self[position].kind = .cancelled }
     }
 
-    private mutating func tally(_ mark: TaskMark, times: Int) {
+    private mutating func tally(_ mark: TaskStatus, times: Int) {
         counts.add(times, endedAs: mark.end)
-        if mark.kind == .unborn { unbornCount += times }
+        if mark.kind == .implicit { implicitCount += times }
     }
 
-    private mutating func append(_ mark: TaskMark, times: Int) {
+    private mutating func append(_ mark: TaskStatus, times: Int) {
         tally(mark, times: times)
         let end = count + times
-        if unbornCount == 0 { firstUnborn = end }
+        if implicitCount == 0 { firstImplicit = end }
         while count < end {
             if count.isMultiple(of: Self.pageSize) { pages.append([]) }
             let some = min(end - count, Self.pageSize - count % Self.pageSize)
-            pages[pages.count - 1] += [TaskMark](repeating: mark, count: some)
+            pages[pages.count - 1] += [TaskStatus](repeating: mark, count: some)
             count += some
         }
     }
@@ -157,11 +157,11 @@ extension TaskTable: Codable {
         for run in try container.decode(String.self, forKey: .marks).split(separator: " ") {
             let digits = run.prefix { $0.isNumber }
             let rest = run.dropFirst(digits.count + 1).split(separator: ".", omittingEmptySubsequences: false)
-            guard let kind = run.dropFirst(digits.count).first.flatMap(TaskMark.Kind.init),
+            guard let kind = run.dropFirst(digits.count).first.flatMap(TaskStatus.Kind.init),
                 let times = digits.isEmpty ? 1 : Int(digits), times <= TaskIndices.countLimit - count,
                 let code = UInt8("0" + rest[0]), let round = rest.count > 1 ? UInt16(rest[1]) : 0, round < rounds.count
             else { throw DecodingError.dataCorruptedError(forKey: .marks, in: container, debugDescription: "\(run)") }
-            append(TaskMark(kind: kind, code: code, round: round), times: times)
+            append(TaskStatus(kind: kind, code: code, round: round), times: times)
         }
     }
 

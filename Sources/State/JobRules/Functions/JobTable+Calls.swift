@@ -47,7 +47,7 @@ extension JobTable {
         at time: Timestamp,
         in cluster: JobContext
     ) throws(Refusal) -> Acceptance {
-        guard var function = records[id], function.function?.version == version, function.mayBeget else {
+        guard var function = records[id], function.function?.version == version, function.mayQueueChildren else {
             throw Refusal(.stale, "Function \(id) was changed, paused or removed meanwhile.")
         }
         try requireCapacity()

@@ -26,7 +26,7 @@ extension GangChange {
     /// A member that must leave its node and cannot migrate stops the whole gang.
     private mutating func takeRequestOfMember() {
         guard gang.record.request == nil,
-            let member = members.first(where: { $0.record.request?.isMovingAway == true })?.record
+            let member = members.first(where: { $0.record.request?.isEviction == true })?.record
         else { return }
         gang.record.request = member.request
         gang.decide(.reported(.preempted, "\(member.memberTitle) must leave it, so all stop with a checkpoint."))

@@ -55,7 +55,7 @@ extension JobChange {
     /// Takes over what users have done to the gang, and ends with it.
     mutating func follow(gang: JobRecord) {
         guard !record.state.isFinal else { return }
-        record.specification.terms = gang.specification.terms
+        record.specification.scheduling = gang.specification.scheduling
         // A member that is frozen before all run would keep the others from starting.
         let mayFreeze = gang.incarnationStarted != nil && record.state.mayHaveContainer
         record.pause = mayFreeze ? gang.pause : nil

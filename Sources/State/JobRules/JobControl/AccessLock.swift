@@ -24,7 +24,7 @@ extension JobRecord {
     }
 
     /// Explains its lock, with the remedy; nil without one.
-    package var lockSentence: String? {
+    package var lockMessage: String? {
         let enable = "An administrator lets it continue with `godwit user enable \(submitter)`."
         let isApplied = specification.service != nil || specification.function != nil
         switch lock {
@@ -43,8 +43,8 @@ extension JobRecord {
     }
 
     func requireUnlocked() throws(Refusal) {
-        guard let lockSentence else { return }
-        throw Refusal(.conflict, "'\(specification.name)' is held or paused. \(lockSentence)", reason: Reason(.held))
+        guard let lockMessage else { return }
+        throw Refusal(.conflict, "'\(specification.name)' is held or paused. \(lockMessage)", reason: Reason(.held))
     }
 }
 
@@ -62,7 +62,7 @@ extension JobTable {
         change.record.lock = lock
         // An update of a service must not time out for having stood still.
         change.record.flow?.service?.update?.progressed = time
-        if let sentence = change.record.lockSentence {
+        if let sentence = change.record.lockMessage {
             change.tell(JobEvent(.suspended, reason: Reason(.held), sentence))
         } else {
             change.tell(JobEvent(.admitted, code: "released", "Its owner may run it again."))

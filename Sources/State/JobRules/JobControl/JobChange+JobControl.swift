@@ -10,7 +10,7 @@ extension JobChange {
         try record.requireNoMember(steering.verb.past.lowercased())
         let endsQuarantine = steering.verb == .release && record.isQuarantined
         if steering.verb != .update, !endsQuarantine { try record.requireNoService(steering.verb.past.lowercased()) }
-        if steering.longestRun != nil { try record.requireNoService("given a time limit") }
+        if steering.timeLimit != nil { try record.requireNoService("given a time limit") }
         switch steering.verb {
         case .hold:
             guard !record.state.mayHaveContainer else {
@@ -92,13 +92,13 @@ extension JobChange {
         func set<Name: Identifier>(_ name: inout Name?, to new: Name?) {
             if let new { name = new.rawValue.isEmpty ? nil : new }
         }
-        let before = record.specification.terms
+        let before = record.specification.scheduling
         var wanted = record.specification
-        set(&wanted.terms.account, to: steering.account)
-        set(&wanted.terms.queue, to: steering.queue)
-        set(&wanted.terms.reservation, to: steering.reservation)
-        wanted.terms.priority = steering.priority ?? before.priority
-        if let run = steering.longestRun { wanted.terms.longestRun = run == .zero ? nil : run }
+        set(&wanted.scheduling.account, to: steering.account)
+        set(&wanted.scheduling.queue, to: steering.queue)
+        set(&wanted.scheduling.reservation, to: steering.reservation)
+        wanted.scheduling.priority = steering.priority ?? before.priority
+        if let run = steering.timeLimit { wanted.scheduling.timeLimit = run == .zero ? nil : run }
         wanted.resources.memory = record.memoryLimit
         var terms = try shares.admit(
             wanted,
@@ -106,21 +106,21 @@ extension JobChange {
             isAdministrator: steering.isAdministrator,
             before: before,
             at: time
-        ).terms
+        ).scheduling
         guard terms != before else { return }
         if record.state.mayHaveContainer { try requireHarmless(terms, isAdministrator: steering.isAdministrator) }
-        if let run = terms.longestRun, let grace = terms.warning?.grace, grace >= run {
+        if let run = terms.timeLimit, let grace = terms.warning?.grace, grace >= run {
             throw refuse("its grace period is \(grace.text)", "Give it a longer time limit than that.")
         }
-        if terms.longestRun == nil { terms.warning = nil }
-        record.specification.terms = terms
+        if terms.timeLimit == nil { terms.warning = nil }
+        record.specification.scheduling = terms
         let changes = zip(Self.words(before), Self.words(terms)).filter { $0 != $1 }.map(\.1)
         tell(.updated(by: steering.by, changes))
     }
 
     private func requireHarmless(_ terms: SchedulingOptions, isAdministrator: Bool) throws(Refusal) {
         try record.requireUnmirrored("changed once it is submitted")
-        let before = record.specification.terms
+        let before = record.specification.scheduling
         guard (terms.account, terms.queue, terms.reservation) == (before.account, before.queue, before.reservation)
         else {
             throw refuse(
@@ -129,10 +129,10 @@ extension JobChange {
             )
         }
         // It may have been let in because it ends before a promised start.
-        if let old = before.longestRun, terms.longestRun.map({ $0 > old }) ?? true, !isAdministrator {
+        if let old = before.timeLimit, terms.timeLimit.map({ $0 > old }) ?? true, !isAdministrator {
             throw refuse("other jobs are planned around its time limit", "Ask an administrator to give it more time.")
         }
-        if let run = terms.longestRun, run != before.longestRun, run <= record.runTime(at: time) {
+        if let run = terms.timeLimit, run != before.timeLimit, run <= record.runTime(at: time) {
             throw refuse("it has run for \(record.runTime(at: time).text)", "Give it more than that, or cancel it.")
         }
     }
@@ -141,7 +141,7 @@ extension JobChange {
         [
             "priority \(terms.priority)", "account \(terms.account?.rawValue ?? "of its owner")",
             "queue \(terms.queue?.rawValue ?? "none")", "reservation \(terms.reservation?.rawValue ?? "none")",
-            "time limit \(terms.longestRun?.text ?? "none")",
+            "time limit \(terms.timeLimit?.text ?? "none")",
         ]
     }
 }

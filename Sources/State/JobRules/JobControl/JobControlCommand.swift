@@ -55,9 +55,15 @@ package struct JobControl: Sendable, Codable, Equatable {
     package var account: AccountID?
     package var queue: QueueID?
     package var reservation: ReservationID?
-    package var longestRun: Duration?
+    package var timeLimit: Duration?
     /// Of an array; 0 removes the limit.
     package var atOnce: Int?
+
+    // A field that is missing here is not stored.
+    private enum CodingKeys: String, CodingKey {
+        case verb, by, isAdministrator, time, priority, account, queue, reservation, atOnce
+        case timeLimit = "longestRun"
+    }
 
     package init(_ verb: Verb, by: UserID, isAdministrator: Bool = false, time: Timestamp) {
         self.verb = verb

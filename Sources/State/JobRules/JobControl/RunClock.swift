@@ -13,7 +13,7 @@ struct RunClock: Sendable, Codable, Equatable {
 
 extension JobRecord {
     /// Whom its use of the cluster is counted to.
-    package var shareAccount: AccountID { specification.terms.account ?? AccountID(rawValue: submitter.rawValue) }
+    package var shareAccount: AccountID { specification.scheduling.account ?? AccountID(rawValue: submitter.rawValue) }
 
     /// What it holds while it has a container.
     package var demand: Amounts {
@@ -25,17 +25,17 @@ extension JobRecord {
     }
 
     /// Whether its deadline was admitted.
-    package var hasPromise: Bool { admission?.verdict.isPromise == true }
+    package var hasAdmittedDeadline: Bool { admission?.verdict.isAdmitted == true }
 
     /// Whether it is an array whose deadline was admitted, or a task of one.
-    package var isOfPromisedArray: Bool { hasPromise && (isTask || tasks != nil) }
+    package var sharesAdmittedArrayDeadline: Bool { hasAdmittedDeadline && (isTask || tasks != nil) }
 
     /// vCPUs that go before all deadlines of its node: those held by hand, or all that a task with a promise can use.
     ///
     /// A task that was paced to the deadline would leave no time to those after it. The vCPUs of a member are
     /// fixed too, since ranks wait for the slowest.
     package var heldAllocation: VCPUCount? {
-        guard pinnedAllocation == nil, isOfPromisedArray || specification.hasFixedCPUs else { return pinnedAllocation }
+        guard pinnedAllocation == nil, sharesAdmittedArrayDeadline || specification.hasFixedCPUs else { return pinnedAllocation }
         return min(specification.resources.cpus, cpuLimit ?? specification.resources.cpus)
     }
 
@@ -44,12 +44,12 @@ extension JobRecord {
 
     /// How long it may still run; nil without a longest run.
     package func runTimeLeft(at time: Timestamp) -> Duration? {
-        specification.terms.longestRun.map { max(.zero, $0 - runTime(at: time)) }
+        specification.scheduling.timeLimit.map { max(.zero, $0 - runTime(at: time)) }
     }
 
     /// When its time is over; nil without a time limit, and while it does not run.
     package var latestEnd: Timestamp? {
-        guard let limit = specification.terms.longestRun, let clock, let since = clock.since else { return nil }
+        guard let limit = specification.scheduling.timeLimit, let clock, let since = clock.since else { return nil }
         return since + (limit - clock.spent)
     }
 }
@@ -97,7 +97,7 @@ extension JobChange {
     func stoppedAtTimeLimit(_ exit: ContainerExit) -> JobEvent? {
         let job = record.specification
         // A lost container may have ended long before anybody noticed.
-        guard job.overtime != nil, !exit.isInterruption, let limit = job.terms.longestRun,
+        guard job.overtime != nil, !exit.isInterruption, let limit = job.scheduling.timeLimit,
             record.runTime(at: time) >= limit
         else {
             return nil
@@ -107,8 +107,8 @@ extension JobChange {
 
     /// The event for a container that ended because the job's time is over, or nearly; nil when it did not.
     func timeOut(_ exit: ContainerExit) -> JobEvent? {
-        let terms = record.specification.terms
-        guard let limit = terms.longestRun, !exit.isInterruption else { return nil }
+        let terms = record.specification.scheduling
+        guard let limit = terms.timeLimit, !exit.isInterruption else { return nil }
         let left = limit - record.runTime(at: time)
         if left <= .zero { return .timeLimit(limit, warning: nil) }
         guard let warning = terms.warning, left <= warning.grace, !ExitDiagnosis.isLoss(exit) else { return nil }

@@ -138,7 +138,7 @@ extension JobChange {
         record.migration?.phaseSince = time
         record.failedMigrations = nil
         record.failedCheckpoints = nil
-        record.lastMove = MeasuredMove(
+        record.lastMove = MeasuredMigration(
             at: time,
             stoodStill: downtime,
             bytes: handover.bytes,
@@ -274,7 +274,7 @@ extension JobRecord {
 
 extension JobRecord {
     /// The record as it would be when a move had begun: for plans that begin several at once.
-    package func moving(_ order: MigrationOrder) -> JobRecord {
+    package func migrating(_ order: MigrationOrder) -> JobRecord {
         guard let node else { return self }
         var moved = self
         moved.migration = Migration(order, number: (lastMigration ?? 0) + 1, source: node, incarnation: incarnation)

@@ -116,7 +116,7 @@ package struct FailedMigrations: Sendable, Codable, Equatable {
 }
 
 /// How a move went: what is known of the next one.
-package struct MeasuredMove: Sendable, Codable, Equatable {
+package struct MeasuredMigration: Sendable, Codable, Equatable {
     /// When the job was frozen, plus `stoodStill`.
     package var at: Timestamp
     /// How long it was frozen or waited for pages.
@@ -210,7 +210,7 @@ extension JobRecord {
     ///
     /// For whoever proposed a hand-over or cannot know whether it did, only what is read after the answer to a later
     /// proposal counts.
-    package func verdict(on incarnation: Incarnation, at node: NodeID, move number: UInt64) -> MigrationVerdict {
+    package func verdict(on incarnation: Incarnation, at node: NodeID, migration number: UInt64) -> MigrationVerdict {
         if let migration, migration.number == number, migration.source == node, migration.isHandedOver {
             return .handedOver
         }

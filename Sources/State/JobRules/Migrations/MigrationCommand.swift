@@ -9,7 +9,7 @@ package enum MigrationCommand: SubsystemCommand {
     /// Version 6.
     case preempt(job: JobID, yieldsTo: JobID, reason: String, time: Timestamp)
     /// Stops a job that is in the way of a reservation, with a last checkpoint or without. Version 9.
-    case makeWay(job: JobID, checkpoints: Bool, reason: String, time: Timestamp)
+    case preemptForReservation(job: JobID, checkpoints: Bool, reason: String, time: Timestamp)
     /// Begins to move a running job to another node. Version 6.
     case beginMigration(MigrationOrder)
     /// The destination can take the job and has made everything ready. Version 6.
@@ -28,13 +28,14 @@ package enum MigrationCommand: SubsystemCommand {
     /// The names in the stored form.
     package enum CodingKeys: String, CodingKey, CaseIterable {
         case moveAway, preempt, beginMigration, migrationPrepared, abortMigration, handOver, migrationFailed
-        case migrationDrained, makeWay, releaseLocks
+        case migrationDrained, releaseLocks
+        case preemptForReservation = "makeWay"
     }
 
     package var requiredVersion: Int {
         switch self {
         case .moveAway: 4
-        case .makeWay: 9
+        case .preemptForReservation: 9
         case .releaseLocks, .migrationDrained(_, _, _, .some, _): 11
         case .preempt, .beginMigration, .migrationPrepared, .abortMigration, .handOver, .migrationFailed,
             .migrationDrained:
@@ -46,7 +47,7 @@ package enum MigrationCommand: SubsystemCommand {
         switch self {
         case .moveAway(_, let time), .preempt(_, _, _, let time), .migrationPrepared(_, _, let time),
             .abortMigration(_, _, _, _, let time), .handOver(_, _, _, let time), .migrationFailed(_, _, _, let time),
-            .migrationDrained(_, _, _, _, let time), .makeWay(_, _, _, let time), .releaseLocks(_, _, let time):
+            .migrationDrained(_, _, _, _, let time), .preemptForReservation(_, _, _, let time), .releaseLocks(_, _, let time):
             time
         case .beginMigration(let order): order.time
         }
@@ -63,9 +64,9 @@ extension JobTable {
             try change(job, at: time, in: cluster) { (change) throws(Refusal) in
                 try change.preempt(for: other, because: reason)
             }
-        case .makeWay(let job, let checkpoints, let reason, let time):
+        case .preemptForReservation(let job, let checkpoints, let reason, let time):
             try change(job, at: time, in: cluster) { (change) throws(Refusal) in
-                try change.makeWay(checkpoints: checkpoints, because: reason)
+                try change.preemptForReservation(checkpoints: checkpoints, because: reason)
             }
         case .beginMigration(let order):
             try beginMigration(order, in: cluster)

@@ -128,7 +128,7 @@ extension JobChange {
         let instance = try liveInstance()
         guard let retirement = instance.retirement else { throw Refusal(.stale, "Job \(record.id) is not retired.") }
         if owesStopSignal {
-            warnOfDiscardedMemory(because: "It could not be woken. \(record.lockSentence ?? record.message)")
+            warnOfDiscardedMemory(because: "It could not be woken. \(record.lockMessage ?? record.message)")
         }
         guard record.state.mayHaveContainer else { return finish(.instanceStopped) }
         guard !instance.isStopping else { return }

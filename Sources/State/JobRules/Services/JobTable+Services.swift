@@ -112,7 +112,7 @@ extension JobTable {
         in cluster: JobContext
     ) throws(Refusal) -> Acceptance {
         let (service, status) = try liveService(id)
-        guard index == status.lastInstance + 1, service.mayBeget else {
+        guard index == status.lastInstance + 1, service.mayQueueChildren else {
             throw Refusal(.stale, "Instance \(index) of service \(id) is not the next to start.")
         }
         try requireCapacity()

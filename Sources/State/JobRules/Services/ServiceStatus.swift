@@ -141,7 +141,7 @@ package struct ServiceView: Sendable, Equatable {
     /// Whether it was removed, and ends with its last instance.
     package var isRemoving: Bool { record.request != nil }
     /// Whether it may get instances: it is not removed or held, and does not wait for `after`.
-    package var mayAddInstances: Bool { record.mayBeget }
+    package var mayAddInstances: Bool { record.mayQueueChildren }
 }
 
 extension JobRecord {

@@ -62,7 +62,7 @@ struct CheckpointArchiveHandler: Sendable {
         )
         let encoder = JSONEncoder()
         encoder.outputFormatting = [.prettyPrinted, .sortedKeys]
-        var specification = try await secrets.unsealed(job).untied
+        var specification = try await secrets.unsealed(job).standalone
         specification.datasets = job.pinnedDatasets
         let archive: any OutgoingArchive
         do {

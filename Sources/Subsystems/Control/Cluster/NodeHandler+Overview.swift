@@ -23,10 +23,10 @@ extension NodeHandler {
             if count > 0 { reply.jobCounts[jobState.rawValue] = UInt32(clamping: count) }
         }
         await addNodes(of: state, to: &reply)
-        var first = FirstOf<JobMark>(Self.deadlineLimit, by: <)
+        var first = FirstOf<JobSortKey>(Self.deadlineLimit, by: <)
         for group in [JobGroup.active, .waitingDeadline] {
             state.visit(group) { job in
-                if let deadline = job.deadline, visible.includes(job) { first.add(JobMark(time: deadline, id: job.id)) }
+                if let deadline = job.deadline, visible.includes(job) { first.add(JobSortKey(time: deadline, id: job.id)) }
                 guard job.state.mayHaveContainer, !job.isGang else { return true }
                 reply.vcpus.allocated += job.allocation.rawValue
                 reply.memoryBytes.allocated += Double(job.memoryLimit?.rawValue ?? 0)
@@ -63,7 +63,7 @@ extension NodeHandler {
 extension ClusterState {
     /// The jobs that users see as queued.
     var queuedJobCount: Int {
-        let running = jobs(in: .begunParents).count {
+        let running = jobs(in: .startedParents).count {
             $0.service == nil && $0.function == nil && $0.shownState == .running
         }
         // The records of a function, a service and its versions never run.

@@ -96,7 +96,7 @@ extension StatusHandler {
         let nodes = NodeView.all(of: state, suspects: [], now: now())
         return draining.flatMap { record in
             state.jobsLeft(on: record.node).compactMap { job -> Problem? in
-                guard job.state == .running, job.migration == nil, job.request?.isMovingAway != true else { return nil }
+                guard job.state == .running, job.migration == nil, job.request?.isEviction != true else { return nil }
                 // Its service replaces an instance that cannot migrate, and reports it if that fails.
                 guard job.instance == nil else { return nil }
                 let choice = MigrationPlan().choose(job, among: nodes, now: now())

@@ -197,7 +197,7 @@ struct UnknownDataHandler: Sendable {
         guard !model.hasLostEnvironment, !model.hasLostParts else {
             throw RPCFailure(.conflict, "job \(model.id) is archived without its environment; submit it again")
         }
-        let specification = try await secrets.unsealed(model).untied
+        let specification = try await secrets.unsealed(model).standalone
         return try await secrets.sealed(
             Submission(
                 id: id,

@@ -25,7 +25,7 @@ extension JobRecord {
         wire.state = state.isFinal || request != nil ? "removing" : isOnHold ? "paused" : "active"
         guard wire.mayManage else { return wire }
         if wire.state == "active", cluster.isStalled(self) { wire.state = "stalled" }
-        wire.message = lockSentence ?? cluster.problem(of: self, report)?.message ?? ""
+        wire.message = lockMessage ?? cluster.problem(of: self, report)?.message ?? ""
         wire.warning = outputWarning ?? ""
         wire.version = UInt32(clamping: status.version)
         wire.atOnce = UInt32(clamping: settings.atOnce)

@@ -92,7 +92,7 @@ struct JobControlHandler: Sendable {
         if request.hasReservation { steering.reservation = ReservationID(rawValue: request.reservation) }
         if request.hasLongestRunSeconds {
             // No time at all is too short, and not the same as no limit.
-            steering.longestRun =
+            steering.timeLimit =
                 try Duration(limit: request.longestRunSeconds).map { max($0, .milliseconds(1)) } ?? .zero
         }
         if request.hasAtOnce { steering.atOnce = Int(request.atOnce) }

@@ -47,7 +47,7 @@ struct JobListHandler: Sendable {
         var rows = [JobRow]()
         var placed = [JobRecord]()
         // The next page speaks of what comes after it.
-        var end: JobMark?
+        var end: JobSortKey?
         let wantsEnded = states.contains(where: \.isFinal)
         if isPaged, wantsEnded, state.lastArchived > 0 {
             let found = try await archived(after: mark, in: states, of: array, limit: limit)
@@ -78,7 +78,7 @@ struct JobListHandler: Sendable {
         }
         add(array.map(JobGroup.children) ?? .active, limit: limit)
         if array == nil, states.contains(.queued) { add(.waiting, limit: isPaged ? limit : JobSummaries.unpagedLimit) }
-        if array == nil, !states.contains(.queued) { add(.begunParents, limit: limit) }
+        if array == nil, !states.contains(.queued) { add(.startedParents, limit: limit) }
         if wantsEnded { add(.ended, limit: limit) }
         await summaries.addEstimates(to: &rows)
         let summaries = await summaries.summaries(placed, summaries.statuses(of: placed, for: call))
@@ -104,7 +104,7 @@ struct JobListHandler: Sendable {
     }
 
     private func archived(
-        after mark: JobMark?,
+        after mark: JobSortKey?,
         in states: Set<JobState>,
         of array: JobID?,
         limit: Int

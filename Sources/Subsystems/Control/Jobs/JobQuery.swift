@@ -45,12 +45,12 @@ struct JobQuery {
         // Groups are sorted by submission, so in that order only the jobs up to the end of the page are read.
         let isSorted = order.field == .submitted
         // Parents are among the waiting jobs, also those that are shown as running.
-        let waiting: [JobGroup] = states.contains(.queued) ? [.waiting] : [.begunParents, .services, .functions]
+        let waiting: [JobGroup] = states.contains(.queued) ? [.waiting] : [.startedParents, .services, .functions]
         let live = parent.map { [JobGroup.children(of: $0)] } ?? [.active] + waiting
         for group in live + (states.contains(where: \.isFinal) ? [.ended] : []) {
             var left = limit
             state.visit(group, beyond: isSorted ? after?.mark : nil, newestFirst: order.isDescending) { job in
-                guard matches(job), group != .begunParents || job.service == nil && job.function == nil else {
+                guard matches(job), group != .startedParents || job.service == nil && job.function == nil else {
                     return true
                 }
                 let key = order.key(name: job.specification.name, mark: job.mark, ended: job.ended)
@@ -77,7 +77,7 @@ struct JobQuery {
     }
 
     private func matches(_ job: JobRecord) -> Bool {
-        matches(user: job.submitter, account: job.specification.terms.account)
+        matches(user: job.submitter, account: job.specification.scheduling.account)
             && (job.parent == parent || isQueue && parent == nil)
             && (request.node.isEmpty || job.node?.rawValue == request.node
                 || job.flow?.memberNodes?.contains(NodeID(rawValue: request.node)) == true)
@@ -162,7 +162,7 @@ extension JobOrder.Key {
         guard parts.count >= 2, let time = Int64(parts[0]) else {
             throw RPCFailure(.invalid, "the page token is not valid; start without one")
         }
-        let mark = JobMark(time: Timestamp(rawValue: time), id: JobID(rawValue: String(parts[1])))
+        let mark = JobSortKey(time: Timestamp(rawValue: time), id: JobID(rawValue: String(parts[1])))
         self.init(name: parts.dropFirst(2).joined(), mark: mark)
     }
 }

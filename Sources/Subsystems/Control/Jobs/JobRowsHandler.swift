@@ -61,7 +61,7 @@ struct JobRowsHandler: Sendable {
 
     private func sendArchived(since: Timestamp, _ listing: Listing) async throws {
         var search = ArchiveSearch(order: JobOrder(.ended))
-        search.after = JobOrder.Key(mark: JobMark(time: since, id: JobID(rawValue: "")))
+        search.after = JobOrder.Key(mark: JobSortKey(time: since, id: JobID(rawValue: "")))
         search.name = listing.request.namePrefix
         if (1...100).contains(listing.request.users.count) {
             search.fragments = [try listing.request.users.map { try ArchiveSearch.fragment(\.user, $0) }]
@@ -93,7 +93,7 @@ struct JobRowsHandler: Sendable {
         guard let tasks = array.tasks, let indices = array.specification.array?.indices else { return }
         let children = Array(listing.state.jobs(in: .children(of: array.id)))
         let apart = children.filter {
-            !$0.onlyWaits || $0.hold != array.hold || $0.specification.terms != array.specification.terms
+            !$0.awaitsFirstPlacement || $0.hold != array.hold || $0.specification.scheduling != array.specification.scheduling
         }
         try await send(apart, listing)
         let listed = Set(apart.compactMap { $0.index.flatMap(indices.position(of:)) })
@@ -114,7 +114,7 @@ struct JobRowsHandler: Sendable {
         row.job.state = JobState.queued.rawValue
         row.job.startedUnixSeconds = 0
         if !row.job.hasWaitReason {
-            let next = listing.state.jobs(in: .next(of: array.id)).first { _ in true }
+            let next = listing.state.jobs(in: .queuedChildren(of: array.id)).first { _ in true }
             row.job.waitReason = (next?.waitReason ?? Reason(.throttled)).wire
         }
         // A list of indices has a limited number of ranges.

@@ -24,10 +24,10 @@ extension JobRecord {
             $0.failed = UInt32(clamping: counts.failed)
             $0.skipped = UInt32(clamping: counts.skipped)
             $0.left = UInt32(clamping: counts.left)
-            $0.nextTurnUnixSeconds = flow?.turns?.due?.seconds ?? 0
+            $0.nextTurnUnixSeconds = flow?.schedule?.due?.seconds ?? 0
         }
         let ended = counts.done + counts.failed + counts.skipped
-        summary.progress = flow?.turns?.due == nil ? Double(ended) / Double(max(1, ended + counts.left)) : -1
+        summary.progress = flow?.schedule?.due == nil ? Double(ended) / Double(max(1, ended + counts.left)) : -1
         summary.state = shownState.rawValue
     }
 

@@ -110,7 +110,7 @@ extension ServiceView {
 
     /// The most useful thing to know now; empty when all is well.
     private var shownMessage: String {
-        if let sentence = record.lockSentence, !isRemoving { return sentence }
+        if let sentence = record.lockMessage, !isRemoving { return sentence }
         if shownState == "waiting" { return record.message }
         if status.update?.phase == .paused, let version = status.versions.first(where: { $0.number == status.target }) {
             let subject = status.stable == nil ? "Version" : "The update to version"

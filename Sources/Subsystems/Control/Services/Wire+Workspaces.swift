@@ -30,7 +30,7 @@ extension ServiceView {
         wire.port = UInt32(clamping: settings.port ?? 0)
         wire.hasHome_p = record.specification.volumes.contains { $0.name == VolumeMount.home }
         guard let job = instances.last else {
-            if !mayAddInstances { wire.message = record.lockSentence ?? record.message }
+            if !mayAddInstances { wire.message = record.lockMessage ?? record.message }
             return wire
         }
         wire.jobID = job.id.rawValue
@@ -42,7 +42,7 @@ extension ServiceView {
     }
 
     private func message(about job: JobRecord) -> String {
-        if let sentence = job.lockSentence { return sentence }
+        if let sentence = job.lockMessage { return sentence }
         let failure = job.instance?.lastFailure
         switch workspaceState {
         case .running where job.instance?.sleepFailed != nil:

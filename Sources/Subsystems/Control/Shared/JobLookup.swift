@@ -49,7 +49,7 @@ package struct JobLookup: Sendable {
         guard let split else { return nil }
         let parent = try await ownJob(.with { $0.nameOrID = split.parent }, call)
         // Refuses what is neither an array nor a schedule.
-        if parent.flow?.turns == nil { _ = try parent.positions(ofTasks: split.indices) }
+        if parent.flow?.schedule == nil { _ = try parent.positions(ofTasks: split.indices) }
         return JobRange(parent: parent, indices: split.indices)
     }
 
@@ -65,7 +65,7 @@ package struct JobLookup: Sendable {
                 "the range has \(positions.count) tasks; name at most \(limit), or the whole array"
             )
         }
-        return positions.compactMap(parent.task).compactMap { state.job($0.id) ?? state.unborn($0.id) }
+        return positions.compactMap(parent.task).compactMap { state.job($0.id) ?? state.implicitTask($0.id) }
     }
 
     func children(in range: JobRange, _ state: ClusterState) -> [JobRecord] {

@@ -43,7 +43,7 @@ package struct JobSummaries: Sendable {
         let status = await status(of: record)
         var summary = await summaries([record], status.map { [record.id: $0] } ?? [:])[0]
         // Only the first of a long line have it in their records.
-        if summary.hasEstimate, record.onlyWaits, !record.isParent,
+        if summary.hasEstimate, record.awaitsFirstPlacement, !record.isParent,
             await replica.state.waitingJobCount > 1 || record.isTask,
             let wait = await controller.estimator.reasons(for: [record.id])[0]
         {
@@ -162,7 +162,7 @@ package struct JobSummaries: Sendable {
 
 /// What a list keeps of a job: a record is large, and to copy it takes as long as to sum it up.
 struct JobRow {
-    let mark: JobMark
+    let mark: JobSortKey
     var summary: WireJobSummary
     var standsInLine = false
     var isArray = false

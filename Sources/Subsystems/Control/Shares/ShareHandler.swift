@@ -104,9 +104,9 @@ struct ShareHandler: Sendable {
             return .setQueue(try queue.changed(by: request), by: call.user, time: now())
         }
         var reply = await shares()
-        reply.warnings = await deadlineWarnings { $0.specification.terms.queue?.rawValue == request.queue.name }
+        reply.warnings = await deadlineWarnings { $0.specification.scheduling.queue?.rawValue == request.queue.name }
         let locked = await replica.state.work {
-            $0.lock == .queueClosed && $0.specification.terms.queue?.rawValue == request.queue.name
+            $0.lock == .queueClosed && $0.specification.scheduling.queue?.rawValue == request.queue.name
         }
         reply.warnings += locked.prefix(10).map {
             "'\($0.specification.name)' of account '\($0.shareAccount)' starts nothing more in this queue."
@@ -116,8 +116,8 @@ struct ShareHandler: Sendable {
 
     private func deadlineWarnings(for isAffected: (JobRecord) -> Bool) async -> [String] {
         let state = await replica.state
-        let waiting = state.waitingDeadlineJobs + state.jobs(in: .interrupted) + state.jobs(in: .promisedArray)
-        return waiting.filter { $0.hasPromise && isAffected($0) }.prefix(10).map {
+        let waiting = state.waitingDeadlineJobs + state.jobs(in: .interrupted) + state.jobs(in: .admittedArrays)
+        return waiting.filter { $0.hasAdmittedDeadline && isAffected($0) }.prefix(10).map {
             "Job '\($0.specification.name)' waits with an admitted deadline, which this change may make it miss."
         }
     }
@@ -180,7 +180,7 @@ struct ShareHandler: Sendable {
     /// Names work that was admitted to a reservation which no longer lists its account.
     private static func foreignWorkWarnings(in reservation: Reservation, _ state: ClusterState) -> [String] {
         let foreign = state.work {
-            $0.specification.terms.reservation == reservation.name
+            $0.specification.scheduling.reservation == reservation.name
                 && !reservation.accounts.contains($0.shareAccount)
         }
         return foreign.prefix(10).map {
@@ -190,7 +190,7 @@ struct ShareHandler: Sendable {
 
     private func requireNoDeadline(in new: Reservation, _ state: ClusterState) throws {
         for job in state.activeJobs + state.waitingDeadlineJobs
-        where job.hasPromise && job.metDeadline == nil {
+        where job.hasAdmittedDeadline && job.metDeadline == nil {
             // One that waits may need any node that it is allowed on.
             let places =
                 job.state != .queued || job.assignment != nil
@@ -199,7 +199,7 @@ struct ShareHandler: Sendable {
                     state.node($0).flatMap { UnschedulableReason.constraint(of: job.specification, on: $0) } == nil
                 }
             guard let deadline = job.deadline, deadline > max(new.start, now()),
-                job.specification.terms.reservation != new.name,
+                job.specification.scheduling.reservation != new.name,
                 let place = places.first(where: new.nodes.contains)
             else { continue }
             throw RPCFailure(

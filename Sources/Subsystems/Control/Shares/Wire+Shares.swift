@@ -99,10 +99,10 @@ extension WireSharesReply {
         var waiting: [AccountID: UInt32] = [:]
         var counts: [QueueID?: (running: UInt32, waiting: UInt32)] = [:]
         func count(_ job: JobRecord) {
-            let waits = UInt32(job.tasks?.unbornCount ?? (job.state == .queued && !job.isParent ? 1 : 0))
+            let waits = UInt32(job.tasks?.implicitCount ?? (job.state == .queued && !job.isParent ? 1 : 0))
             waiting[job.shareAccount, default: 0] &+= waits
-            counts[job.specification.terms.queue, default: (0, 0)].waiting &+= waits
-            if job.state.mayHaveContainer { counts[job.specification.terms.queue]?.running += 1 }
+            counts[job.specification.scheduling.queue, default: (0, 0)].waiting &+= waits
+            if job.state.mayHaveContainer { counts[job.specification.scheduling.queue]?.running += 1 }
         }
         for job in state.activeJobs where !job.isMember { count(job) }
         for job in state.waitingJobs { count(job) }
@@ -191,7 +191,7 @@ extension JobRecord {
 
     /// Who has halted it, and how it goes on.
     var haltSentence: String? {
-        if let lockSentence, state != .stopping, haltWord != nil { return lockSentence }
+        if let lockMessage, state != .stopping, haltWord != nil { return lockMessage }
         guard let halt = pause ?? hold, state != .stopping else { return nil }
 
         let name = specification.name.contains("[") ? "'\(specification.name)'" : specification.name
@@ -208,13 +208,13 @@ extension JobRecord {
             summary.halt = haltWord
             summary.message = haltSentence
         }
-        guard specification.hasTerms else { return }
-        let terms = specification.terms
+        guard specification.hasSchedulingKeys else { return }
+        let terms = specification.scheduling
         summary.account = terms.account?.rawValue ?? ""
         summary.queue = terms.queue?.rawValue ?? ""
         summary.reservation = terms.reservation?.rawValue ?? ""
         summary.priority = Int32(clamping: terms.priority)
-        guard let limit = terms.longestRun else { return }
+        guard let limit = terms.timeLimit else { return }
         summary.longestRunSeconds = limit.inSeconds
         summary.runSeconds = runTime(at: time).inSeconds
     }

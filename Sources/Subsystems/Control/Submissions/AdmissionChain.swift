@@ -112,7 +112,7 @@ package struct AdmissionChain: Sendable {
                 }
             case .notifications:
                 if let notify = job.notify {
-                    for case let refusal? in notify.ways.map({ notifyRules.refusal(of: notify, by: $0) }) {
+                    for case let refusal? in notify.channels.map({ notifyRules.refusal(of: notify, by: $0) }) {
                         throw RPCFailure.notifyForbidden(job.name, refusal)
                     }
                 }
@@ -179,10 +179,10 @@ package struct AdmissionChain: Sendable {
     func imported(_ job: JobSpecification, as id: JobID, at time: Timestamp, _ call: RPCCall) async throws -> Submission
     {
         var plain = job
-        plain.terms = SchedulingOptions()
+        plain.scheduling = SchedulingOptions()
         plain.notify = nil
-        plain.terms.longestRun = job.terms.longestRun
-        plain.terms.warning = job.terms.warning
+        plain.scheduling.timeLimit = job.scheduling.timeLimit
+        plain.scheduling.warning = job.scheduling.warning
         let (specification, account) = try await admit(plain, .checkpoint, call)
         var submission = Submission(id: id, specification: specification, submitter: call.user, time: time)
         submission.account = account

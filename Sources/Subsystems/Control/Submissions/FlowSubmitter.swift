@@ -19,7 +19,7 @@ struct FlowSubmitter: Sendable {
     func submit(_ submissions: [Submission]) async throws -> JobRecord? {
         var all: [Submission] = []
         for submission in submissions { all.append(try await secrets.sealed(submission)) }
-        let isTied = all.contains { $0.flow?.turns != nil || $0.flow?.awaited != nil }
+        let isTied = all.contains { $0.flow?.schedule != nil || $0.flow?.awaited != nil }
         if isTied, let raise = await replica.state.versionRaise(for: .extendedDependencies) { _ = try await replica.commit(raise) }
         let acceptance = try await replica.commit(.flow(.submitTogether(first: all[0], others: Array(all.dropFirst()))))
         if acceptance.submitted == all[0].id { metrics.jobsSubmitted.increment(by: all.count) }
@@ -82,12 +82,12 @@ struct FlowSubmitter: Sendable {
     func tied(
         _ submission: Submission,
         after earlier: [Submission],
-        before: [Awaited]? = nil,
+        before: [DependencyStatus]? = nil,
         mayPromise: Bool = false
     ) async throws -> Submission {
         let job = submission.specification
         var result = submission
-        var awaited = [Awaited]()
+        var awaited = [DependencyStatus]()
         var sentences = [String]()
         for (position, dependency) in (job.after ?? []).enumerated() {
             let reference = before?[position].reference ?? dependency.job
@@ -96,7 +96,7 @@ struct FlowSubmitter: Sendable {
                 before.map { ($0[position].name, $0[position].index) } ?? splitIndex(reference).map { ($0, $1) }
                 ?? (reference, nil)
             if let other = earlier.last(where: { $0.specification.name == name }) {
-                awaited.append(Awaited(job: other.id, name: name, index: index, on: dependency.on))
+                awaited.append(DependencyStatus(job: other.id, name: name, index: index, on: dependency.on))
             } else if let known = before?[position], known.isMet {
                 awaited.append(known)
             } else {
@@ -118,10 +118,10 @@ struct FlowSubmitter: Sendable {
         }
         if let schedule = job.schedule {
             let (turns, sentence) = try ScheduleController.turns(of: schedule, at: submission.time)
-            result.flow?.turns = turns
+            result.flow?.schedule = turns
             sentences.append(sentence)
             if let last = try await lastRun(before: submission), last > 0 {
-                result.flow?.turns?.last = last
+                result.flow?.schedule?.last = last
                 sentences.append("Its run numbers continue after \(job.name)[\(last)].")
             }
         }
@@ -130,7 +130,7 @@ struct FlowSubmitter: Sendable {
             sentences.append("It has \(tasks)\(array.atOnce.map { ", \($0) at once" } ?? "").")
         }
         if earlier.isEmpty, var plan = await controller.estimator.admission(ofArray: result, mayPromise: mayPromise) {
-            guard !plan.verdict.isPromise else {
+            guard !plan.verdict.isAdmitted else {
                 plan.reason = ([plan.reason] + sentences).joined(separator: " ")
                 result.admission = plan
                 return result
@@ -147,7 +147,7 @@ struct FlowSubmitter: Sendable {
     /// The newest run of the schedule that this one succeeds by its name and owner.
     private func lastRun(before submission: Submission) async throws -> Int? {
         do {
-            return try await replica.resolve("\(submission.submitter)/\(submission.specification.name)").flow?.turns?
+            return try await replica.resolve("\(submission.submitter)/\(submission.specification.name)").flow?.schedule?
                 .last
         } catch is Refusal { return nil }
     }
@@ -156,7 +156,7 @@ struct FlowSubmitter: Sendable {
         _ reference: String,
         on condition: JobSpecification.Dependency.Condition,
         for owner: UserID
-    ) async throws -> Awaited {
+    ) async throws -> DependencyStatus {
         // When an administrator restarts a job, the name means what it means to the job's owner.
         let viewer = Viewer(user: owner, seesAll: Viewer.present.seesAll)
         let found = try await replica.resolve(reference, for: viewer)
@@ -167,8 +167,8 @@ struct FlowSubmitter: Sendable {
             throw Refusal(.notFound, "There is no job of that name. Write a whole name or ID.")
         }
         let (record, index) = try await lookup.arrayOrItself(found)
-        var awaited = Awaited(job: record.id, name: record.specification.name, index: index, on: condition)
-        try awaited.look(at: record)
+        var awaited = DependencyStatus(job: record.id, name: record.specification.name, index: index, on: condition)
+        try awaited.update(from: record)
         return awaited
     }
 }

@@ -44,9 +44,9 @@ struct RestartHandler: Sendable {
         if record.flow?.steps != nil {
             result = try await submitter.submit(again(workflow: record, restart))
         } else if record.state.isFinal {
-            guard !request.onlyFailed || record.state != .completed && record.flow?.turns == nil else {
+            guard !request.onlyFailed || record.state != .completed && record.flow?.schedule == nil else {
                 let what =
-                    record.flow?.turns == nil ? "has not failed" : "is a schedule: name a run such as '\(name)[1]'"
+                    record.flow?.schedule == nil ? "has not failed" : "is a schedule: name a run such as '\(name)[1]'"
                 throw RPCFailure(.conflict, "'\(name)' \(what); without --failed it runs again as a whole")
             }
             if record.flow?.templates != nil {
@@ -89,7 +89,7 @@ struct RestartHandler: Sendable {
         let schedule = try await lookup.ownJob(request.job, call)
         let acceptance = try await replica.commit(.flow(.trigger(job: schedule.id, by: call.user, time: now())))
         // A request that was repeated after a change of leader has started the newest run.
-        let newest = try await replica.job(schedule.id)?.flow?.turns?.last ?? 0
+        let newest = try await replica.job(schedule.id)?.flow?.schedule?.last ?? 0
         let run = try await replica.resolve((acceptance.submitted ?? schedule.id.child(newest)).rawValue)
         return .with { ($0.id, $0.name, $0.message) = (run.id.rawValue, run.specification.name, run.message) }
     }
@@ -112,7 +112,7 @@ struct RestartHandler: Sendable {
 
         mutating func add(_ job: JobSpecification, tasks: TaskTable?) { jobs[job.name] = (job.array?.indices, tasks) }
 
-        func contains(_ awaited: Awaited) -> Bool {
+        func contains(_ awaited: DependencyStatus) -> Bool {
             guard let job = jobs[awaited.name] else { return false }
             guard let position = awaited.index.flatMap({ job.indices?.position(of: $0) }) else { return true }
             return job.tasks?[position].end == nil
@@ -223,8 +223,8 @@ struct RestartHandler: Sendable {
         job.extraKeys[JobSpecification.StartKey.hold.rawValue] = nil
         // Once its reservation is over, a job is like any other.
         let shares = await replica.state.shares
-        if job.terms.reservation.flatMap(shares.reservation).map({ $0.end > now() }) != true {
-            job.terms.reservation = nil
+        if job.scheduling.reservation.flatMap(shares.reservation).map({ $0.end > now() }) != true {
+            job.scheduling.reservation = nil
         }
         var result = submitter.submission(of: job, by: record.submitter)
         // What the owner may do now counts; an administrator gives the job no more than it had.
@@ -239,7 +239,7 @@ struct RestartHandler: Sendable {
         }
         result.flow?.variables = record.flow?.variables
         // A job stays in its workflow; a run that is repeated no longer counts for its schedule.
-        if let parent = record.parent, try await replica.job(parent)?.flow?.turns == nil {
+        if let parent = record.parent, try await replica.job(parent)?.flow?.schedule == nil {
             result.flow?.parent = parent
         }
         if var tasks = record.tasks {

@@ -23,12 +23,12 @@ struct ScheduleController: LeaderController {
             return [.propose(raise)]
         }
         let expired = view.state.jobs(in: .expiring).prefix(100).prefix { $0.latestStart ?? view.now < view.now }
-        return view.state.dueTurns(at: view.now, zone: Self.zone).map { .propose($0) }
+        return view.state.dueRuns(at: view.now, zone: Self.zone).map { .propose($0) }
             + expired.map { .propose(.flow(.expire(job: $0.id, time: view.now))) }
     }
 
     /// Where a new schedule stands, and a sentence with its first turns.
-    static func turns(of schedule: JobSpecification.Schedule, at now: Timestamp) throws -> (Turns, String) {
+    static func turns(of schedule: JobSpecification.Schedule, at now: Timestamp) throws -> (ScheduleStatus, String) {
         let rules = schedule.zone.flatMap(zone)
         if let name = schedule.zone, rules == nil {
             let remedy =
@@ -43,7 +43,7 @@ struct ScheduleController: LeaderController {
         }
         let some = sequence(first: first) { recurrence.next(after: $0, submitted: now, in: rules) }.prefix(3)
         let sentence = "Its first runs: \(some.map(\.secondsText).joined(separator: ", "))."
-        return (Turns(due: first, zone: rules), sentence)
+        return (ScheduleStatus(due: first, zone: rules), sentence)
     }
 
     /// Says that this agent would run the viewer's schedules by time zone rules that may be out of date.

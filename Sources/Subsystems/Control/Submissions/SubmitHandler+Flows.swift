@@ -20,7 +20,7 @@ extension SubmitHandler {
         var record = try await replica.job(submittedBy: call.user, withKey: key)
         if let record {
             var job = work.jobs[0].withoutValues()
-            job.terms = record.specification.terms
+            job.scheduling = record.specification.scheduling
             job.allowedSites = record.specification.allowedSites
             job.array?.atOnce = record.specification.array?.atOnce
             guard work.workflow == record.specification.name || job == record.specification.withoutValues() else {
@@ -50,7 +50,7 @@ extension SubmitHandler {
             if let estimate = dryRun?.estimate { $0.estimate = estimate.wire }
             if let reason = record.waitReason ?? dryRun?.reason?.reason { $0.waitReason = reason.wire }
             let wait = dryRun?.reason.map { " \($0.message)" } ?? ""
-            $0.waitsFor = (record.hasPromise ? "" : "Was submitted. ") + (ofDeadline ?? record.message + wait)
+            $0.waitsFor = (record.hasAdmittedDeadline ? "" : "Was submitted. ") + (ofDeadline ?? record.message + wait)
         }
     }
 

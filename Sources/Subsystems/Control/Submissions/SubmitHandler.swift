@@ -183,7 +183,7 @@ struct SubmitHandler: Sendable {
         else { return nil }
         var wanted = specification.withoutValues()
         // `job update` and other defaults change these.
-        wanted.terms = record.specification.terms
+        wanted.scheduling = record.specification.scheduling
         wanted.allowedSites = record.specification.allowedSites
         guard record.specification.withoutValues() == wanted else {
             throw Refusal(

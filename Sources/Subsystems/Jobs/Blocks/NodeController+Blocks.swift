@@ -18,7 +18,7 @@ extension NodeController {
         if record.gpus(on: node)?.isUsable(on: state.node(node)) == false { return false }
         return (.zero...BlockSizes.lifetime).contains(now() - lease.leased)
             && state.count(of: .blockHolder(lease.first)) > 0 && state.node(node)?.acceptsAssignments == true
-            && record.specification.terms.queue.flatMap(state.shares.queue)?.isStopped != true
+            && record.specification.scheduling.queue.flatMap(state.shares.queue)?.isStopped != true
     }
 
     /// Gives back the tasks that have not started and no longer may.

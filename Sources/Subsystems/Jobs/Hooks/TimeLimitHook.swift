@@ -6,7 +6,7 @@ import Logging
 /// Keeps the alarm of a container's shim at the job's time limit, so that the limit holds without an agent.
 struct TimeLimitHook: JobHook {
     func running(_ key: ContainerKey, of record: JobRecord, since start: Timestamp?, in runner: JobRunner) async {
-        guard let start, record.specification.terms.longestRun != nil,
+        guard let start, record.specification.scheduling.timeLimit != nil,
             let record = await runner.newestState.job(key.job)
         else { return }
         setAlarm(record, started: start, in: runner)
@@ -23,7 +23,7 @@ struct TimeLimitHook: JobHook {
         guard let end, !(status.isPaused && record.isToBeFrozen) else {
             return setAlarm(nil, of: status.key, in: runner)
         }
-        var warning = record.specification.terms.warning
+        var warning = record.specification.scheduling.warning
         // What was due before this container took over was told to the one before.
         let moved = record.migration?.handover?.frozen ?? record.lastMove.map { $0.at - $0.stoodStill } ?? began
         if let grace = warning?.grace, end - grace < max(began, moved) { warning = nil }

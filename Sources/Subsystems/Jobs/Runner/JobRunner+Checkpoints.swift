@@ -65,7 +65,7 @@ extension JobRunner {
         let memory = container?.recent.last?.memory
         return record.nextCheckpointDue(
             now: moment,
-            everyNow: record.costInterval(memory: memory, now: moment)?.interval
+            defaultInterval: record.costInterval(memory: memory, now: moment)?.interval
         )
     }
 

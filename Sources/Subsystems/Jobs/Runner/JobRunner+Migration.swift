@@ -168,7 +168,7 @@ extension JobRunner {
         await offerGivingUp { shell.giveUp($0) }
         let node = node
         await follow { record in
-            let verdict = record?.verdict(on: key.incarnation, at: node, move: number) ?? .released
+            let verdict = record?.verdict(on: key.incarnation, at: node, migration: number) ?? .released
             shell.stateChanged(verdict)
             // The leader, a user or the destination has given it up.
             if verdict == .isOurs || verdict == .released { shell.giveUp("the migration was aborted") }
@@ -214,7 +214,7 @@ extension JobRunner {
             let outcomes = await report(commands)
             if outcomes.isEmpty { return .undecided }
             let record = await newestState.job(key.job)
-            let verdict = record?.verdict(on: key.incarnation, at: node, move: number) ?? .released
+            let verdict = record?.verdict(on: key.incarnation, at: node, migration: number) ?? .released
             guard verdict == .undecided else { return verdict }
             // It was refused and the move goes on: once that is given up, no hand-over of it can be accepted any more.
             let reason = outcomes.first?.refusal?.message ?? "the hand-over was not accepted"

@@ -30,7 +30,7 @@ extension JobRunner {
                     JobEvent(.warned, "Node \(node) cannot submit or follow its batch job, and keeps trying: \($0)")
                 )
             }
-            shell.timeLimit = record.specification.terms.longestRun
+            shell.timeLimit = record.specification.scheduling.timeLimit
             shell.progress = { [self] in await reportMirror($0, of: key) }
             await concludeMirror(key, await shell.run(from: journal))
         }

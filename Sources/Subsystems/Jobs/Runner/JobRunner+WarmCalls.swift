@@ -18,7 +18,7 @@ extension JobRunner {
     func callService(_ record: JobRecord, _ key: ContainerKey) {
         operate(.start) { [self] in
             let began = now()
-            let limit = record.specification.terms.longestRun ?? Self.warmCallLimit
+            let limit = record.specification.scheduling.timeLimit ?? Self.warmCallLimit
             let host = host as? any CallHost
             let calling = Task(name: "call.warm") {
                 guard let host else { throw WarmCallFailure(description: "this node cannot call services") }

@@ -30,7 +30,7 @@ struct ContainerPool {
             devices = plan.devices
             cpuLimit = plan.cpuLimit
             memoryLimit = plan.memoryLimit
-            terms = job.terms
+            terms = job.scheduling
             securityContext = plan.securityContext
         }
     }
