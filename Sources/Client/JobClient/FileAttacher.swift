@@ -47,7 +47,7 @@ final class FileAttacher {
                 let key = "\(need) \(path)"
                 if known[key] == nil {
                     known[key] = .some(
-                        try await attachment(need, path, isService: job.service != nil || job.function != nil)
+                        try await attachment(need, path, isApplied: job.type.isApplied)
                     )
                 }
                 guard case let attachment?? = known[key] else { continue }
@@ -73,7 +73,7 @@ final class FileAttacher {
     private func attachment(
         _ need: JobSpecification.Need,
         _ path: String,
-        isService: Bool
+        isApplied: Bool
     ) async throws -> WireEnclosure? {
         var attachment = WireEnclosure()
         attachment.path = path
@@ -89,7 +89,7 @@ final class FileAttacher {
         case .image:
             guard files.exists(path), !files.isRootFolder(path) else { return nil }
             // A service's version must keep its image when the file is replaced.
-            if !isService, try await !isLacking(image: path) { return nil }
+            if !isApplied, try await !isLacking(image: path) { return nil }
             attachment.need = .image
         case .input: attachment.need = .input
         }

@@ -32,7 +32,7 @@ extension JobSpecificationParser {
     }
 
     fileprivate mutating func runsOnce(_ node: DocumentNode, _ path: String) -> Bool {
-        if job.schedule == nil, job.service == nil, job.function == nil { return true }
+        if job.schedule == nil, !job.type.isApplied { return true }
         reader.report(node.place, path, "a schedule, service or function cannot have this key; remove it")
         return false
     }

@@ -80,7 +80,7 @@ extension JobSpecificationParser {
             }
             if job.checkpoint.recovery == .restore { job.checkpoint.recovery = .restart }
         }
-        guard job.service == nil, job.function == nil else {
+        guard !job.type.isApplied else {
             return refuse(root, keys: ["nodes", "exclusive", "hostNetwork"], "is for jobs, not services or functions")
         }
         let usesHostNetwork = job.container.usesHostNetwork == true

@@ -129,7 +129,9 @@ extension JobSpecification {
     }
 
     /// The vCPUs that its node must have; nil when any node will do.
-    package var requiredCPUs: VCPUCount? { givenContainer?.requiresCPUs == true || gang != nil ? resources.cpus : nil }
+    package var requiredCPUs: VCPUCount? {
+        givenContainer?.requiresCPUs == true || type.requiresAllCPUs ? resources.cpus : nil
+    }
 
     /// How long it may take to end after its time limit; nil when the limit kills it.
     package var overtime: Duration? {

@@ -25,6 +25,14 @@ package enum JobExecution: Sendable {
         }
     }
 
+    /// Whether a service of the cluster does the work, so that the job needs access to it and holds no resources.
+    package var runsInService: Bool {
+        switch self {
+        case .warmCall: true
+        case .container, .mirrored: false
+        }
+    }
+
     /// Whether another system controls the program.
     ///
     /// The program then outlives its node, and the cluster can neither pause, migrate nor isolate it.

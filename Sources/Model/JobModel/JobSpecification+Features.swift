@@ -13,7 +13,7 @@ extension JobSpecification {
 
     /// Whether it cannot start on a node that lacks a feature.
     package func needs(_ feature: NodeFeature) -> Bool {
-        if isMirrored { return false }
+        guard execution.usesClusterResources else { return false }
         return switch feature {
         case .containers: true
         case .cgroups: false

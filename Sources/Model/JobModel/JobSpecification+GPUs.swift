@@ -46,5 +46,5 @@ extension JobSpecification {
     package var declaredRunTime: Duration? { gang?.runTime ?? resources.gpuOptions.runTime }
 
     /// Whether it waits for its vCPUs and keeps them all, since CPU time does not measure its progress.
-    package var hasFixedCPUs: Bool { gang != nil || resources.gpuOptions.runTime != nil }
+    package var hasFixedCPUs: Bool { type.requiresAllCPUs || resources.gpuOptions.runTime != nil }
 }

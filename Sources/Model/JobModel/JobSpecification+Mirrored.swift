@@ -9,5 +9,5 @@ extension JobSpecification {
     package var isMirrored: Bool { givenExtraKeys?[Self.batchScriptKey] != nil }
 
     /// Whether it runs in a container of its own, and so has an image.
-    package var hasContainer: Bool { !isWarm && !isMirrored }
+    package var hasContainer: Bool { execution.hasContainer }
 }

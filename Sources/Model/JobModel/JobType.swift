@@ -1,7 +1,8 @@
 /// The type of work that a job file describes.
 ///
 /// A service has the same type as its versions and instances, a function as its calls, and a gang as its members.
-/// `JobRole` tells those records apart. The switches have no default, so the compiler lists what a new type must answer.
+/// `JobRole` tells those records apart. The switches have no default, so the compiler lists what a new type must
+/// answer.
 package enum JobType: Sendable {
     /// Runs to completion on one node: once, as an array or on a schedule.
     case batch

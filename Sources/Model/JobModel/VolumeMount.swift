@@ -40,7 +40,7 @@ extension JobSpecification {
 
     /// The writable volumes of a service that its file does not call shared.
     package var unsharedVolumes: [VolumeMount] {
-        service == nil || isWorkspace ? [] : volumes.filter { !$0.isReadOnly && $0.isShared != true }
+        type.isReplicated ? volumes.filter { !$0.isReadOnly && $0.isShared != true } : []
     }
 }
 

@@ -4,7 +4,7 @@ package import JobModel
 extension ClusterState {
     /// The vCPUs that an instance of a service is guaranteed; nil for other jobs.
     package func guarantee(of job: JobRecord) -> VCPUCount? {
-        guard job.instance != nil else { return nil }
+        guard job.role.hasCPUGuarantee else { return nil }
         return job.parent.flatMap(self.job)?.service?.guarantee ?? .zero
     }
 

@@ -42,7 +42,7 @@ package struct CopyPlan: Sendable {
         var view = View(state, suspects: suspects, now: now, plan: self)
         guard view.nodes.count > 1 else { return [] }
         var commands: [Command] = []
-        for job in state.activeJobs where !job.isGang {
+        for job in state.activeJobs where job.role.ownsCheckpointFiles {
             guard commands.count < limit else { break }
             commands += self.commands(for: job, &view)
         }

@@ -27,7 +27,7 @@ package struct SpacePlan: Sendable {
         now: Timestamp
     ) -> [Command] {
         guard state.has(.checkpointRelease), Double(used.rawValue) > beginning * Double(bound.rawValue) else { return [] }
-        let surplus = state.activeJobs.filter { !$0.isGang }.flatMap { job in
+        let surplus = state.activeJobs.filter(\.role.ownsCheckpointFiles).flatMap { job in
             job.catalog.filter { $0.state == .complete && $0.holders.contains(node) && !job.isNeeded($0) }
                 .filter { state.gang(of: job)?.needsCheckpoint($0.generation) != true }
                 .map { (job: job.id, entry: $0) }

@@ -6,7 +6,10 @@ extension ClusterState {
     package func members(of gang: JobID) -> [JobRecord] { jobTable.members(of: gang) }
 
     /// The gang of a member; nil for other jobs.
-    package func gang(of member: JobRecord) -> JobRecord? { member.isMember ? member.parent.flatMap(job) : nil }
+    package func gang(of member: JobRecord) -> JobRecord? { member.gangID.flatMap(job) }
+
+    /// The records that have a job's containers and checkpoint files: the members of a gang, or else the job itself.
+    package func parts(of job: JobRecord) -> [JobRecord] { job.role.isGang ? members(of: job.id) : [job] }
 
     /// The checkpoints of a job as users see them; the holders of a gang's are all nodes that have a part.
     package func listedCheckpoints(of job: JobRecord) -> [CatalogEntry] { jobTable.listedCheckpoints(of: job) }

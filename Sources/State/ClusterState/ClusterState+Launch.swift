@@ -4,7 +4,7 @@ package import JobModel
 extension ClusterState {
     /// All members of a member's gang by number; an owned node may lack the gang's own record.
     package func siblings(of member: JobRecord) -> [JobRecord] {
-        guard member.isMember, let gang = member.parent else { return [] }
+        guard let gang = member.gangID else { return [] }
         return (0..<member.specification.memberCount).compactMap { job(gang.child($0)) }
     }
 

@@ -93,7 +93,7 @@ extension JobRecord {
         guard let routedAddress, let node else { return nil }
         var placed = PlacedAddress(address: routedAddress, node: node, job: id, name: networkName)
         placed.isArriving = migration?.phase == .handedOver
-        placed.refusesConnections = specification.isWorkspace
+        placed.refusesConnections = specification.type.isOwnerOnly
         placed.owner = submitter
         placed.account = shareAccount
         placed.isIsolated = specification.isIsolated
@@ -102,6 +102,6 @@ extension JobRecord {
 
     /// Its name in DNS and in firewall rules; the instances of a service share the service's.
     package var networkName: String {
-        instance == nil ? specification.name : String(specification.name.prefix { $0 != "[" })
+        role.sharesParentsName ? String(specification.name.prefix { $0 != "[" }) : specification.name
     }
 }

@@ -22,7 +22,7 @@ extension ClusterState {
             shared += lines(["\(member.node).\(member.site).godwit"], member.address)
         }
         var isolated = shared
-        for job in activeJobs where job.instance == nil || job.isServing {
+        for job in activeJobs where !job.role.sharesParentsName || job.isServing {
             guard isLabel(job.networkName), !job.specification.hasOnlyLoopback,
                 let address = job.address?.address ?? nodes[job.node]
             else { continue }

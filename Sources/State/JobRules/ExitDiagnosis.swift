@@ -41,7 +41,7 @@ package struct ExitDiagnosis: Sendable, Equatable {
             sentence = "It was ended by \(Self.name(ofSignal: number))\(Self.meaning(ofSignal: number, logs))."
         case .notStarted(let reason):
             let text = reason.isEmpty ? "no reason is known" : reason
-            let lead = specification.isWarm ? "It got no result" : "It could not be started"
+            let lead = specification.execution.startFailureSummary
             sentence = "\(lead): \(text)" + (text.hasSuffix(".") ? "" : ".")
         case .fenced:
             sentence =

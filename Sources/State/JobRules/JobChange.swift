@@ -171,11 +171,8 @@ extension JobChange {
             enter(.restoring, "Is being restored from checkpoint \(resumption.generation).")
         } else if record.totalIterations > 1 {
             enter(.starting, "Iteration \(record.completedIterations + 1) of \(record.totalIterations) is starting.")
-        } else if record.specification.isMirrored {
-            enter(.starting, "Is being submitted to the batch system.")
         } else {
-            let isWarm = record.specification.isWarm
-            enter(.starting, isWarm ? "Its service is working on it." : "Its container is being created.")
+            enter(.starting, record.specification.execution.startingMessage)
         }
     }
 
@@ -226,7 +223,7 @@ extension JobChange {
             throw Refusal(.stale, "Job \(record.id) is \(record.state.rawValue); the end of its container is known.")
         }
         if let consumed { record.ledger.record(consumed) }
-        if record.state == .checkpointing, record.openCheckpoint?.stops == true, !record.isMember {
+        if record.state == .checkpointing, record.openCheckpoint?.stops == true, record.role.hasOwnLifecycle {
             // A dump that stops ends the container itself; whether the work is saved is known when the images are.
             record.openCheckpoint?.exit = exit
             return
@@ -272,7 +269,7 @@ extension JobChange {
                 mirroredJobFailed(exit, ran: ran, cause: cause)
             } else if let event = stoppedAtTimeLimit(exit) {
                 finish(event)
-            } else if exit.isSuccess, let keptOutput, record.call != nil {
+            } else if exit.isSuccess, let keptOutput, record.role.returnsResult {
                 // The result of a call is not kept when it cannot be stored.
                 retry(exit, ran: ran, because: keptOutput)
             } else if exit.isSuccess, let keptOutput {
@@ -331,8 +328,8 @@ extension JobChange {
         var diagnosis = ExitDiagnosis(exit, of: record)
         if let cause { diagnosis.sentence = cause }
         // A call counts a failed start as an attempt, so that it does not hold up other files for minutes.
-        if case .notStarted = exit, keepsWaitingRestores, record.firstStarted != nil, record.call == nil,
-            !record.specification.isMirrored
+        if case .notStarted = exit, keepsWaitingRestores, record.firstStarted != nil, !record.role.returnsResult,
+            !record.specification.execution.isExternallyManaged
         {
             return waitToStartAgain(diagnosis.sentence)
         }
@@ -401,7 +398,7 @@ extension JobChange {
         let lost = lostWork(since: entry.consumed, from: ranSince.map { max($0, entry.taken) })
         fallBack(to: entry)
         record.resumption = Resumption(generation: entry.generation, origin: .recovery)
-        let holders = nodes.all.isEmpty || record.isGang ? nil : nodes.liveHolders(of: entry)
+        let holders = nodes.all.isEmpty || !record.role.ownsCheckpointFiles ? nil : nodes.liveHolders(of: entry)
         requeue(.resumes(from: entry, on: holders, because: why, lost), notBefore: notBefore)
     }
 

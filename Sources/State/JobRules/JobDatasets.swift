@@ -47,15 +47,14 @@ extension JobTable {
     /// Schedules and functions are never pinned, so that each run and call gets the newest data.
     package func isDueForPinning(_ job: JobRecord) -> Bool {
         guard job.datasets == nil, !job.state.isFinal, !job.awaitsOthers else { return false }
-        let isServiceVersion = job.isTemplate && job.specification.service != nil
-        guard !job.isParent || job.tasks != nil || isServiceVersion else { return false }
+        guard job.role.pinsDatasets else { return false }
         return job.parent.flatMap { records[$0] }?.awaitsOthers != true
     }
 
     /// The array or service version whose versions a job shares.
     package func pinSource(of job: JobRecord) -> JobRecord? {
         guard let parent = job.parent.flatMap({ records[$0] }) else { return nil }
-        guard let instance = job.instance, let service = parent.service else { return job.isTask ? parent : nil }
+        guard let instance = job.instance, let service = parent.service else { return job.role.isTask ? parent : nil }
         return try? template(instance.version, of: service)
     }
 
@@ -72,7 +71,7 @@ extension JobTable {
         change.record.datasets = JobDatasets(inputs: inputs)
         change.record.specification.allowedSites = sites
         if job.awaitsDatasets { change.enter(.queued, "Waits for its first start.") }
-        if !inputs.isEmpty, !job.isTask { change.decide(.pinned(to: inputs)) }
+        if !inputs.isEmpty, !job.role.isSummarizedByParent { change.decide(.pinned(to: inputs)) }
         take(change, into: &acceptance)
     }
 

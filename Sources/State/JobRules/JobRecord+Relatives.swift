@@ -14,8 +14,3 @@ extension JobRecord {
     /// The record whose container represents the job: the first member of a gang, or else the job itself.
     package var mainPartID: JobID { role.isGang ? id.child(0) : id }
 }
-
-extension JobTable {
-    /// The records that have a job's containers and checkpoint files: the members of a gang, or else the job itself.
-    package func parts(of job: JobRecord) -> [JobRecord] { job.role.isGang ? members(of: job.id) : [job] }
-}

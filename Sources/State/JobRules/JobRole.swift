@@ -3,8 +3,8 @@ import JobModel
 /// What a job record stands for, and how it relates to other records.
 ///
 /// All work is stored as ``JobRecord``, and the role is computed from the record's fields. Shared code asks for one of
-/// the abilities below. None of their switches has a default, so the compiler lists what a new role must answer. Compare
-/// roles only to hand a record to the code of its own kind.
+/// the abilities below. None of their switches has a default, so the compiler lists what a new role must answer.
+/// Compare roles only to hand a record to the code of its own kind.
 ///
 /// The role combines with `JobType` and `JobExecution`, which the specification alone decides. A call, for example, may
 /// run in a container, in a batch system or in a service.
@@ -97,6 +97,16 @@ extension JobRole {
 
     /// Whether its parent starts a replacement when it can neither migrate nor be restored.
     package var isReplacedByParent: Bool {
+        switch self {
+        case .instance: true
+        case .job, .task, .call, .member, .gang, .gangTask, .array, .schedule, .workflow, .service, .function,
+            .stepTemplate, .serviceVersion:
+            false
+        }
+    }
+
+    /// Whether it is reached under its parent's name in the cluster network, and only while it is ready.
+    package var sharesParentsName: Bool {
         switch self {
         case .instance: true
         case .job, .task, .call, .member, .gang, .gangTask, .array, .schedule, .workflow, .service, .function,

@@ -15,7 +15,7 @@ extension JobTable {
         guard let network else {
             return "the node has no bridge for containers with an address of their own (network.bridge)"
         }
-        if record.specification.isIsolated || record.specification.isWorkspace, network.isRouted != true {
+        if record.specification.isIsolated || record.specification.type.isOwnerOnly, network.isRouted != true {
             return "the node has a bridge of its own (network.bridge), which does not keep accounts apart"
         }
         if let address = record.address {

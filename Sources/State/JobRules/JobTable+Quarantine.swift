@@ -17,13 +17,13 @@ extension JobTable {
         }
         let hold = JobHalt(by: UserID(rawValue: node.rawValue), isAdministrator: true, crashedNode: node)
         let cause = "The agent of node \(node) crashed repeatedly while it worked on this job."
-        let held = job.isMember || job.isTask ? job.parent ?? id : id
+        let held = job.indexingParent ?? id
         var acceptance = try change(held, at: time, in: cluster) { (change) throws(Refusal) in
             change.record.hold = hold
             if change.record.state == .queued { change.record.assignment = nil }
             change.decide(.reported(.warned, "\(cause) The job is held.", reason: Reason(.agentCrashed, node: node)))
         }
-        if let record = records[id], record.state.mayHaveContainer || record.isMember {
+        if let record = records[id], record.state.mayHaveContainer || !record.role.hasOwnLifecycle {
             var change = JobChange(record, at: time, in: cluster)
             if record.state.mayHaveContainer {
                 change.ended(.lost, cause: cause)
@@ -45,7 +45,7 @@ extension JobRecord {
 
     /// False if it has a container that this node cannot end.
     package func mayBeQuarantined(by node: NodeID) -> Bool {
-        !state.isFinal && (!state.mayHaveContainer || self.node == node && !isGang)
+        !state.isFinal && (!state.mayHaveContainer || self.node == node && role.runsOnNode)
     }
 }
 

@@ -14,7 +14,7 @@ extension JobTable {
         var change = JobChange(job, at: time, in: cluster)
         change.record.specification.volumes = mounts
         // It refuses only a job that has no node to give up.
-        if job.specification.gang == nil { try? change.unassign(because: "Its volumes are on other nodes now.") }
+        if !job.specification.type.isCoscheduled { try? change.unassign(because: "Its volumes are on other nodes now.") }
         take(change, into: &acceptance)
     }
 

@@ -13,7 +13,7 @@ extension JobRecord {
 
     /// Says that the job relies on checkpoints and that they keep failing; nil again after one succeeds.
     package var checkpointWarning: String? {
-        guard let count = failedCheckpoints, count >= 2, state == .running || state == .checkpointing, !isMember,
+        guard let count = failedCheckpoints, count >= 2, state == .running || state == .checkpointing, role.hasOwnLifecycle,
             specification.checkpoint.recovery == .restore
         else { return nil }
         // Such a job is known to have no checkpoints.
@@ -38,7 +38,7 @@ extension JobRecord {
         guard let inherited = child.fileWarnings else { return }
         // Running children would displace each other's warnings with every change.
         for warning in inherited where child.state.isFinal || (fileWarnings?.count ?? 0) < Self.fileWarningLimit {
-            addFileWarning(child.isParent ? warning : "\(child.specification.name): \(warning)")
+            addFileWarning(child.role.isRunnable ? "\(child.specification.name): \(warning)" : warning)
         }
     }
 

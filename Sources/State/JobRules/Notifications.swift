@@ -39,7 +39,7 @@ extension JobChange {
     /// No webhook is called, since receivers take a call for the job's end.
     mutating func oweMail(about decision: Decision) {
         guard decision.reason?.code == .gpuIdle, record.specification.notify?.channels.contains(.mail) == true,
-            !record.isTask
+            !record.role.isSummarizedByParent
         else { return }
         let text = String(decoding: decision.sentence.utf8.prefix(500), as: UTF8.self)
         record.owedWarning = JobNotification(job: record.id, channel: .mail, end: time, warning: text)

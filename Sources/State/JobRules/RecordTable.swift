@@ -70,8 +70,8 @@ struct RecordTable: Sendable, Equatable {
             textByteCount += (box?.textByteCount ?? 0) - (old?.textByteCount ?? 0)
             listByteCount += (box?.listByteCount ?? 0) - (old?.listByteCount ?? 0)
             // Users see a gang as one job.
-            if let old, !old.record.isMember { stateCounts[old.record.state, default: 0] -= 1 }
-            if let newValue, !newValue.isMember { stateCounts[newValue.state, default: 0] += 1 }
+            if let old, old.record.role.countsAsJob { stateCounts[old.record.state, default: 0] -= 1 }
+            if let newValue, newValue.role.countsAsJob { stateCounts[newValue.state, default: 0] += 1 }
         }
     }
 

@@ -19,7 +19,7 @@ extension JobRecord {
     ///
     /// It is stored only after a cut, so usage is also known below state version 10.
     fileprivate var openMeter: UsageMeter? {
-        guard state.mayHaveContainer, state != .migrating, !isGang, let started = incarnationStarted else { return nil }
+        guard state.mayHaveContainer, state != .migrating, role.runsOnNode, let started = incarnationStarted else { return nil }
         return meter ?? UsageMeter(since: max(started, assignment?.time ?? started), cpuTime: ledger.settled + lost)
     }
 
@@ -34,7 +34,7 @@ extension JobRecord {
         let held = demand
         usage.site = node.flatMap { nodes[$0] }?.site.rawValue ?? ""
         // A warm call has no container; its service's instances hold the resources.
-        guard !specification.isWarm else { return usage }
+        guard !specification.execution.runsInService else { return usage }
         if specification.isMirrored {
             usage.amounts.cpuHours = Double(mirror?.cpus ?? 0) * hours
             return usage
@@ -73,7 +73,7 @@ extension JobChange {
             usage = old.usage(from: meter, to: now, nodes: nodes, machines: machines)
         }
         record.meter = goesOn && has(.usageIntervals) ? now : nil
-        guard record.state.isFinal, old?.state.isFinal != true, !record.isMember else { return usage }
+        guard record.state.isFinal, old?.state.isFinal != true, record.role.countsAsJob else { return usage }
         var last =
             usage ?? UsageRecord(user: record.submitter, account: record.shareAccount.rawValue, start: time, end: time)
         last.amounts.jobs = 1

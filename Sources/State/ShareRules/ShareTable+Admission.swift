@@ -35,7 +35,7 @@ extension ShareTable {
         }
         // An administrator may give one job more time than its account has.
         let isNewRun = before?.longestRun != terms.timeLimit
-        if specification.service != nil {
+        if specification.type.servesRequests {
             // A service never ends: a limit would kill its instances, and to ignore it would let anybody evade it.
             if isNewQueue, !isAdministrator, let (_, whose) = timeLimit(of: terms, by: rules) {
                 throw Refusal(

@@ -168,7 +168,7 @@ package actor CopyKeeper: CopySource, Service {
     func reconcile() async {
         let state = await replica.state
         var wanted: [(job: JobRecord, entry: CatalogEntry)] = []
-        for job in state.hasActiveJobsAndCheckpoints ? state.activeJobs : [] where !job.isGang {
+        for job in state.hasActiveJobsAndCheckpoints ? state.activeJobs : [] where job.role.ownsCheckpointFiles {
             for entry in job.catalog where entry.state == .complete && entry.wantedCopies.contains(node) {
                 wanted.append((job, entry))
             }

@@ -54,7 +54,7 @@ extension FileService {
         var found = try await replica.job(JobID(rawValue: reference))
         if found == nil { found = try? await replica.resolve(reference) }
         let user = UserID(rawValue: call.peer.commonName)
-        guard var job = found, job.isCall(visibleTo: user) || job.call != nil && call.peer.right == .admin else {
+        guard var job = found, job.isCall(visibleTo: user) || job.role.returnsResult && call.peer.right == .admin else {
             throw RPCFailure(
                 .notFound,
                 "there is no call '\(reference.prefix(200))'; use the ID that the call returned"

@@ -64,7 +64,7 @@ extension FileService: JobSupplier {
             environment.append(.init(name: name, value: text))
         }
         // Before hours of work, whose result it could not store. A call is too short for two more requests.
-        if job.call == nil, let output = job.specification.files.output, case .storage(let bucket) = output.destination
+        if !job.role.returnsResult, let output = job.specification.files.output, case .storage(let bucket) = output.destination
         {
             let name = output.login ?? ""
             let place = bucket.appending(job.outputSubfolders.joined(separator: "/"))
@@ -131,7 +131,7 @@ extension FileService: JobSupplier {
         let files = all.filter { $0.status.kind == .file }
         let total = files.reduce(0) { min($0 + min($1.status.size.rawValue, 1 << 60), 1 << 60) }
         // The place of a call's result has the name of its input.
-        let shown = job.call == nil ? "\(place)" : "s3://\(place.bucket)"
+        let shown = job.role.returnsResult ? "s3://\(place.bucket)" : "\(place)"
         try await Progress.telling({ await self.tell(id, .storingOutput(in: shown, progress: $0)) }) { progress in
             var done: Int64 = 0
             for file in files {

@@ -87,7 +87,7 @@ final class PortService: Sendable {
     private func holder(of job: JobRecord, _ call: RPCCall) throws -> NodeID {
         try call.request.requireOwner(of: job)
         let name = job.specification.name
-        guard !job.specification.isWorkspace || job.submitter.rawValue == call.peer.commonName else {
+        guard !job.specification.type.isOwnerOnly || job.submitter.rawValue == call.peer.commonName else {
             throw RPCFailure(
                 .forbidden,
                 "'\(name)' is a work space of \(job.submitter), and only its owner can enter it"

@@ -146,10 +146,7 @@ extension ClusterState {
             if needsIt(service.record) || stable.map(needsIt) == true { return service.record }
         }
         return jobs(in: .live).first { job in
-            guard job.specification.service == nil, job.request == nil, job.call == nil else { return false }
-            // The steps of a scheduled workflow are templates.
-            let lasts = job.specification.function != nil || job.specification.schedule != nil || job.isTemplate
-            return lasts && needsIt(job)
+            job.request == nil && job.role.startsJobsRepeatedly && needsIt(job)
         }
     }
 }

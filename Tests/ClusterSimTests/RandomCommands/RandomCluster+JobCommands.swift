@@ -86,7 +86,7 @@ extension RandomCluster {
                 .warnOfOutput(job: job.id, incarnation: job.incarnation, sentence: "Incomplete.", time: now),
             ])
         }
-        guard let job = anyJob(preferring: \.isParent),
+        guard let job = anyJob(preferring: { !$0.role.isRunnable }),
             let range = try? TaskIndices(text: dice.value("2-3", or: "0", "1-100000"))
         else { return nil }
         return dice.pick([

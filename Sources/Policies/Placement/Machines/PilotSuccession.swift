@@ -31,7 +31,7 @@ struct PilotSuccession {
             let lead = MachineInventory.stretched(inventory.fleet.lead(of: kind, isSuspended: false))
             if isDue || drain - now <= .seconds(saturating: lead), let node = inventory.state.node(record.name) {
                 let jobs = inventory.state.jobsLeft(on: record.name).filter {
-                    $0.migration == nil && $0.instance == nil && Allocation.canLeave($0.specification, node)
+                    $0.migration == nil && !$0.role.isReplacedByParent && Allocation.canLeave($0.specification, node)
                 }.map { PlacementCandidate($0, now: now).leaving(node) }.filter {
                     isDue || $0.longestStay.map { now + $0 > drain } != false
                 }

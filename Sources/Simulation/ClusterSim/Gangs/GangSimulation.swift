@@ -78,7 +78,7 @@ package struct GangSimulation {
             second += 1
             runNodes()
         }
-        for job in state.jobs(in: .ended) where !job.isMember { judge(job) }
+        for job in state.jobs(in: .ended) where job.role.countsAsJob { judge(job) }
         return report
     }
 
@@ -205,7 +205,7 @@ package struct GangSimulation {
         let name = NodeID(rawValue: "n\(draw(1...5))")
         let user = UserID(rawValue: "root")
         guard let node = nodes[name] else { return }
-        let member = node.containers.keys.sorted().compactMap(state.job).first(where: \.isMember)
+        let member = node.containers.keys.sorted().compactMap(state.job).first { $0.role == .member }
         switch draw(0...40) {
         case 0:
             nodes[name] = nil

@@ -81,7 +81,7 @@ extension ClusterState {
             }
         case .onParent(let id, let what):
             guard let record = (id ?? acceptance.submitted).flatMap(job) else { break }
-            let sentence = "\(what) \(record.function == nil ? "service" : "function") '\(record.specification.name)'."
+            let sentence = "\(what) \(record.role.noun) '\(record.specification.name)'."
             auditLog.add(sentence, reason: requestReason(command), of: act, on: ActSubject(record))
         case .onNode(let node): auditLog.attribute(after: before, to: act, on: .node(name: node))
         case .onCluster, nil: auditLog.attribute(after: before, to: act, on: nil)

@@ -184,7 +184,7 @@ extension Possession {
             } else {
                 .job
             }
-        let state = job.isParent ? "active" : job.state.rawValue
+        let state = job.role.isRunnable ? job.state.rawValue : "active"
         self.init(kind: kind, name: job.specification.name, detail: job.lock == nil ? state : "locked")
     }
 }

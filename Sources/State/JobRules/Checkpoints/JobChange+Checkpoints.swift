@@ -31,7 +31,7 @@ extension JobChange {
             throw Refusal(.stale, "Checkpoint \(entry.generation) of job \(record.id) is known.")
         }
         var entry = entry
-        entry.state = record.isMember ? .partial : .complete
+        entry.state = record.role.hasOwnLifecycle ? .complete : .partial
         entry.damage = nil
         entry.copies = nil
         entry.runTime = record.clock?.reading(at: entry.taken)
@@ -42,7 +42,7 @@ extension JobChange {
         record.catalog.append(entry)
         record.catalog.sort { $0.generation < $1.generation }
         // Its gang records the generation when it is whole.
-        if record.isMember { return }
+        guard record.role.hasOwnLifecycle else { return }
         let open = record.openCheckpoint?.generation == entry.generation ? record.openCheckpoint : nil
         retireSurplus()
         record.lastCheckpointAttempt = time
@@ -201,7 +201,7 @@ extension JobChange {
     mutating func next(after failed: Resumption, because why: String) {
         if record.instance != nil { return startCold(because: why) }
         // Its gang chooses for all members.
-        if record.isMember { return }
+        guard record.role.hasOwnLifecycle else { return }
         record.failedRestores.append(failed.generation)
         let goesRound = keepsWaitingRestores && failed.origin == .recovery
         // Kept where all of them are tried again and again: the pauses grow with it.
@@ -264,7 +264,7 @@ extension JobChange {
         let rules = record.specification.checkpoint
         let complete = record.catalog.filter { $0.state == .complete }
         let surplus = complete.count - rules.generations
-        guard !record.isMember, surplus > 0 || rules.spaceLimit != nil else { return }
+        guard record.role.hasOwnLifecycle, surplus > 0 || rules.spaceLimit != nil else { return }
         let newestSafe = complete.last { $0.isSafe(replicas: rules.replicas) }?.generation
         let underWay = complete.first { entry in
             !entry.wantedCopies.isEmpty && newestSafe.map { $0 < entry.generation } ?? true

@@ -61,7 +61,7 @@ extension JobRecord {
     /// A deadline needs the scheduler for each task, and an address the log. A task that must never run twice needs its
     /// start on record.
     package var fitsBlock: Bool {
-        isTask && flow?.block == nil && specification.hasContainer && !isGang && specification.objective == nil
+        role == .task && flow?.block == nil && specification.hasContainer && specification.objective == nil
             && specification.network == nil && specification.checkpoint.recovery != .fail && !isOnHold
             && specification.notAfter == nil
     }

@@ -104,7 +104,7 @@ extension JobTable {
         in cluster: JobContext,
         into acceptance: inout Acceptance
     ) {
-        let gangs = Set(jobs(in: .checkpointOn(node)).compactMap { $0.isMember ? $0.parent : nil })
+        let gangs = Set(jobs(in: .checkpointOn(node)).compactMap(\.gangID))
         for gang in gangs.sorted() { tendGang(gang, at: time, in: cluster, into: &acceptance) }
     }
 }

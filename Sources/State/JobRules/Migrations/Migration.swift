@@ -181,7 +181,7 @@ extension JobRecord {
     /// Whether the leader may have the job moved now of its own accord: it runs, nothing else was asked for, and it is
     /// time to try again if that failed before.
     package func mayMigrate(at now: Timestamp) -> Bool {
-        guard state == .running, request == nil, migration == nil, !specification.isMirrored else { return false }
+        guard state == .running, request == nil, migration == nil, !specification.execution.isExternallyManaged else { return false }
         return failedMigrations.map { $0.last > now || $0.pauseEnd <= now } ?? true
     }
 

@@ -92,7 +92,7 @@ struct CheckpointHandler: Sendable {
         reply.replicas = UInt32(clamping: state.nodes.count > 1 ? replicas : 0)
         reply.isSafe = entry.seal != nil && entry.isSafe(replicas: replicas)
         reply.sealKey = entry.seal?.key ?? 0
-        reply.indexSha256 = job.isGang ? "" : entry.seal?.digest ?? ""
+        reply.indexSha256 = job.role.ownsCheckpointFiles ? entry.seal?.digest ?? "" : ""
         reply.damage = entry.damage ?? ""
         reply.purpose = Self.purpose(of: entry, of: job, nodeCount: state.nodes.count)
         reply.otherGenerations = job.goodCheckpoints.map(\.generation.rawValue).filter {
@@ -158,7 +158,7 @@ struct CheckpointHandler: Sendable {
         let entry = try Self.entry(request.generation, of: job)
         guard let checkpoints else { throw Self.noCheckpoints(node.node) }
         let generation = entry.generation
-        let parts = job.isGang ? await replica.state.members(of: job.id) : [job]
+        let parts = await replica.state.parts(of: job)
         let copies = parts.flatMap { part in
             (part.checkpoint(generation)?.holders ?? []).sorted().map {
                 HeldCopy(job: part.id, member: part.member?.number, node: $0)

@@ -27,7 +27,7 @@ extension NodeHandler {
         for group in [JobGroup.active, .waitingDeadline] {
             state.visit(group) { job in
                 if let deadline = job.deadline, visible.includes(job) { first.add(JobSortKey(time: deadline, id: job.id)) }
-                guard job.state.mayHaveContainer, !job.isGang else { return true }
+                guard job.state.mayHaveContainer, job.role.runsOnNode else { return true }
                 reply.vcpus.allocated += job.allocation.rawValue
                 reply.memoryBytes.allocated += Double(job.memoryLimit?.rawValue ?? 0)
                 reply.gpus.allocated += job.demand.gpus
@@ -64,7 +64,7 @@ extension ClusterState {
     /// The jobs that users see as queued.
     var queuedJobCount: Int {
         let running = jobs(in: .startedParents).count {
-            $0.service == nil && $0.function == nil && $0.shownState == .running
+            !$0.role.isAlwaysActive && $0.shownState == .running
         }
         // The records of a function, a service and its versions never run.
         let ofServices = jobs(in: .services).reduce(0) { $0 + 1 + ($1.service?.versions.count ?? 0) }

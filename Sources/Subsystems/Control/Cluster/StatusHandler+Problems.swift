@@ -98,7 +98,7 @@ extension StatusHandler {
             state.jobsLeft(on: record.node).compactMap { job -> Problem? in
                 guard job.state == .running, job.migration == nil, job.request?.isEviction != true else { return nil }
                 // Its service replaces an instance that cannot migrate, and reports it if that fails.
-                guard job.instance == nil else { return nil }
+                guard !job.role.isReplacedByParent else { return nil }
                 let choice = MigrationPlan().choose(job, among: nodes, now: now())
                 let failure = job.failedMigrations.flatMap { $0.pauseEnd > now() ? $0.reason : nil }
                 guard let detail = choice.to == nil ? choice.reason : failure else { return nil }

@@ -31,7 +31,7 @@ struct StatusHandler: Sendable {
         let age = await replica.age(on: node)
         let state = await replica.state
         let jobs =
-            state.activeJobs.filter { !$0.isMember }
+            state.activeJobs.filter(\.role.countsAsJob)
             + state.jobs(in: .waitingDeadline).prefix(JobSummaries.unpagedLimit)
         var group = await replica.status
         // Concurrently, so that a silent node costs only one timeout.

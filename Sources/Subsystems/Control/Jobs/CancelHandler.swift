@@ -36,7 +36,7 @@ struct CancelHandler: Sendable {
                 try await lookup.wait(for: id, until: { $0.state.isFinal }).state.rawValue
             }
             // The caller does not know the job's own grace or drain time, and would give up before it is over.
-            if own ?? .zero > waitLimit || record.instance != nil {
+            if own ?? .zero > waitLimit || record.role.runsUntilStopped {
                 group.addTask(name: "job.cancel.patience") {
                     try await Task.sleep(for: waitLimit)
                     return JobState.stopping.rawValue

@@ -33,7 +33,7 @@ struct GraphHandler: Sendable {
             near += state.jobs(in: .after(record.specification.name)).lazy
                 .filter { viewer.includes($0) && (!viewer.isPrivate || $0.waits(for: record)) }
                 .prefix(Self.graphLimit).map(\.id)
-            if record.id == first.id, record.flow?.steps == nil, let parent = record.parent { near.append(parent) }
+            if record.id == first.id, record.role != .workflow, let parent = record.parent { near.append(parent) }
             open += near.filter { seen.insert($0).inserted }
         }
         var reply = WireJobGraphReply.with { $0.isCut = !open.isEmpty }

@@ -123,7 +123,7 @@ struct JobControlHandler: Sendable {
                 "name 1 to \(Self.batchLimit) jobs, or choose them with --label, --state or --user"
             )
         }
-        var jobs = request.jobs.isEmpty ? state.liveJobs.filter { !$0.isMember && $0.isBatchWork } : []
+        var jobs = request.jobs.isEmpty ? state.liveJobs.filter { $0.role.countsAsJob && !$0.specification.type.isApplied } : []
         for name in request.jobs {
             if let range = try await lookup.ownRange(name, call) {
                 jobs += try await lookup.liveJobs(in: range, limit: max(0, Self.batchLimit - jobs.count))

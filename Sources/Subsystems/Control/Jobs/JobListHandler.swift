@@ -28,7 +28,7 @@ struct JobListHandler: Sendable {
     /// The live jobs, as far as one answer holds them.
     static func overview(of state: ClusterState, for viewer: Visibility) -> [JobRecord] {
         let waiting = state.waitingJobs.lazy.filter(viewer.includes).prefix(JobSummaries.unpagedLimit)
-        return (state.activeJobs.filter { viewer.includes($0) && !$0.isMember } + waiting).sorted { $0.mark < $1.mark }
+        return (state.activeJobs.filter { viewer.includes($0) && $0.role.countsAsJob } + waiting).sorted { $0.mark < $1.mark }
     }
 
     func list(_ request: WireJobListRequest, _ call: RPCCall) async throws -> WireJobListReply {
@@ -58,9 +58,9 @@ struct JobListHandler: Sendable {
         }
         func isWanted(_ job: JobRecord) -> Bool {
             // An array speaks for its tasks that have no container, and a gang for its members.
-            states.contains(job.shownState) && !job.isServiceVersion && (array != nil || !job.isMember)
+            states.contains(job.shownState) && job.role.isListed && (array != nil || job.role.countsAsJob)
                 && viewer.includes(job)
-                && (array.map { job.parent == $0 } ?? (!job.isTask || job.state.mayHaveContainer || job.isOnHold))
+                && (array.map { job.parent == $0 } ?? (!job.role.isSummarizedByParent || job.state.mayHaveContainer || job.isOnHold))
         }
         func add(_ group: JobGroup, limit: Int) {
             var left = limit

@@ -36,7 +36,7 @@ struct JobQuery {
         self.visible = visible
         name = request.name.lowercased()
         self.parent = parent?.id
-        isOfArray = parent?.tasks != nil || parent?.isGang == true
+        isOfArray = parent?.role.indexesChildren == true
     }
 
     /// The keys of the first matching jobs in the state.
@@ -50,7 +50,7 @@ struct JobQuery {
         for group in live + (states.contains(where: \.isFinal) ? [.ended] : []) {
             var left = limit
             state.visit(group, beyond: isSorted ? after?.mark : nil, newestFirst: order.isDescending) { job in
-                guard matches(job), group != .startedParents || job.service == nil && job.function == nil else {
+                guard matches(job), group != .startedParents || !job.role.isAlwaysActive else {
                     return true
                 }
                 let key = order.key(name: job.specification.name, mark: job.mark, ended: job.ended)
@@ -68,8 +68,7 @@ struct JobQuery {
         var found: [JobID] = []
         for group in [JobGroup.interrupted, .waiting] {
             state.visit(group) { job in
-                let waits = job.isParent ? job.tasks != nil && !job.isTemplate : !job.isTask
-                if waits, matches(job) { found.append(job.id) }
+                if job.role.hasQueueEntry, matches(job) { found.append(job.id) }
                 return true
             }
         }
@@ -82,7 +81,7 @@ struct JobQuery {
             && (request.node.isEmpty || job.node?.rawValue == request.node
                 || job.flow?.memberNodes?.contains(NodeID(rawValue: request.node)) == true)
             && (name.isEmpty || containsName(job.specification.name))
-            && (request.states.isEmpty || states.contains(job.shownState)) && !job.isServiceVersion
+            && (request.states.isEmpty || states.contains(job.shownState)) && job.role.isListed
     }
 
     /// Whether a job that the archive has found by its state and name matches in the rest.

@@ -31,8 +31,8 @@ struct JobRowsHandler: Sendable {
 
         func wants(_ job: JobRecord) -> Bool {
             (request.users.isEmpty || request.users.contains(job.submitter.rawValue))
-                && job.specification.name.hasPrefix(request.namePrefix) && viewer.includes(job) && !job.isMember
-                && (!job.isParent || job.tasks != nil) && (job.isBatchWork || !request.jobs.isEmpty)
+                && job.specification.name.hasPrefix(request.namePrefix) && viewer.includes(job) && job.role.countsAsJob
+                && (job.role.isRunnable || job.role.hasQueueEntry) && (!job.specification.type.isApplied || !request.jobs.isEmpty)
                 && job.ended.map { end in since.map { $0 <= end } ?? false } ?? true
         }
     }
@@ -52,10 +52,10 @@ struct JobRowsHandler: Sendable {
             replies: replies
         )
         guard request.jobs.isEmpty else {
-            let jobs = named.values.filter { job in !job.isTask || job.parent.flatMap { named[$0] } == nil }
+            let jobs = named.values.filter { job in job.arrayID.flatMap { named[$0] } == nil }
             return try await send(jobs.map { listing.state.job($0.id) ?? $0 }, listing)
         }
-        try await send(listing.state.jobs(in: listing.since == nil ? .live : .all).lazy.filter { !$0.isTask }, listing)
+        try await send(listing.state.jobs(in: listing.since == nil ? .live : .all).lazy.filter { !$0.role.isSummarizedByParent }, listing)
         if let since = listing.since, listing.state.lastArchived > 0 { try await sendArchived(since: since, listing) }
     }
 

@@ -117,7 +117,7 @@ struct ResizeHandler: Sendable {
         let others = state.activeJobs.filter { $0.id != record.id && $0.state.mayHaveContainer && $0.node == holder }
         let pinned = record.pinnedAllocation ?? .zero
         if holder != nil, case .pin(let wanted) = resize.allocation, wanted > pinned, wanted <= vcpus.0 {
-            let held = others.compactMap { $0.isMember ? $0.heldAllocation : $0.pinnedAllocation }.reduce(
+            let held = others.compactMap { $0.specification.type.requiresAllCPUs ? $0.heldAllocation : $0.pinnedAllocation }.reduce(
                 VCPUCount.zero,
                 +
             )

@@ -33,15 +33,9 @@ extension JobRecord {
 
     /// To users a parent runs from the start of its first child, as long as one is left.
     var shownState: JobState {
-        state == .queued && (service != nil || function != nil || firstStarted != nil && counts?.left ?? 0 > 0)
+        state == .queued && (role.isAlwaysActive || firstStarted != nil && counts?.left ?? 0 > 0)
             ? .running : state
     }
-
-    /// False for services, work spaces, functions and their parts, which a selection of jobs leaves out.
-    var isBatchWork: Bool { specification.service == nil && function == nil && call == nil }
-
-    /// Whether it only holds a version of a service, which `service history` lists.
-    var isServiceVersion: Bool { flow?.isTemplate == true && specification.service != nil }
 
     /// The tasks that did not succeed, by how they ended.
     var wireFailedTasks: [WireFailedTasks] {

@@ -7,7 +7,7 @@ import Replication
 extension JobRecord {
     /// Completes the summary of a gang or a member.
     func addGang(to summary: inout WireJobSummary, now: Timestamp) {
-        summary.isMember = isMember
+        summary.isMember = role == .member
         // Its record stays open for another attempt, but users cannot restore a member alone.
         if state == .suspended, let end = member?.end, !end.wasStopped {
             summary.state = (end.isSuccess ? JobState.completed : .failed).rawValue

@@ -44,7 +44,7 @@ package struct JobSummaries: Sendable {
         var summary = await summaries([record], status.map { [record.id: $0] } ?? [:])[0]
         // Only the first of a long line have it in their records.
         if summary.hasEstimate, record.awaitsFirstPlacement, !record.isParent,
-            await replica.state.waitingJobCount > 1 || record.isTask,
+            await replica.state.waitingJobCount > 1 || record.role.isSummarizedByParent,
             let wait = await controller.estimator.reasons(for: [record.id])[0]
         {
             summary.waitReason = wait.reason.wire
@@ -68,7 +68,7 @@ package struct JobSummaries: Sendable {
         let moment = now()
         var placed = records.thoseWithContainers
         let state = await replica.state
-        let members = placed.filter(\.isGang).flatMap { state.members(of: $0.id).thoseWithContainers }
+        let members = placed.filter(\.role.isGang).flatMap { state.members(of: $0.id).thoseWithContainers }
         placed += members
         var unsure = await liveness.unsure(of: placed)
         var held = await liveness.heldUp(placed)

@@ -167,7 +167,7 @@ struct ShareHandler: Sendable {
         let reservation = state.shares.reservation(ReservationID(rawValue: request.reservation.name))
         let nodes = reservation?.nodes ?? []
         let staying = nodes.flatMap(state.jobsLeft).filter {
-            $0.instance == nil && $0.specification.checkpoint.recovery == .fail
+            !$0.role.isReplacedByParent && $0.specification.checkpoint.recovery == .fail
         }
         var reply = await shares()
         reply.warnings = staying.prefix(10).map {

@@ -104,7 +104,7 @@ extension WireSharesReply {
             counts[job.specification.scheduling.queue, default: (0, 0)].waiting &+= waits
             if job.state.mayHaveContainer { counts[job.specification.scheduling.queue]?.running += 1 }
         }
-        for job in state.activeJobs where !job.isMember { count(job) }
+        for job in state.activeJobs where job.role.countsAsJob { count(job) }
         for job in state.waitingJobs { count(job) }
 
         let capacity = rooms.reduce(Amounts.zero) { $0 + $1.amounts }

@@ -41,7 +41,7 @@ struct RestartHandler: Sendable {
         let restart = Restart(onlyFailed: request.onlyFailed, indices: indices, given: given, call: call)
         var result = JobRecord?.none
         var followers = [Submission]()
-        if record.flow?.steps != nil {
+        if record.role == .workflow {
             result = try await submitter.submit(again(workflow: record, restart))
         } else if record.state.isFinal {
             guard !request.onlyFailed || record.state != .completed && record.flow?.schedule == nil else {

@@ -131,7 +131,7 @@ extension DatasetVersion {
 
 extension JobRecord {
     /// Users count neither parents nor the members of a gang.
-    var countsAsJob: Bool { !isParent && !isMember }
+    var countsAsJob: Bool { role.isRunnable && role.countsAsJob }
 }
 
 extension WireDatasetGrant {

@@ -59,7 +59,7 @@ struct LineageHandler: Sendable {
         let known = try? await replica.resolve(reference)
         if let known {
             try known.requireNoParent()
-            id = known.isGang ? known.id.child(0) : known.id
+            id = known.mainPartID
         }
         var found = try await page.record(of: id)
         if found == nil, known == nil {
