@@ -93,7 +93,7 @@ final class Bench: Sendable {
         meanwhile: [Command] = [],
         link: any MigrationLink = NoMigrations(),
         host otherHost: (any ContainerHost)? = nil,
-        hooks: [any JobHook] = NodeController.standardHooks,
+        hooks: [any JobHook]? = nil,
         replicaClock: @escaping @Sendable () -> ContinuousClock.Instant = { .now },
         unsealed: @escaping @Sendable (JobRecord) async throws -> JobSpecification = { $0.specification }
     ) async throws {

@@ -20,13 +20,13 @@ struct JobHookTests {
         var fails = false
         var gate: Gate?
 
-        func prestart(_ plan: inout ContainerPlan, of record: JobRecord, in runner: JobRunner) async throws {
+        func prestart(_ plan: inout ContainerPlan, of record: JobRecord, in context: HookContext) async throws {
             journal.lines.append("prestart \(name)")
             if fails { throw SimulatedContainerHost.PlantedFailure(description: "no port is free") }
             plan.specification.arguments.append(name)
         }
 
-        func running(_ key: ContainerKey, of record: JobRecord, since start: Timestamp?, in runner: JobRunner) async {
+        func running(_ key: ContainerKey, of record: JobRecord, since start: Timestamp?, in context: HookContext) async {
             journal.lines.append("running \(name)")
             try? await gate?.pass()
         }
@@ -35,13 +35,13 @@ struct JobHookTests {
             _ key: ContainerKey,
             with exit: ContainerExit,
             lastSample: CgroupSample?,
-            in runner: JobRunner
+            in context: HookContext
         ) async -> [Command] {
             journal.lines.append("exited \(name)")
-            return [.job(.note([Decision(time: runner.now(), job: key.job, kind: .transferred, sentence: name)]))]
+            return [.job(.note([Decision(time: context.now(), job: key.job, kind: .transferred, sentence: name)]))]
         }
 
-        func cleanup(_ key: ContainerKey, in runner: JobRunner) async { journal.lines.append("cleanup \(name)") }
+        func cleanup(_ key: ContainerKey, in context: HookContext) async { journal.lines.append("cleanup \(name)") }
     }
 
     @Test func `Hooks complete the plan, report before the exit, and clean up in reverse`() async throws {

@@ -61,7 +61,7 @@ extension NodeController {
                     cpuLimit: record?.cpuLimit,
                     memoryLimit: record?.memoryLimit
                 )
-                runner(for: key.job).hold(key, move: number, record)
+                runner(for: key.job).migrator.outgoing.hold(key, move: number, record)
             } else if let record, belongsHere(container, record) {
                 own.append((container, record))
             } else {

@@ -57,8 +57,8 @@ package import Waiting
     var qos: QoSController
     /// The jobs of which this node holds anything.
     private(set) var runners: [JobID: JobRunner] = [:]
-    /// What every runner calls at each stage of a container's life, in order.
-    let hooks: [any JobHook]
+    /// Nil until the first use, because the standard hooks refer to this controller.
+    private var storedHooks: [any JobHook]?
     let writer: StateWriter
     let taskReporter: TaskReporter
     var blockSizes = BlockSizes()
@@ -87,6 +87,14 @@ package import Waiting
     var mayBegin: Bool { fence.mayRun && !isShuttingDown }
     /// Of the last state that ``newestState`` gave.
     private var newestIndex: UInt64 = 0
+
+    /// The hooks that are called at each stage of a container's life, in order.
+    var hooks: [any JobHook] {
+        if let storedHooks { return storedHooks }
+        let standard = makeStandardHooks()
+        storedHooks = standard
+        return standard
+    }
 
     /// The replicated state; never an older one than before.
     ///
@@ -120,7 +128,7 @@ package import Waiting
         link: any MigrationLink = NoMigrations(),
         endpoint: MigrationEndpoint = MigrationEndpoint(bytesPerSecond: 0, facts: { _ in MigrationFacts() }),
         fence: any Fence = NoFence(),
-        hooks: [any JobHook] = NodeController.standardHooks,
+        hooks: [any JobHook]? = nil,
         logger: Logger,
         now: @escaping @Sendable () -> Timestamp,
         steady: @escaping @Sendable () -> ContinuousClock.Instant = { .now }
@@ -137,7 +145,7 @@ package import Waiting
         self.metrics = metrics
         self.settings = settings
         self.fence = fence
-        self.hooks = hooks
+        storedHooks = hooks
         writer = StateWriter(replica: replica, retry: settings.writeRetry, logger: logger)
         taskReporter = TaskReporter(node: node, writer: writer, now: now)
         self.logger = logger

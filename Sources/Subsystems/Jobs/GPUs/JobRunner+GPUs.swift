@@ -17,27 +17,10 @@ struct GPUStatus {
     var excess: ContainerExit?
 }
 
-/// Gives a container with a share the driver's limit, where there is one.
-struct GPULimitHook: JobHook {
-    func running(_ key: ContainerKey, of record: JobRecord, since start: Timestamp?, in runner: JobRunner) async {
-        guard let share = record.specification.resources.gpuShare, let host = runner.gpuHost,
-            let device = runner.heldGPUs.first, device.record.enforcement == .driver
-        else { return }
-        do {
-            try await host.setGPULimit(share, on: device.sample.uuid, of: key)
-            runner.container?.gpus.hasDriverLimit = true
-        } catch {
-            // A short program may have ended already.
-            guard runner.isRunning else { return }
-            Task(name: "job.note") { await runner.note(.gpuLimitNotApplied("\(error)")) }
-        }
-    }
-}
-
 extension JobRunner {
-    fileprivate var gpuHost: (any GPUHost)? { host as? any GPUHost }
+    private var gpuHost: (any GPUHost)? { host as? any GPUHost }
 
-    fileprivate var heldGPUs: [GPUMonitor.Device] {
+    var heldGPUs: [GPUMonitor.Device] {
         guard let indexes = claim?.devices, !indexes.isEmpty else { return [] }
         return gpuHost?.gpus.devices.filter { indexes.contains($0.sample.index) } ?? []
     }

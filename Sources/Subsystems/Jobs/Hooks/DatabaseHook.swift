@@ -3,17 +3,19 @@ import JobModel
 
 /// Warns when a restored process can no longer safely add a connection to an SQLite database that it has open.
 struct DatabaseHook: JobHook {
-    func running(_ key: ContainerKey, of record: JobRecord, since start: Timestamp?, in runner: JobRunner) async {
-        guard let moved = await runner.host.checkpoints?.takeMovedDatabases(of: key), !moved.isEmpty else { return }
+    let host: any ContainerHost
+
+    func running(_ key: ContainerKey, of record: JobRecord, since start: Timestamp?, in context: HookContext) async {
+        guard let moved = await host.checkpoints?.takeMovedDatabases(of: key), !moved.isEmpty else { return }
         let text =
             "An open SQLite database has a new device number. Its connections keep working, but a process that opens "
             + "another one before it has closed them can lose writes: "
             + moved.keys.sorted().prefix(8).joined(separator: ", ")
         // Without WAL only overlapping transactions do harm.
         if moved.values.contains(true) {
-            await runner.warnAboutFiles(text)
+            await context.warnAboutFiles(text)
         } else {
-            await runner.note(JobEvent(.warned, String(text.prefix(1000))))
+            await context.note(JobEvent(.warned, String(text.prefix(1000))))
         }
     }
 }

@@ -6,14 +6,16 @@ import Transport
 
 /// Reports that a member is ready, waits for the others, and gives it their addresses and the gang's secret.
 struct GangHook: JobHook {
-    func prestart(_ plan: inout ContainerPlan, of record: JobRecord, in runner: JobRunner) async throws {
+    let gangSecret: @Sendable (JobRecord) async throws -> [UInt8]
+
+    func prestart(_ plan: inout ContainerPlan, of record: JobRecord, in context: HookContext) async throws {
         guard let member = record.member else { return }
-        let secret = try await runner.controller.gangSecret(record)
-        if !member.isReady { try await reportReady(record, in: runner) }
-        let state = try await released(record, in: runner)
+        let secret = try await gangSecret(record)
+        if !member.isReady { try await reportReady(record, in: context) }
+        let state = try await released(record, in: context)
         let listeners = state.siblings(of: record).compactMap(\.listener)
         guard listeners.count == record.specification.memberCount else {
-            throw RPCFailure(.conflict, "node \(runner.node) does not know the addresses of all members")
+            throw RPCFailure(.conflict, "node \(context.node) does not know the addresses of all members")
         }
         let job = plan.specification
         plan.member = state.containerMember(record)
@@ -30,29 +32,29 @@ struct GangHook: JobHook {
         }
     }
 
-    private func reportReady(_ record: JobRecord, in runner: JobRunner) async throws {
+    private func reportReady(_ record: JobRecord, in context: HookContext) async throws {
         var listener: MemberListener?
         if record.address == nil {
             let address =
-                record.specification.usesHostNetwork ? await runner.newestState.hostAddress(of: runner.node) : nil
+                record.specification.usesHostNetwork ? await context.newestState.hostAddress(of: context.node) : nil
             listener = MemberListener(address: address ?? .loopbackHost, port: try Self.freePorts())
         }
         let ready = GangCommand.memberReady(
             job: record.id,
             incarnation: record.incarnation,
             listener: listener,
-            time: runner.now()
+            time: context.now()
         )
-        if let refusal = await runner.report([.gang(ready)]).last?.refusal { throw refusal }
+        if let refusal = await context.report([.gang(ready)]).last?.refusal { throw refusal }
     }
 
     /// The leader bounds this wait: at the start timeout it stops the member.
-    private func released(_ record: JobRecord, in runner: JobRunner) async throws -> ClusterState {
+    private func released(_ record: JobRecord, in context: HookContext) async throws -> ClusterState {
         let (changes, signal) = AsyncStream<Void>.makeStream(bufferingPolicy: .bufferingNewest(1))
-        runner.operation?.recordChanged = { _ in signal.yield() }
+        context.onRecordChange { _ in signal.yield() }
         signal.yield()
         for await _ in changes {
-            let state = await runner.newestState
+            let state = await context.newestState
             guard let newest = state.job(record.id), newest.incarnation == record.incarnation, newest.state == .starting
             else { break }
             if newest.member?.isReleased == true { return state }

@@ -1,5 +1,6 @@
 package import JobModel
 package import ClusterState
+import QoS
 package import ResourceSamples
 
 /// One concern in the life of a job's containers, as a hook of Nomad's task runner.
@@ -8,42 +9,42 @@ package import ResourceSamples
 /// end between any two calls, so each stage must be safe to repeat.
 @NodeActor package protocol JobHook: Sendable {
     /// Completes the plan of a new container, but not of a restored one; an error fails the start.
-    func prestart(_ plan: inout ContainerPlan, of record: JobRecord, in runner: JobRunner) async throws
+    func prestart(_ plan: inout ContainerPlan, of record: JobRecord, in context: HookContext) async throws
     /// The container runs here: started, restored, migrated to this node, or adopted from the previous agent.
     ///
     /// `start` is the time of a start or restore, which is reported next; nil when the state has it already.
     /// `record` is from before the container was made.
-    func running(_ key: ContainerKey, of record: JobRecord, since start: Timestamp?, in runner: JobRunner) async
+    func running(_ key: ContainerKey, of record: JobRecord, since start: Timestamp?, in context: HookContext) async
     /// The job's record may have changed; also called during an operation, and for jobs without a container here.
-    func update(_ record: JobRecord, in runner: JobRunner)
+    func update(_ record: JobRecord, in context: HookContext)
     /// The container has ended and its files still exist; returns commands that are written just before its exit.
     func exited(
         _ key: ContainerKey,
         with exit: ContainerExit,
         lastSample: CgroupSample?,
-        in runner: JobRunner
+        in context: HookContext
     ) async -> [Command]
     /// The exit is durable, or the start has failed; called in reverse order, before the container is removed.
-    func cleanup(_ key: ContainerKey, in runner: JobRunner) async
+    func cleanup(_ key: ContainerKey, in context: HookContext) async
 }
 
 extension JobHook {
     /// Does nothing.
-    package func prestart(_ plan: inout ContainerPlan, of record: JobRecord, in runner: JobRunner) async throws {}
+    package func prestart(_ plan: inout ContainerPlan, of record: JobRecord, in context: HookContext) async throws {}
     /// Does nothing.
-    package func running(_ key: ContainerKey, of record: JobRecord, since start: Timestamp?, in runner: JobRunner) async
+    package func running(_ key: ContainerKey, of record: JobRecord, since start: Timestamp?, in context: HookContext) async
     {}
     /// Does nothing.
-    package func update(_ record: JobRecord, in runner: JobRunner) {}
+    package func update(_ record: JobRecord, in context: HookContext) {}
     /// Reports nothing.
     package func exited(
         _ key: ContainerKey,
         with exit: ContainerExit,
         lastSample: CgroupSample?,
-        in runner: JobRunner
+        in context: HookContext
     ) async -> [Command] { [] }
     /// Does nothing.
-    package func cleanup(_ key: ContainerKey, in runner: JobRunner) async {}
+    package func cleanup(_ key: ContainerKey, in context: HookContext) async {}
 }
 
 extension NodeController {
@@ -51,16 +52,24 @@ extension NodeController {
     ///
     /// The environment comes first: it needs a leader, and without one the start is postponed before any download.
     /// The wait for the other members of a gang comes last.
-    package nonisolated static var standardHooks: [any JobHook] {
+    func makeStandardHooks() -> [any JobHook] {
         [
-            SecretsHook(), AgentAddressHook(), VolumeHook(), ImageHook(), ProvenanceHook(), FilesHook(), GPULimitHook(),
-            TimeLimitHook(),
-            OutputHook(),
-            CallHook(),
+            EnvironmentHook(decrypt: unsealed),
+            AgentAddressHook(),
+            VolumeHook(watchQuota: { [weak self] id in self?.watchQuota(of: id) }),
+            ImageHook(host: host),
+            ProvenanceHook(),
+            FilesHook(host: host),
+            GPULimitHook(host: host as? any GPUHost),
+            TimeLimitHook(host: host),
+            OutputHook(host: host),
+            CallHook(host: host as? any CallHost),
             MemoryKillHook(),
-            LateEndHook(),
-            DatabaseHook(),
-            HealthHook(), MountedFilesHook(), GangHook(),
+            LateEndHook(describeExternalLoad: { [weak self] job in self?.qos.outsideText(job) ?? "" }),
+            DatabaseHook(host: host),
+            HealthHook(host: host as? any InstanceHost),
+            MountedFilesHook(host: host, images: images),
+            GangHook(gangSecret: gangSecret),
         ]
     }
 }

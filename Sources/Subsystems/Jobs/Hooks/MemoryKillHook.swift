@@ -8,11 +8,28 @@ struct MemoryKillHook: JobHook {
         _ key: ContainerKey,
         with exit: ContainerExit,
         lastSample: CgroupSample?,
-        in runner: JobRunner
+        in context: HookContext
     ) async -> [Command] {
         if case .signalled(_, isOutOfMemory: true) = exit { return [] }
-        guard let lastSample, let warning = runner.memoryWarning(await runner.newestState.job(key.job), lastSample)
+        guard let lastSample, let warning = context.memoryWarning(await context.newestState.job(key.job), lastSample)
         else { return [] }
         return [.job(.note([warning]))]
+    }
+}
+
+extension HookContext {
+    /// A warning about the OOM kills that were not reported yet.
+    func memoryWarning(_ record: JobRecord?, _ sample: CgroupSample) -> Decision? {
+        guard let record, let told = container?.toldMemoryKills, sample.memoryKills > told else {
+            return nil
+        }
+        container?.toldMemoryKills = sample.memoryKills
+        container?.memoryKillsToldAt = now()
+        let shortage = MemoryShortage(
+            killed: sample.memoryKills - told,
+            node: sample.isMachineOutOfMemory ? node : nil,
+            memoryLimit: record.memoryLimit
+        )
+        return JobEvent.processesKilled(shortage).decision(for: record.id, at: now())
     }
 }

@@ -6,20 +6,21 @@ import class Containers.WritePermit
 
 /// Stores a job's output when its last container has ended.
 struct OutputHook: JobHook {
-    func update(_ record: JobRecord, in runner: JobRunner) {
-        if case .cancel = record.request { runner.container?.abandonOutput?() }
+    let host: any ContainerHost
+
+    func update(_ record: JobRecord, in context: HookContext) {
+        if case .cancel = record.request { context.container?.abandonOutput?() }
     }
 
     func exited(
         _ key: ContainerKey,
         with exit: ContainerExit,
         lastSample: CgroupSample?,
-        in runner: JobRunner
+        in context: HookContext
     ) async -> [Command] {
-        let state = await runner.newestState
-        let node = runner.node
-        let host = runner.host
-        let now = runner.now
+        let state = await context.newestState
+        let node = context.node
+        let now = context.now
         guard let record = state.job(key.job), record.specification.files.hasOutput, record.call == nil,
             record.incarnation == key.incarnation, record.node == node, record.endsForGood(with: exit)
         else { return [] }
@@ -28,12 +29,12 @@ struct OutputHook: JobHook {
         if isDataset, !exit.isSuccess || record.state == .stopping || record.member?.number ?? 0 > 0 { return [] }
         let output = record.specification.files.output
         let place = record.outputPlace + (record.specification.outputFolder == nil ? "" : " of node \(node)")
-        let permit = runner.writePermit(for: key)
+        let permit = context.writePermit(for: key)
         let storing = Task(name: "job.output") {
             await permit.run { await host.storeOutput(of: key, for: record, under: state.securityContext(of: record)) }
         }
         // A job that was cancelled before its end still gets its output.
-        if record.state != .stopping { runner.container?.abandonOutput = { storing.cancel() } }
+        if record.state != .stopping { context.container?.abandonOutput = { storing.cancel() } }
         let stored = await withTaskCancellationHandler(
             operation: { await storing.value },
             onCancel: { storing.cancel() }

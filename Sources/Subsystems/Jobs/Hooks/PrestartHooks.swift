@@ -2,9 +2,11 @@ import JobModel
 import ClusterState
 
 /// Decrypts the job's environment, and adds the variables of its array, schedule, workflow or service.
-struct SecretsHook: JobHook {
-    func prestart(_ plan: inout ContainerPlan, of record: JobRecord, in runner: JobRunner) async throws {
-        var environment = try await runner.controller.unsealed(record).environment
+struct EnvironmentHook: JobHook {
+    let decrypt: @Sendable (JobRecord) async throws -> JobSpecification
+
+    func prestart(_ plan: inout ContainerPlan, of record: JobRecord, in context: HookContext) async throws {
+        var environment = try await decrypt(record).environment
         if let port = record.specification.service?.port, !environment.contains(where: { $0.name == "PORT" }) {
             environment.append(JobSpecification.EnvironmentVariable(name: "PORT", value: "\(port)"))
         }
@@ -18,11 +20,11 @@ struct SecretsHook: JobHook {
 
 /// Tells a job that has a token where it finds agents.
 struct AgentAddressHook: JobHook {
-    func prestart(_ plan: inout ContainerPlan, of record: JobRecord, in runner: JobRunner) async throws {
+    func prestart(_ plan: inout ContainerPlan, of record: JobRecord, in context: HookContext) async throws {
         guard record.token != nil else { return }
-        let state = await runner.newestState
+        let state = await context.newestState
         let name = "GODWIT_AGENT"
-        guard let node = state.node(runner.node) else { return }
+        guard let node = state.node(context.node) else { return }
         // More than its own node, which it may leave by a migration.
         var agents = [node.address] + state.seeds(at: node.site)
         agents += plan.specification.environment.filter { $0.name == name }.map(\.value)
@@ -33,20 +35,23 @@ struct AgentAddressHook: JobHook {
 
 /// Fetches the job's image; the tasks of an array share theirs.
 struct ImageHook: JobHook {
-    func prestart(_ plan: inout ContainerPlan, of record: JobRecord, in runner: JobRunner) async throws {
+    let host: any ContainerHost
+
+    func prestart(_ plan: inout ContainerPlan, of record: JobRecord, in context: HookContext) async throws {
         guard record.specification.hasContainer else { return }
         plan.array = record.isTask ? record.parent : nil
-        plan.image = runner.blockRun?.image
-        plan.image = try await runner.host.image(for: plan)
-        runner.blockRun?.image = plan.image
+        plan.image = try await host.image(for: plan)
     }
 }
 
 /// Fetches the job's input files, its data sets and the stored secrets that it names.
 struct FilesHook: JobHook {
-    func prestart(_ plan: inout ContainerPlan, of record: JobRecord, in runner: JobRunner) async throws {
+    let host: any ContainerHost
+
+    func prestart(_ plan: inout ContainerPlan, of record: JobRecord, in context: HookContext) async throws {
         guard plan.specification.hasFiles || plan.specification.usesDatasets else { return }
-        let supplies = try await runner.host.supplies(for: plan)
-        (plan.files, plan.specification.environment) = supplies
+        let supplies = try await host.supplies(for: plan)
+        plan.files = supplies.files
+        plan.specification.environment = supplies.environment
     }
 }

@@ -4,11 +4,11 @@ import JobModel
 
 /// Records the digest of the image of a job with data sets, before its program can read or write them.
 struct ProvenanceHook: JobHook {
-    func prestart(_ plan: inout ContainerPlan, of record: JobRecord, in runner: JobRunner) async throws {
+    func prestart(_ plan: inout ContainerPlan, of record: JobRecord, in context: HookContext) async throws {
         guard let known = record.datasets?.imageDigests else { return }
         let upload = record.specification.files.imageDigest.map { "sha256:\($0)" }
         guard let digest = plan.image?.pin.manifestDigest ?? upload, !known.contains(digest) else { return }
-        await runner.report([.dataset(.reportImage(job: record.id, digest: digest))])
+        await context.report([.dataset(.reportImage(job: record.id, digest: digest))])
         try Task.checkCancellation()
     }
 }

@@ -5,23 +5,25 @@ import Logging
 
 /// Keeps the alarm of a container's shim at the job's time limit, so that the limit holds without an agent.
 struct TimeLimitHook: JobHook {
-    func running(_ key: ContainerKey, of record: JobRecord, since start: Timestamp?, in runner: JobRunner) async {
+    let host: any ContainerHost
+
+    func running(_ key: ContainerKey, of record: JobRecord, since start: Timestamp?, in context: HookContext) async {
         guard let start, record.specification.scheduling.timeLimit != nil,
-            let record = await runner.newestState.job(key.job)
+            let record = await context.newestState.job(key.job)
         else { return }
-        setAlarm(record, started: start, in: runner)
+        setAlarm(record, started: start, in: context)
     }
 
-    func update(_ record: JobRecord, in runner: JobRunner) { setAlarm(record, in: runner) }
+    func update(_ record: JobRecord, in context: HookContext) { setAlarm(record, in: context) }
 
     /// Lets a container's alarm follow its record; `started` is a start that the record does not know yet.
-    private func setAlarm(_ record: JobRecord, started: Timestamp? = nil, in runner: JobRunner) {
-        guard let status = runner.container, status.key.incarnation == record.lease?.incarnation ?? record.incarnation,
+    private func setAlarm(_ record: JobRecord, started: Timestamp? = nil, in context: HookContext) {
+        guard let status = context.container, status.key.incarnation == record.lease?.incarnation ?? record.incarnation,
             let began = started ?? record.incarnationStarted
         else { return }
         let end = started.flatMap { start in record.runTimeLeft(at: start).map { start + $0 } } ?? record.latestEnd
         guard let end, !(status.isPaused && record.isToBeFrozen) else {
-            return setAlarm(nil, of: status.key, in: runner)
+            return setAlarm(nil, of: status.key, in: context)
         }
         var warning = record.specification.scheduling.warning
         // What was due before this container took over was told to the one before.
@@ -30,27 +32,19 @@ struct TimeLimitHook: JobHook {
         setAlarm(
             ContainerAlarm(end: end, warning: warning, overtime: record.specification.overtime),
             of: status.key,
-            in: runner
+            in: context
         )
     }
 
-    private func setAlarm(_ alarm: ContainerAlarm?, of key: ContainerKey, in runner: JobRunner) {
-        guard let status = runner.container, status.exit == nil, status.alarm != alarm || status.isAlarmUnknown
+    private func setAlarm(_ alarm: ContainerAlarm?, of key: ContainerKey, in context: HookContext) {
+        guard let status = context.container, status.exit == nil, status.alarm != alarm || status.isAlarmUnknown
         else { return }
-        runner.container?.alarm = alarm
-        runner.container?.isAlarmUnknown = false
-        do { try runner.host.setAlarm(alarm, of: key) } catch {
+        context.container?.alarm = alarm
+        context.container?.isAlarmUnknown = false
+        do { try host.setAlarm(alarm, of: key) } catch {
             // The shim of an older release has none to take back.
             guard alarm != nil else { return }
-            runner.logger.warning("container.alarm.failed", metadata: ["container": "\(key)", "error": "\(error)"])
+            context.logger.warning("container.alarm.failed", metadata: ["container": "\(key)", "error": "\(error)"])
         }
-    }
-}
-
-extension JobRunner {
-    /// Kills a container past its time limit: its shim may be gone, of an older release, or held up by a disk.
-    func endIfOverdue() {
-        guard let container, container.exit == nil, operation == nil, let alarm = container.alarm else { return }
-        if now() >= alarm.kill { end(container.key, grace: .zero) }
     }
 }

@@ -13,16 +13,18 @@ import LinuxSystem
         case wait(reason: String)
     }
 
-    private let runner: JobRunner
+    private let context: HookContext
     private let host: any FileRollbackHost
+    private let images: any CheckpointStore
     private let plan: ContainerPlan
     private let record: JobRecord
 
     /// Nil for a job that has no such files.
-    init?(_ plan: ContainerPlan, of record: JobRecord, in runner: JobRunner) {
-        guard plan.specification.comparesFiles, let host = runner.host.fileRollback else { return nil }
-        self.runner = runner
+    init?(_ plan: ContainerPlan, of record: JobRecord, host: any ContainerHost, images: any CheckpointStore, in context: HookContext) {
+        guard plan.specification.comparesFiles, let host = host.fileRollback else { return nil }
+        self.context = context
         self.host = host
+        self.images = images
         self.plan = plan
         self.record = record
     }
@@ -46,13 +48,13 @@ import LinuxSystem
         switch findings.action(rule, for: origin) {
         case nil: return .proceed
         case .continue:
-            await runner.warnAboutFiles("Check its results. It continued although \(text)")
+            await context.warnAboutFiles("Check its results. It continued although \(text)")
             return .proceed
         case .restart:
-            await runner.warnAboutFiles("It started from the beginning, because \(text)")
+            await context.warnAboutFiles("It started from the beginning, because \(text)")
             return .restart(reason: "Its mounted files no longer match \(name).")
         case .wait:
-            let command = "godwit job restore \(await runner.newestState.attemptOwner(of: record).id)"
+            let command = "godwit job restore \(await context.newestState.attemptOwner(of: record).id)"
             let choice = "`\(command) --generation \(entry.generation)` or `\(command) --from-beginning`"
             return .wait(reason: "Decide with \(choice), because \(text)")
         }
@@ -61,7 +63,7 @@ import LinuxSystem
     /// Takes the files back to the beginning, if this attempt has run before.
     func prepareStart() async throws {
         guard let attempt = plan.trackedAttempt, plan.key.incarnation.rawValue > 1 else { return }
-        let owner = await runner.newestState.attemptOwner(of: record)
+        let owner = await context.newestState.attemptOwner(of: record)
         let rollbacks = try await compare(
             host.writableMounts(of: plan, images: nil),
             with: .beginning(attempt: attempt, wasInterrupted: owner.wasInterrupted),
@@ -71,7 +73,7 @@ import LinuxSystem
         var findings = Self.findings(of: rollbacks)
         try await putBack(rollbacks, to: "its start", &findings)
         guard !findings.isEmpty else { return }
-        await runner.warnAboutFiles("Check its results. It ran again although \(findings.text(since: "its start"))")
+        await context.warnAboutFiles("Check its results. It ran again although \(findings.text(since: "its start"))")
     }
 
     /// Extracts the checkpoint without its memory, for the journal in it.
@@ -81,7 +83,7 @@ import LinuxSystem
     ) async throws -> (mounts: [TrackedMount], isStopped: Bool) {
         let folders = try await checkpoints.makeRestoreFolders(plan.key)
         do {
-            try await runner.images.extract(job: record.id, generation: entry.generation, into: folders, lazily: true)
+            try await images.extract(job: record.id, generation: entry.generation, into: folders, lazily: true)
                 .pages?.close()
             let mounts = try await host.writableMounts(of: plan, images: folders.images)
             let isStopped = host.wasStopped(record.id, at: entry.segment, images: folders.images)
@@ -104,8 +106,8 @@ import LinuxSystem
             incarnation: plan.key.incarnation.rawValue,
             unusedIncarnation: record.lastIncarnation?.rawValue
         )
-        let neighbours = await runner.newestState.neighbours(of: record, since: time)
-        let members = await runner.newestState.otherMembers(of: record)
+        let neighbours = await context.newestState.neighbours(of: record, since: time)
+        let members = await context.newestState.otherMembers(of: record)
         return try await tryOnThread {
             try mounts.map { try MountRollback($0, to: point, neighbours: neighbours, members: members) }
         }
@@ -119,11 +121,11 @@ import LinuxSystem
         // Half a rollback could take away the only result of an input that is gone.
         guard findings.conflicts.isEmpty else { return findings.doubts += rollbacks.flatMap(\.changes) }
         for rollback in rollbacks {
-            let present = await runner.newestState.job(record.id)
+            let present = await context.newestState.job(record.id)
             guard present?.incarnation == plan.key.incarnation, present?.state != .stopping else {
                 throw CancellationError()
             }
-            guard !plan.isFenced || runner.fence.mayRun else { throw StartFenced() }
+            guard !plan.isFenced || context.hasLease else { throw StartFenced() }
             let result = try await tryOnThread { try rollback.apply() }
             findings.conflicts += result.failed
             findings.failure = findings.failure ?? result.failure
@@ -136,18 +138,18 @@ import LinuxSystem
             result.changed.isEmpty
                 ? nil : "Files were put back as they were at \(point): \(FileFindings.list(result.changed)).",
             result.setAsideOnNode.map {
-                "What changed after \(point) is kept for a week on node \(runner.node), in \($0)."
+                "What changed after \(point) is kept for a week on node \(context.node), in \($0)."
             },
         ].compactMap(\.self)
-        if !sentences.isEmpty { await runner.noteFilesPutBack(sentences.joined(separator: " ")) }
+        if !sentences.isEmpty { await context.noteFilesPutBack(sentences.joined(separator: " ")) }
         if !result.renumbered.isEmpty {
-            await runner.warnAboutFiles(
+            await context.warnAboutFiles(
                 "Open files that were deleted after \(point) came back as copies, which a program may refuse to change "
                     + "or delete: \(FileFindings.list(result.renumbered))."
             )
         }
         guard let folder = result.setAsideInMount else { return }
-        await runner.warnAboutFiles(
+        await context.warnAboutFiles(
             "For lack of space, what it wrote after \(point) was moved to a folder that you can delete: \(folder)."
         )
     }

@@ -1,4 +1,5 @@
 import ClusterState
+import Copies
 import FileJournal
 import JobModel
 import LinuxSystem
@@ -7,28 +8,31 @@ import ResourceSamples
 
 /// Undoes what an interrupted job wrote before it starts again, and adds its warnings to its output file at its end.
 struct MountedFilesHook: JobHook {
-    func prestart(_ plan: inout ContainerPlan, of record: JobRecord, in runner: JobRunner) async throws {
-        try await FileRecovery(plan, of: record, in: runner)?.prepareStart()
+    let host: any ContainerHost
+    let images: any CheckpointStore
+
+    func prestart(_ plan: inout ContainerPlan, of record: JobRecord, in context: HookContext) async throws {
+        try await FileRecovery(plan, of: record, host: host, images: images, in: context)?.prepareStart()
     }
 
     func exited(
         _ key: ContainerKey,
         with exit: ContainerExit,
         lastSample: CgroupSample?,
-        in runner: JobRunner
+        in context: HookContext
     ) async -> [Command] {
-        let state = await runner.newestState
+        let state = await context.newestState
         guard let record = state.job(key.job), record.incarnation == key.incarnation, record.member?.number ?? 0 == 0,
             case let owner = state.attemptOwner(of: record), let warnings = owner.fileWarnings,
             let file = owner.logFile,
-            record.endsForGood(with: exit), runner.fence.mayRun, let host = runner.host.fileRollback
+            record.endsForGood(with: exit), context.hasLease, let host = host.fileRollback
         else { return [] }
         let text = warnings.map { "godwit: warning: \($0)\n" }.joined()
         do {
-            let mounts = try await host.writableMounts(of: runner.plan(record, key), images: nil)
+            let mounts = try await host.writableMounts(of: context.plan(record, key), images: nil)
             _ = try await tryOnThread { try mounts.contains { try $0.append(text, to: file) } }
         } catch {
-            runner.logger.warning("job.warning.unwritten", metadata: ["job": "\(key.job)", "error": "\(error)"])
+            context.logger.warning("job.warning.unwritten", metadata: ["job": "\(key.job)", "error": "\(error)"])
         }
         return []
     }

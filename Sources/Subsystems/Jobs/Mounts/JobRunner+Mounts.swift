@@ -1,32 +1,12 @@
 import ClusterState
 import JobModel
-import Logging
 
-// Starts and restores that fail through the node's fault.
+// Checks of the mounts that jobs need, before a start and while they run.
 extension JobRunner {
     /// Throws a ``MountFault`` if the node cannot give the job one of its paths.
     func checkMounts(of record: JobRecord) async throws {
         guard record.specification.touchesNodePaths else { return }
         try await settings.mounts.check(record, on: node, await newestState)
-    }
-
-    /// Hands the job back for another node; false if the state does not take it, as during an upgrade.
-    func declineStart(_ key: ContainerKey, _ code: Reason.Code, because reason: String) async -> Bool {
-        logger.warning("job.start.declined", metadata: ["job": "\(job)", "reason": "\(reason)"])
-        if blockRun?.key == key {
-            // The state does not know yet that this task has begun.
-            let write = controller.taskReporter.add(TaskRun(job: job, incarnation: key.incarnation))
-            controller.taskReporter.hurry()
-            await controller.applied(write)
-        }
-        let command = JobCommand.startDeclined(
-            job: job,
-            incarnation: key.incarnation,
-            reason: reason,
-            code: code,
-            time: now()
-        )
-        return await report([.job(command)]).last?.acceptance != nil
     }
 }
 

@@ -29,14 +29,14 @@ extension JobRunner {
             // Whatever was being done with it when the last agent ended, only a pause lets it stand still.
             if !host.isPaused(key) { try? await host.checkpoints?.thaw(key) }
             try? host.setCPULimit(record.cpuLimit, of: key)
-            for hook in controller.hooks { await hook.running(key, of: record, since: nil, in: self) }
+            for hook in controller.hooks { await hook.running(key, of: record, since: nil, in: hookContext) }
             await report([.job(.adopted(job: key.job, incarnation: key.incarnation, time: now()))])
         }
     }
 
     /// Reports a container that the record names and the host does not have.
     func reportGone(_ record: JobRecord, stored: [CheckpointRecord]) async {
-        guard !record.specification.isMirrored else { return }
+        guard !driver(for: record).runsExternally else { return }
         switch record.state {
         case .running, .checkpointing, .stopping:
             await settleInterruptedCheckpoint(record, stored: stored)

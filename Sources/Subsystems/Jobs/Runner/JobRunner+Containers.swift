@@ -1,16 +1,13 @@
 import JobModel
 import ClusterState
-import CoreMetrics
 import Logging
-import Metrics
 import ResourceSamples
-import Telemetry
-import Transport
 import Waiting
 
+import struct Containers.ContainerAlarm
 import struct Containers.ContainerIsolation
 
-// Starting, stopping and losing containers.
+// Planning, watching and stopping the job's container, whichever driver, restore or migration creates it.
 extension JobRunner {
     func plan(_ record: JobRecord, _ key: ContainerKey) async -> ContainerPlan {
         let securityContext = record.account == nil ? nil : await newestState.securityContext(of: record)
@@ -60,106 +57,14 @@ extension JobRunner {
         max(runtimeStatus?.allocation ?? .zero, min(settings.capacity, 1))
     }
 
-    /// Starts a container; `previous` ran the task before this one in its block.
-    func start(_ record: JobRecord, _ key: ContainerKey, after previous: JobRunner? = nil) {
-        if record.specification.isWarm { return callService(record, key) }
+    /// Starts timing an array task; the times of an array's tasks decide the size of its blocks.
+    func beginTimingTask(_ record: JobRecord) {
         taskStart = record.isTask ? record.parent.map { ($0, now()) } : nil
-        enterBlock(record, key, after: previous)
-        operate(.start) { [self] in
-            let began = ContinuousClock.now
-            if blockRun?.allocation == nil { await controller.decideForStart() }
-            let plan = await plan(record, key)
-            if await startClone(plan, of: record) { return await running(plan, of: record, isRestored: true) }
-            // A task of its own, so that a start that waits for an image can be given up.
-            let making = Task(name: "container.start") {
-                var plan = plan
-                if plan.network != nil, host.network == nil { throw MissingAbility.network }
-                if let denied = settings.hostAccess.denial(of: plan.specification) {
-                    throw RPCFailure(.forbidden, "node \(node) does not allow \(denied)")
-                }
-                try await checkMounts(of: record)
-                for hook in controller.hooks { try await hook.prestart(&plan, of: record, in: self) }
-                if record.sharesMemory { plan.memoryShare = controller.memoryShare }
-                try await host.start(plan)
-            }
-            await offerGivingUp { _ in making.cancel() }
-            do {
-                try await making.value
-            } catch let failure as RPCFailure where failure.code == .unavailable {
-                // That no leader gave the environment is not the job's fault: the next look at it asks again.
-                logger.warning("job.start.postponed", metadata: ["job": "\(key.job)", "reason": "\(failure)"])
-                return await cleanUp(key)
-            } catch let fault as MountFault {
-                return await startFailed(key, throughNode: fault.code, "\(fault)")
-            } catch is StartFenced {
-                await startFailed(key, .fenced)
-                return
-            } catch {
-                if let problem = settings.diskProblem() {
-                    await startFailed(key, throughNode: .diskFull, "\(problem) (\(error))")
-                } else {
-                    await startFailed(key, error is CancellationError ? "it was being stopped" : "\(error)")
-                }
-                return
-            }
-            metrics.containerStart.record(duration: began.duration(to: .now))
-            if blockRun?.key == key { return await runningInBlock(plan, of: record) }
-            await running(plan, of: record)
-        }
     }
 
-    private func startFailed(_ key: ContainerKey, _ reason: String) async {
-        let exit = ContainerExit.notStarted(reason: reason)
-        await startFailed(key, await gpuCause(of: exit) ?? exit)
-    }
-
-    /// A fault of the node uses no retry, and another node may take the job.
-    private func startFailed(_ key: ContainerKey, throughNode code: Reason.Code, _ reason: String) async {
-        if await declineStart(key, code, because: reason) { return await cleanUp(key) }
-        await note(.notStarted(on: node, code, reason))
-        await startFailed(key, .lost)
-    }
-
-    private func startFailed(_ key: ContainerKey, _ exit: ContainerExit) async {
-        logger.warning("job.start.failed", metadata: ["job": "\(key.job)", "reason": "\(exit.sentence)"])
-        if blockRun?.key == key {
-            await endedInBlock(key, TaskRun.End(exit, at: now(), consumed: nil))
-        } else {
-            await report([
-                .job(.exited(job: key.job, incarnation: key.incarnation, exit: exit, consumed: nil, time: now()))
-            ])
-        }
-        await cleanUp(key)
-    }
-
-    private func cleanUp(_ key: ContainerKey) async {
-        for hook in controller.hooks.reversed() { await hook.cleanup(key, in: self) }
-    }
-
-    /// Takes note of a container that runs, and reports it.
-    ///
-    /// Whether a restored one has got its limits is seen when they are written once more.
-    func running(_ plan: ContainerPlan, of record: JobRecord, isRestored: Bool = false) async {
-        let (cpuLimit, memoryLimit) = isRestored ? (nil, nil) : (plan.cpuLimit, plan.memoryLimit)
-        let outcomes = try? await startReport.run {
-            watch(plan.key, allocation: plan.allocation, cpuLimit: cpuLimit, memoryLimit: memoryLimit)
-            let moment = now()
-            // Before a leader is asked: there may be none.
-            for hook in controller.hooks { await hook.running(plan.key, of: record, since: moment, in: self) }
-            return await report([.job(.started(job: job, incarnation: plan.key.incarnation, time: moment))])
-        }
-        if let refusal = outcomes?.last?.refusal, await !isStartRecorded(plan.key) {
-            // Somebody else's word is newer; this container has no right to run.
-            logger.warning("job.start.stale", metadata: ["job": "\(plan.key)", "reason": "\(refusal)"])
-            try? await host.stop(plan.key, grace: .zero)
-        }
-        await controller.decideNow()
-    }
-
-    /// A report that is repeated after an unknown outcome is refused although the first one counted.
-    private func isStartRecorded(_ key: ContainerKey) async -> Bool {
-        guard let record = await newestState.job(job) else { return false }
-        return record.incarnation == key.incarnation && record.incarnationStarted != nil
+    /// Runs the cleanup hooks.
+    func cleanUp(_ key: ContainerKey) async {
+        for hook in controller.hooks.reversed() { await hook.cleanup(key, in: hookContext) }
     }
 
     func watch(_ key: ContainerKey, allocation: VCPUCount, cpuLimit: VCPUCount?, memoryLimit: ByteCount?) {
@@ -206,43 +111,22 @@ extension JobRunner {
         try? await startReport.run {}
         var commands: [Command] = []
         for hook in controller.hooks {
-            commands += await hook.exited(key, with: cause, lastSample: last, in: self)
+            commands += await hook.exited(key, with: cause, lastSample: last, in: hookContext)
             // This agent stops; the next one runs the hooks again.
             if Task.isCancelled { return }
         }
-        if blockRun?.key == key {
-            if !commands.isEmpty { await report(commands) }
-            guard await endedInBlock(key, TaskRun.End(cause, at: moment, consumed: last?.cpuTime)) else { return }
-            await cleanUp(key)
-            await discard(key)
-            return await controller.reconcile([job])
-        }
-        commands.append(
-            .job(
-                .exited(
-                    job: key.job,
-                    incarnation: key.incarnation,
-                    exit: await knownToCluster(cause),
-                    consumed: last?.cpuTime,
-                    time: moment,
-                    vcpus: available
-                )
-            )
+        let end = ContainerEnd(
+            exit: cause,
+            time: moment,
+            cpuTime: last?.cpuTime,
+            availableVCPUs: available,
+            hookCommands: commands
         )
-        let outcomes = await report(commands)
-        // This agent stops. The next one learns of the end from the container's folder, or would run the job again.
-        guard !outcomes.isEmpty else { return }
-        if let refusal = outcomes.last?.refusal, refusal.code != .stale {
-            logger.debug("container.exit.refused", metadata: ["container": "\(key)", "reason": "\(refusal)"])
-        }
-        await cleanUp(key)
-        await discard(key)
-        await controller.decideNow()
-        await controller.reconcile([key.job])
+        await driver(ofContainer: key).finish(key, end)
     }
 
     /// Deletes what is left of a container that has ended.
-    private func discard(_ key: ContainerKey) async {
+    func discard(_ key: ContainerKey) async {
         do {
             try await host.remove(key)
         } catch {
@@ -268,12 +152,6 @@ extension JobRunner {
         }
     }
 
-    /// An exit as every node of the cluster can read it.
-    private func knownToCluster(_ exit: ContainerExit) async -> ContainerExit {
-        guard exit == .shutdown else { return exit }
-        return await newestState.mayUse(.shutdownExits) ? exit : .lost
-    }
-
     /// Reports that a container which should exist does not.
     func reportLost(_ key: ContainerKey) {
         operate(.report) { [self] in
@@ -281,5 +159,11 @@ extension JobRunner {
                 .job(.exited(job: key.job, incarnation: key.incarnation, exit: .lost, consumed: nil, time: now()))
             ])
         }
+    }
+
+    /// Kills a container past its time limit: its shim may be gone, of an older release, or held up by a disk.
+    func endIfOverdue() {
+        guard let container, container.exit == nil, operation == nil, let alarm = container.alarm else { return }
+        if now() >= alarm.kill { end(container.key, grace: .zero) }
     }
 }

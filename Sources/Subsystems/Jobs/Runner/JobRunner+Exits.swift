@@ -53,27 +53,12 @@ extension JobRunner {
         return highest.rawValue >= settings.memory.rawValue / 2
     }
 
-    /// A warning about the OOM kills that were not reported yet.
-    func memoryWarning(_ record: JobRecord?, _ sample: CgroupSample) -> Decision? {
-        guard let record, let told = container?.toldMemoryKills, sample.memoryKills > told else {
-            return nil
-        }
-        container?.toldMemoryKills = sample.memoryKills
-        container?.memoryKillsToldAt = now()
-        let shortage = MemoryShortage(
-            killed: sample.memoryKills - told,
-            node: sample.isMachineOutOfMemory ? node : nil,
-            memoryLimit: record.memoryLimit
-        )
-        return JobEvent.processesKilled(shortage).decision(for: record.id, at: now())
-    }
-
     /// Reports OOM kills while the container runs on, since its other processes may wait for the dead ones for ever.
     func reportMemoryKills(_ state: ClusterState) {
         guard let status = container, status.exit == nil, status.recent.count > 1 else { return }
         // One sample ago: if the container ends with them, its exit says more.
         let sample = status.recent[status.recent.count - 2]
-        guard sample.memoryKills > 0, let warning = memoryWarning(state.job(job), sample) else { return }
+        guard sample.memoryKills > 0, let warning = hookContext.memoryWarning(state.job(job), sample) else { return }
         container?.telling = Task(name: "job.note") {
             await status.telling?.value
             await report([.job(.note([warning]))])

@@ -25,29 +25,4 @@ extension JobRunner {
     func noteFilesPutBack(_ sentence: String) async {
         await note(.filesPutBack(redactsPaths ? withoutPaths(sentence) : sentence))
     }
-
-    /// Ends a restore: the job, or its whole gang, drops its checkpoints and starts again without using a retry.
-    func restartFromBeginning(
-        _ key: ContainerKey,
-        insteadOf generation: CheckpointGeneration,
-        because why: String
-    ) async {
-        var failure = RestoreFailure(
-            job: job,
-            incarnation: key.incarnation,
-            generation: generation,
-            reason: why,
-            isDamaged: false,
-            isOutside: true,
-            code: .checkpointOutdated,
-            time: now()
-        )
-        if await newestState.objection(to: .checkpoint(.restoreFailed(failure))) != nil {
-            // During an upgrade only damage makes the state give a checkpoint up; older ones are then tried in turn.
-            failure.isDamaged = true
-            failure.isOutside = nil
-            failure.code = nil
-        }
-        await report([.checkpoint(.restoreFailed(failure))])
-    }
 }

@@ -1,7 +1,9 @@
 import JobModel
 import ClusterState
 import Copies
+import CoreMetrics
 import Logging
+import Metrics
 import QoS
 import Replication
 import Telemetry
@@ -11,7 +13,7 @@ import Waiting
 ///
 /// `JobRecord.task` says what is to be done. The runner does one operation at a time, reports its result as a command,
 /// and looks at the record again.
-@NodeActor package final class JobRunner {
+@NodeActor final class JobRunner {
     /// Memory, devices and disk that are promised to a job.
     struct Claim: Equatable {
         var memory: ByteCount
@@ -82,6 +84,13 @@ import Waiting
     /// Whether it has a container that has not ended.
     var isRunning: Bool { container != nil && container?.exit == nil }
 
+    /// Whether it has neither a container nor an operation.
+    var isIdle: Bool { container == nil && operation == nil }
+
+    var migrator: JobMigrator { JobMigrator(runner: self) }
+    var restorer: ContainerRestorer { ContainerRestorer(runner: self) }
+    var hookContext: HookContext { HookContext(self) }
+
     /// Starts the operation that the job's record asks for, unless one is under way.
     func reconcile(_ state: ClusterState) {
         let record = state.job(job)
@@ -97,14 +106,14 @@ import Waiting
             of: job,
             width: knownWidth
         )
-        if let record { for hook in controller.hooks { hook.update(record, in: self) } }
+        if let record { for hook in controller.hooks { hook.update(record, in: hookContext) } }
         if let operation {
             operation.recordChanged?(record)
             // A stop does not wait for an image or a checkpoint.
             if record?.state == .stopping { operation.giveUp?("the job is being stopped") }
             return
         }
-        dropUnneededDump(record)
+        migrator.outgoing.dropUnneededDump(record)
         guard let record else { return forget() }
         if container == nil, !record.state.mayHaveContainer { claim = nil }
         carryOut(record, state)
@@ -124,13 +133,13 @@ import Waiting
     }
 
     private func carryOut(_ record: JobRecord, _ state: ClusterState) {
-        if record.specification.isMirrored, record.state.mayHaveContainer, record.node == node {
-            return mirror(record)
+        if record.state.mayHaveContainer, record.node == node, case let driver = driver(for: record), driver.runsExternally {
+            return driver.start(record, ContainerKey(job: job, incarnation: record.incarnation))
         }
         if carryOutGPUResume(record) || carryOutPause(record) { return }
         let status = container
         if let migration = record.migration, let task = record.migrationTask(on: node),
-            carryOut(task, record, migration)
+            migrator.carryOut(task, record, migration)
         {
             return
         }
@@ -161,13 +170,13 @@ import Waiting
                 // An older incarnation must be gone before the next one starts.
                 if status.exit == nil { end(status.key, grace: .zero) }
             } else if controller.mayBegin {
-                start(record, ContainerKey(job: record.id, incarnation: incarnation))
+                driver(for: record).start(record, ContainerKey(job: record.id, incarnation: incarnation))
             }
         case .restore(let incarnation, let generation):
             if let status {
                 if status.exit == nil { end(status.key, grace: .zero) }
             } else if controller.mayBegin {
-                restore(record, ContainerKey(job: record.id, incarnation: incarnation), from: generation)
+                restorer.restore(record, ContainerKey(job: record.id, incarnation: incarnation), from: generation)
             }
         case .receive: break
         case .run(let incarnation):
@@ -208,6 +217,21 @@ import Waiting
         if controller.isStopping, operation?.kind == .checkpoint { return giveUp(NodeController.stopReason) }
         if await newestState.job(job)?.state == .stopping { giveUp("the job is being stopped") }
     }
+
+    /// Passes the job's record to the current operation, now and after each change.
+    func observeRecord(_ changed: @escaping @Sendable (JobRecord?) -> Void) async {
+        operation?.recordChanged = changed
+        changed(await newestState.job(job))
+    }
+
+    /// Tracks a container that runs before all its memory is loaded, and calls `arrived` with the result.
+    func followPostCopy(_ key: ContainerKey, then arrived: @escaping @Sendable (PostCopyResult?) async -> Void) {
+        metrics.restoresLazy.increment()
+        postCopy = Task(name: "job.memory") { await arrived(await host.checkpoints?.memoryArrival(of: key)) }
+    }
+
+    /// Adds an event to the job's history.
+    func note(_ event: JobEvent) async { await report([.note(event, of: job, at: now())]) }
 
     /// Proposes commands until they are durable, after the job's unwritten allocations and readings.
     ///

@@ -1,20 +1,29 @@
 import Checkpointing
-import JobModel
 import ClusterState
 import Copies
 import CoreMetrics
+import JobModel
 import Logging
 import Metrics
 import Telemetry
 
-// Restoring a container from a checkpoint.
-extension JobRunner {
+/// Restores a job's container from a checkpoint.
+///
+/// It checks the mounts, fetches a copy of the checkpoint, rolls back mounted files, and runs a ``RestoreShell``. If
+/// only the local copy is damaged, it tries another copy. A failure that the checkpoint did not cause, such as a full
+/// disk, never discards the checkpoint.
+@NodeActor struct ContainerRestorer: RunnerComponent {
+    let runner: JobRunner
+
+    private var images: any CheckpointStore { runner.images }
+    private var copies: any CopySource { runner.copies }
+
     /// Makes the container of an incarnation from a checkpoint.
     func restore(_ record: JobRecord, _ key: ContainerKey, from generation: CheckpointGeneration) {
         let began = ContinuousClock.now
-        operate(.restore) { [self] in
+        runner.operate(.restore) { [self] in
             await controller.decideNow()
-            let plan = await plan(record, key)
+            let plan = await runner.plan(record, key)
             guard let entry = record.checkpoint(generation) else {
                 return await restoreFailed(key, generation, "it is not in the catalog")
             }
@@ -28,7 +37,7 @@ extension JobRunner {
                 case .failed(let reason, _) where code == .checkpointOutdated:
                     return await restartFromBeginning(key, insteadOf: generation, because: reason)
                 case .failed(let reason, _) where code == .mountUnavailable || code == .mountMissing:
-                    if await declineStart(key, code, because: reason) { return }
+                    if await runner.driver(ofContainer: key).declineStart(key, code, because: reason) { return }
                     return await restoreFailed(key, generation, Self.sentence(reason), outside: .restoreBlocked)
                 case .startOver(let passedOver) where await isStillGood(key, generation, passedOver, tries: otherCopies):
                     otherCopies -= 1
@@ -39,7 +48,7 @@ extension JobRunner {
                     metrics.restoreRunning.record(duration: began.duration(to: .now))
                     if let awaited { follow(key, candidate, awaited) }
                     let duration = began.duration(to: .now)
-                    await running(plan, of: record, isRestored: true)
+                    await ContainerDriver(runner: runner).reportStart(plan, of: record, isRestored: true)
                     return await tellRestore(key, candidate, awaited, obstacle, after: duration)
                 case .startOver(let passedOver):
                     return await restoreFailed(key, generation, passedOver.last?.reason ?? "it failed")
@@ -73,7 +82,7 @@ extension JobRunner {
         guard tries > 0, !passedOver.isEmpty, !controller.isStopping, await isStillWanted(key),
             let entry = await newestState.job(key.job)?.checkpoint(generation)
         else { return false }
-        return entry.state == .complete && exchange(&hasDamagedCopy, with: false)
+        return entry.state == .complete && exchange(&runner.hasDamagedCopy, with: false)
     }
 
     /// How often a restore takes another copy of the same generation, when the one that is here turns out to be bad.
@@ -95,7 +104,7 @@ extension JobRunner {
             let missing: MissingAbility = self.host.checkpoints == nil ? .checkpoints : .network
             return (.failed(reason: "\(missing)", passedOver: []), nil, nil, .restoreUnsupported)
         }
-        do { try await checkMounts(of: record) } catch {
+        do { try await runner.checkMounts(of: record) } catch {
             return (
                 .failed(reason: "\(error)", passedOver: []), nil, nil, (error as? MountFault)?.code ?? .restoreBlocked
             )
@@ -116,7 +125,7 @@ extension JobRunner {
         if let (outcome, code) = await putBackFiles(to: candidate.generation, plan, of: record, on: host) {
             return (outcome, nil, nil, code)
         }
-        if plan.specification.gang != nil, await !waitToRestoreWithGang(candidate.generation, plan.key) {
+        if plan.specification.gang != nil, await !runner.waitToRestoreWithGang(candidate.generation, plan.key) {
             return (.failed(reason: "its attempt has ended", passedOver: []), nil, nil, .restoreBlocked)
         }
         // Which generation is tried when this one fails is the replicated state's to say, not this node's.
@@ -131,7 +140,7 @@ extension JobRunner {
                 ? "page faults would delay its first request" : nil,
             onDamage: { generation, reason in await self.noteDamage(generation, reason) }
         )
-        await offerGivingUp { shell.giveUp($0) }
+        await runner.offerGivingUp { shell.giveUp($0) }
         let outcome = await shell.run()
         return (outcome, await shell.awaitedMemory, await shell.lazyObstacle, .restoreBlocked)
     }
@@ -143,7 +152,7 @@ extension JobRunner {
         of record: JobRecord,
         on host: any CheckpointHost
     ) async -> (RestoreOutcome, Reason.Code)? {
-        guard let entry = record.checkpoint(generation), let recovery = FileRecovery(plan, of: record, in: self) else {
+        guard let entry = record.checkpoint(generation), let recovery = FileRecovery(plan, of: record, host: self.host, images: images, in: runner.hookContext) else {
             return nil
         }
         do {
@@ -173,9 +182,9 @@ extension JobRunner {
     }
 
     /// Writes into the catalog that a generation is damaged, or only that this node's copy of it is.
-    func noteDamage(_ generation: CheckpointGeneration, _ reason: String) async {
+    private func noteDamage(_ generation: CheckpointGeneration, _ reason: String) async {
         if await copies.foundDamage(job, generation, reason: reason) {
-            hasDamagedCopy = true
+            runner.hasDamagedCopy = true
             return
         }
         await report([.checkpoint(.checkpointDamaged(job: job, generation: generation, reason: reason, time: now()))])
@@ -199,7 +208,7 @@ extension JobRunner {
     /// Waits, unless the job is to be stopped.
     private func rest(_ pause: Duration) async {
         let nap = Task(name: "restore.pause") { try? await Task.sleep(for: pause) }
-        await offerGivingUp { _ in nap.cancel() }
+        await runner.offerGivingUp { _ in nap.cancel() }
         await nap.value
     }
 
@@ -232,6 +241,127 @@ extension JobRunner {
                 )
             )
         ])
+    }
+
+    /// Ends a restore: the job, or its whole gang, drops its checkpoints and starts again without using a retry.
+    private func restartFromBeginning(
+        _ key: ContainerKey,
+        insteadOf generation: CheckpointGeneration,
+        because why: String
+    ) async {
+        var failure = RestoreFailure(
+            job: job,
+            incarnation: key.incarnation,
+            generation: generation,
+            reason: why,
+            isDamaged: false,
+            isOutside: true,
+            code: .checkpointOutdated,
+            time: now()
+        )
+        if await newestState.objection(to: .checkpoint(.restoreFailed(failure))) != nil {
+            // During an upgrade only damage makes the state give a checkpoint up; older ones are then tried in turn.
+            failure.isDamaged = true
+            failure.isOutside = nil
+            failure.code = nil
+        }
+        await report([.checkpoint(.restoreFailed(failure))])
+    }
+
+    // MARK: Post-copy
+
+    /// Follows the memory of a container that has just been restored; until it has arrived, no checkpoint of it is
+    /// begun.
+    private func follow(_ key: ContainerKey, _ checkpoint: CheckpointRecord, _ awaited: ByteCount) {
+        runner.followPostCopy(key) { await self.arrived(key, checkpoint, awaited, $0) }
+    }
+
+    private func arrived(
+        _ key: ContainerKey,
+        _ checkpoint: CheckpointRecord,
+        _ awaited: ByteCount,
+        _ arrival: PostCopyResult?
+    ) async {
+        switch arrival?.end {
+        case .complete:
+            let duration = arrival?.duration ?? .zero
+            metrics.memoryArrival.record(duration: duration)
+            logger.info(
+                "restore.memory.arrived",
+                metadata: ["container": "\(key)", "bytes": "\(awaited)", "duration": "\(duration.text)"]
+            )
+            runner.postCopy = nil
+            // CRIU says the same of one that ended meanwhile: nothing is missing to it.
+            guard runner.container?.key != key || runner.container?.exit == nil else { break }
+            await note(.memoryArrived(awaited, after: duration))
+        case .failed(let problem):
+            logger.warning(
+                "restore.memory.lost",
+                metadata: ["container": "\(key)", "reason": "\(problem.reason)"]
+            )
+            await note(.memoryLost(from: "checkpoint \(checkpoint.generation)", problem.reason))
+            if case .damaged(let reason) = problem {
+                try? await images.markDamaged(job: key.job, generation: checkpoint.generation, reason: reason)
+                await noteDamage(checkpoint.generation, reason)
+            }
+            runner.postCopy = nil
+        case .containerEnded, nil:
+            runner.postCopy = nil
+        }
+        await controller.reconcile([key.job])
+    }
+
+    /// Says how a container was restored.
+    private func tellRestore(
+        _ key: ContainerKey,
+        _ checkpoint: CheckpointRecord,
+        _ awaited: ByteCount?,
+        _ obstacle: String?,
+        after duration: Duration
+    ) async {
+        logger.info(
+            "restore.running",
+            metadata: [
+                "container": "\(key)", "generation": "\(checkpoint.generation)", "duration": "\(duration.text)",
+                "awaited": "\(awaited ?? .zero)", "obstacle": "\(obstacle ?? "")",
+            ]
+        )
+        await note(.resumed(after: duration, awaited: awaited, obstacle: obstacle))
+    }
+
+    // MARK: Clones
+
+    /// Whether the container runs as a clone; if not, nothing of it exists and it can be started cold.
+    func startClone(_ plan: ContainerPlan, of record: JobRecord) async -> Bool {
+        guard record.instance != nil, let host = host.checkpoints,
+            let (source, entry) = await newestState.cloneSource(for: record)
+        else { return false }
+        let failure: String
+        do {
+            try await runner.checkMounts(of: record)
+            try await copies.obtain(source, entry.generation)
+            let shell = RestoreShell(
+                RestoreRequest(job: source, candidates: [CheckpointRecord(entry, of: source)], startsOver: false),
+                plan: plan,
+                limits: settings.restoreLimits,
+                host: host,
+                images: images,
+                logger: logger,
+                // Post-copy would tie the clone's life to another job's checkpoint.
+                lazyObstacle: "it is a clone",
+                onDamage: { [copies] in _ = await copies.foundDamage(source, $0, reason: $1) }
+            )
+            await runner.offerGivingUp { shell.giveUp($0) }
+            switch await shell.run() {
+            case .running:
+                await note(.cloned(from: source, generation: entry.generation))
+                return true
+            case .failed(let reason, _): failure = reason
+            case .startOver(let passedOver): failure = passedOver.last?.reason ?? "the restore failed"
+            }
+        } catch { failure = (error as? RestoreProblem)?.reason ?? "\(error)" }
+        await note(.cloneFailed(failure))
+        return false
     }
 }
 

@@ -3,26 +3,30 @@ import JobModel
 
 import class Containers.WritePermit
 
-extension JobRunner {
+/// Runs a call of a warm function by posting its inputs to a service, without a container.
+///
+/// The job stays `starting` until its start and end are reported together, so nothing tries to checkpoint or migrate
+/// it. An agent that restarts meanwhile posts the call again, unless the responses were already stored.
+@NodeActor struct WarmCallDriver: JobDriver {
+    let runner: JobRunner
+
     /// The time limit of a warm call that has none.
-    private static let warmCallLimit = Duration.seconds(3600)
+    private static let defaultTimeLimit = Duration.seconds(3600)
 
     private struct WarmCallFailure: Error, CustomStringConvertible {
         let description: String
     }
 
-    /// Runs a call of a warm function, which has no container.
-    ///
-    /// It stays `starting` until its start and end are reported together. So nothing tries to checkpoint or migrate it,
-    /// and an agent that is restarted meanwhile posts it again, unless it had the answers already.
-    func callService(_ record: JobRecord, _ key: ContainerKey) {
-        operate(.start) { [self] in
+    var runsExternally: Bool { false }
+
+    func start(_ record: JobRecord, _ key: ContainerKey) {
+        runner.operate(.start) { [self] in
             let began = now()
-            let limit = record.specification.scheduling.timeLimit ?? Self.warmCallLimit
+            let limit = record.specification.scheduling.timeLimit ?? Self.defaultTimeLimit
             let host = host as? any CallHost
             let calling = Task(name: "call.warm") {
                 guard let host else { throw WarmCallFailure(description: "this node cannot call services") }
-                guard let warnings = try await writePermit(for: key).run({ try await host.callService(for: record) })
+                guard let warnings = try await runner.writePermit(for: key).run({ try await host.callService(for: record) })
                 else {
                     throw WarmCallFailure(description: "the call no longer belongs to this node")
                 }
@@ -32,13 +36,13 @@ extension JobRunner {
                 try await Task.sleep(for: limit)
                 calling.cancel()
             }
-            await offerGivingUp { _ in calling.cancel() }
+            await runner.offerGivingUp { _ in calling.cancel() }
             let outcome = await calling.result
             timer.cancel()
             var commands: [Command] = [.job(.started(job: job, incarnation: key.incarnation, time: began))]
             var exit = ContainerExit.exited(code: 0)
             switch outcome {
-            case .success(let warnings): commands += self.commands(warningOf: warnings, aboutResultOf: key)
+            case .success(let warnings): commands += Command.resultWarnings(warnings, of: key, at: now())
             case .failure(let error):
                 let isLate = (try? await timer.value) != nil
                 let reason = calling.isCancelled ? "it was being stopped" : "\(error)"

@@ -6,14 +6,19 @@ import Logging
 import Synchronization
 import Transport
 
-// A mirrored job has one operation, from its submission to its end; a restarted agent continues it from the journal.
-extension JobRunner {
-    func mirror(_ record: JobRecord) {
-        let key = ContainerKey(job: job, incarnation: record.incarnation)
-        operate(.mirror) { [self] in
+/// Runs a mirrored job: a batch script that this node submits to an external batch system, and then follows.
+///
+/// One operation lasts from the submission to the end. A restarted agent continues it from the job's journal.
+@NodeActor struct MirrorDriver: JobDriver {
+    let runner: JobRunner
+
+    var runsExternally: Bool { true }
+
+    func start(_ record: JobRecord, _ key: ContainerKey) {
+        runner.operate(.mirror) { [self] in
             guard let mirroring = host.mirroring else {
                 let exit = ContainerExit.notStarted(reason: "node \(node) has no batch system")
-                return await concludeMirror(key, MirrorCore.Journal(end: .init(exit: exit, time: now())))
+                return await finish(key, MirrorCore.Journal(end: .init(exit: exit, time: now())))
             }
             mirroring.followed.withLock { _ = $0.insert(key) }
             defer { mirroring.followed.withLock { _ = $0.remove(key) } }
@@ -31,8 +36,8 @@ extension JobRunner {
                 )
             }
             shell.timeLimit = record.specification.scheduling.timeLimit
-            shell.progress = { [self] in await reportMirror($0, of: key) }
-            await concludeMirror(key, await shell.run(from: journal))
+            shell.progress = { [self] in await reportProgress($0, of: key) }
+            await finish(key, await shell.run(from: journal))
         }
     }
 
@@ -58,11 +63,11 @@ extension JobRunner {
             guard mirroring.isEnabled, state.node(node)?.owner != nil || state.isStandalone else {
                 throw MirrorScript.Problem(description: "node \(node) needs `batch.mirror`, and in a cluster an owner")
             }
-            var plan = await plan(record, key)
-            for hook in controller.hooks { try await hook.prestart(&plan, of: record, in: self) }
+            var plan = await runner.plan(record, key)
+            for hook in controller.hooks { try await hook.prestart(&plan, of: record, in: runner.hookContext) }
             try await tryOnThread { [plan] in try folder.prepare(plan) }
         }
-        await offerGivingUp { _ in preparing.cancel() }
+        await runner.offerGivingUp { _ in preparing.cancel() }
         do {
             try await preparing.value
             return MirrorCore.Journal()
@@ -75,7 +80,7 @@ extension JobRunner {
         }
     }
 
-    private func reportMirror(_ progress: MirrorCore.Progress, of key: ContainerKey) async {
+    private func reportProgress(_ progress: MirrorCore.Progress, of key: ContainerKey) async {
         guard fence.mayRun, let record = await controller.mirroredJob(key) else { return }
         let commands = changes(progress, to: record, at: now())
         if !commands.isEmpty { await report(commands) }
@@ -103,7 +108,7 @@ extension JobRunner {
     }
 
     /// Stores the output, reports the end, and deletes the folder.
-    private func concludeMirror(_ key: ContainerKey, _ journal: MirrorCore.Journal) async {
+    private func finish(_ key: ContainerKey, _ journal: MirrorCore.Journal) async {
         // Storing needs the job's secrets, and only with a lease is it known that the job is still this node's.
         while !fence.mayRun { try? await Task.sleep(for: .milliseconds(200)) }
         if let end = journal.end, let record = await controller.mirroredJob(key) {
@@ -113,7 +118,7 @@ extension JobRunner {
                 // To the hooks, a lost container is one whose work goes on elsewhere.
                 let exit = end.exit == .lost ? .exited(code: 1) : end.exit
                 for hook in controller.hooks {
-                    commands += await hook.exited(key, with: exit, lastSample: nil, in: self)
+                    commands += await hook.exited(key, with: exit, lastSample: nil, in: runner.hookContext)
                 }
             }
             commands.append(
@@ -124,7 +129,7 @@ extension JobRunner {
             // Without its folder, a job that this node's state still has here would be submitted again.
             while await controller.mirroredJob(key) != nil { try? await Task.sleep(for: .milliseconds(200)) }
         }
-        for hook in controller.hooks.reversed() { await hook.cleanup(key, in: self) }
+        await runner.cleanUp(key)
         await (host as? SystemContainerHost)?.removeMirrored(key)
     }
 }

@@ -1,0 +1,98 @@
+import ClusterState
+import CoreMetrics
+import JobModel
+import Logging
+import Metrics
+import Telemetry
+import Transport
+import Waiting
+
+/// How a container ended, as its driver reports it.
+struct ContainerEnd: Sendable {
+    var exit: ContainerExit
+    var time: Timestamp
+    var cpuTime: Duration?
+    /// The vCPUs that were available to the container on average.
+    var availableVCPUs: VCPUCount?
+    /// The commands of the exit hooks, which must be written before the exit.
+    var hookCommands: [Command]
+}
+
+/// A driver whose jobs run in containers on this node.
+///
+/// Such drivers create containers in the same way, and differ in how they report to the replicated log.
+@NodeActor protocol ContainerBasedDriver: JobDriver {
+    /// Reports that the container could not be started.
+    func reportFailedStart(_ key: ContainerKey, _ exit: ContainerExit) async
+    /// Returns the job to the queue for another node; false if the state refuses that, as during an upgrade.
+    func declineStart(_ key: ContainerKey, _ code: Reason.Code, because reason: String) async -> Bool
+    /// Reports an exit, and removes the container once the report is durable.
+    func finish(_ key: ContainerKey, _ end: ContainerEnd) async
+}
+
+extension ContainerBasedDriver {
+    var runsExternally: Bool { false }
+
+    /// Runs the prestart hooks, starts the container, and adds its image to the plan.
+    ///
+    /// Returns false if the start has failed or must wait. A failure is then already reported.
+    func startContainer(
+        _ plan: inout ContainerPlan,
+        of record: JobRecord,
+        since began: ContinuousClock.Instant
+    ) async -> Bool {
+        let key = plan.key
+        // A separate task, so that a stop can cancel a start that waits for its image.
+        let starting = Task(name: "container.start") { [plan] in
+            var plan = plan
+            if plan.network != nil, host.network == nil { throw MissingAbility.network }
+            if let denied = settings.hostAccess.denial(of: plan.specification) {
+                throw RPCFailure(.forbidden, "node \(node) does not allow \(denied)")
+            }
+            try await runner.checkMounts(of: record)
+            for hook in controller.hooks { try await hook.prestart(&plan, of: record, in: runner.hookContext) }
+            if record.sharesMemory { plan.memoryShare = controller.memoryShare }
+            try await host.start(plan)
+            return plan.image
+        }
+        await runner.offerGivingUp { _ in starting.cancel() }
+        do {
+            plan.image = try await starting.value
+            metrics.containerStart.record(duration: began.duration(to: .now))
+            return true
+        } catch let failure as RPCFailure where failure.code == .unavailable {
+            // No leader could decrypt the environment. That is not the job's fault, so the next pass tries again.
+            logger.warning("job.start.postponed", metadata: ["job": "\(key.job)", "reason": "\(failure)"])
+            await runner.cleanUp(key)
+        } catch let fault as MountFault {
+            await startFailed(key, throughNode: fault.code, "\(fault)")
+        } catch is StartFenced {
+            await startFailed(key, .fenced)
+        } catch {
+            if let problem = settings.diskProblem() {
+                await startFailed(key, throughNode: .diskFull, "\(problem) (\(error))")
+            } else {
+                await startFailed(key, error is CancellationError ? "it was being stopped" : "\(error)")
+            }
+        }
+        return false
+    }
+
+    private func startFailed(_ key: ContainerKey, _ reason: String) async {
+        let exit = ContainerExit.notStarted(reason: reason)
+        await startFailed(key, await runner.gpuCause(of: exit) ?? exit)
+    }
+
+    /// A fault of the node uses no retry, and another node may take the job.
+    private func startFailed(_ key: ContainerKey, throughNode code: Reason.Code, _ reason: String) async {
+        if await declineStart(key, code, because: reason) { return await runner.cleanUp(key) }
+        await note(.notStarted(on: node, code, reason))
+        await startFailed(key, .lost)
+    }
+
+    private func startFailed(_ key: ContainerKey, _ exit: ContainerExit) async {
+        logger.warning("job.start.failed", metadata: ["job": "\(key.job)", "reason": "\(exit.sentence)"])
+        await reportFailedStart(key, exit)
+        await runner.cleanUp(key)
+    }
+}

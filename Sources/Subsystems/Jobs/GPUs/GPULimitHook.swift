@@ -1,0 +1,22 @@
+import ClusterState
+import JobModel
+import ResourceSamples
+
+/// Gives a container with a share the driver's limit, where there is one.
+struct GPULimitHook: JobHook {
+    let host: (any GPUHost)?
+
+    func running(_ key: ContainerKey, of record: JobRecord, since start: Timestamp?, in context: HookContext) async {
+        guard let share = record.specification.resources.gpuShare, let host,
+            let device = context.heldGPUs.first, device.record.enforcement == .driver
+        else { return }
+        do {
+            try await host.setGPULimit(share, on: device.sample.uuid, of: key)
+            context.container?.gpus.hasDriverLimit = true
+        } catch {
+            // A short program may have ended already.
+            guard context.isRunning else { return }
+            Task(name: "job.note") { await context.note(.gpuLimitNotApplied("\(error)")) }
+        }
+    }
+}

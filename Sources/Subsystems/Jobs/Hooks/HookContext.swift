@@ -1,0 +1,55 @@
+import ClusterState
+import JobModel
+import Logging
+
+import class Containers.WritePermit
+
+/// What a hook may know and do about its job.
+///
+/// It gives no access to other jobs or to the node's services. A hook receives the services that it needs when it is
+/// created.
+@NodeActor package struct HookContext {
+    private let runner: JobRunner
+
+    init(_ runner: JobRunner) { self.runner = runner }
+
+    // MARK: The node
+
+    var node: NodeID { runner.node }
+    var now: @Sendable () -> Timestamp { runner.now }
+    var logger: Logger { runner.logger }
+    var hasLease: Bool { runner.fence.mayRun }
+    var isAgentStopping: Bool { runner.controller.isStopping }
+
+    // MARK: The container
+
+    /// The job's container on this node, in which hooks also keep their own state.
+    var container: ContainerStatus? {
+        get { runner.container }
+        nonmutating set { runner.container = newValue }
+    }
+
+    var isRunning: Bool { runner.isRunning }
+    /// Whether a start, checkpoint, migration or other operation is in progress.
+    var hasOperation: Bool { runner.operation != nil }
+    var heldGPUs: [GPUMonitor.Device] { runner.heldGPUs }
+
+    func plan(_ record: JobRecord, _ key: ContainerKey) async -> ContainerPlan { await runner.plan(record, key) }
+    func end(_ key: ContainerKey, grace: Duration) { runner.end(key, grace: grace) }
+    func writePermit(for key: ContainerKey) -> WritePermit { runner.writePermit(for: key) }
+
+    // MARK: The replicated state
+
+    var newestState: ClusterState { get async { await runner.newestState } }
+
+    /// Calls `changed` after each change of the job's record, until the current operation ends.
+    func onRecordChange(_ changed: @escaping @Sendable (JobRecord?) -> Void) {
+        runner.operation?.recordChanged = changed
+    }
+
+    @discardableResult
+    func report(_ commands: [Command]) async -> [Outcome] { await runner.report(commands) }
+    func note(_ event: JobEvent) async { await runner.note(event) }
+    func warnAboutFiles(_ text: String) async { await runner.warnAboutFiles(text) }
+    func noteFilesPutBack(_ sentence: String) async { await runner.noteFilesPutBack(sentence) }
+}

@@ -1,0 +1,242 @@
+import Checkpointing
+import ClusterState
+import Copies
+import CoreMetrics
+import JobModel
+import Logging
+import Metrics
+import Telemetry
+
+/// The destination's side of a live migration: runs a ``MigrationDestinationShell``, and proposes its commands.
+@NodeActor struct IncomingMigration: RunnerComponent {
+    let runner: JobRunner
+
+    /// Finds out whether the job can come here, and gets what it needs.
+    func prepare(_ record: JobRecord, _ migration: Migration) {
+        let job = record.id
+        let number = migration.number
+        guard let host = host.migration, record.address == nil || host.network != nil else {
+            let missing: MissingAbility = self.host.migration == nil ? .migration : .network
+            return runner.operate(.migrate) { [self] in await decline(number, "\(missing)") }
+        }
+        if runner.claim == nil,
+            let obstacle = controller.claimRoom(
+                for: job,
+                record.specification,
+                memoryLimit: record.memoryLimit,
+                gpus: record.gpus(on: node)
+            )
+        {
+            return runner.operate(.migrate) { [self] in await decline(number, obstacle) }
+        }
+        runner.operate(.migrate) { [self] in
+            let preparing = Task(name: "migration.prepare") {
+                let facts = try await factsOfSource(migration, host)
+                runner.width = facts.width
+                // The host names a missing folder itself.
+                do { try await runner.checkMounts(of: record) } catch let fault as MountFault where fault.code == .mountMissing
+                {}
+                try await host.prepareArrival(
+                    record.specification,
+                    of: job,
+                    facts,
+                    under: newestState.securityContext(of: record)
+                )
+            }
+            await runner.offerGivingUp { _ in preparing.cancel() }
+            await runner.observeRecord { record in if record?.migration?.number != number { preparing.cancel() } }
+            let limit = Task(name: "migration.prepare.limit") {
+                try? await Task.sleep(for: Migration.preparationLimit)
+                if !Task.isCancelled { preparing.cancel() }
+            }
+            defer { limit.cancel() }
+            do { try await preparing.value } catch {
+                let isLate = error is CancellationError
+                return await decline(number, isLate ? "it was not ready in time" : "\(error)")
+            }
+            await report([.migration(.migrationPrepared(job: job, number: number, time: now()))])
+        }
+    }
+
+    /// Also tells the source whether it may use post-copy, which it never does unasked.
+    private func factsOfSource(_ migration: Migration, _ host: any MigrationHost) async throws -> MigrationFacts {
+        let record = await newestState.job(job)
+        let obstacle = record?.specification.lazyRestoreObstacle(hasUnixUser: record?.account != nil)
+        // An aborted lazy dump would leave the packet filter rules with which CRIU locks the node's connections.
+        let locksNode = record?.specification.checkpoint.tcpEstablished == true && record?.specification.network == nil
+        let request = MigrationRequest(
+            job: job,
+            number: migration.number,
+            isInquiry: true,
+            takesLazily: record != nil && host.lazyRestoreObstacle == nil && obstacle == nil && !locksNode
+        )
+        let answer = Answer()
+        try await controller.link.fetchMigration(request, from: migration.source) { part in await answer.set(part.facts)
+        }
+        return await answer.facts
+    }
+
+    private actor Answer {
+        private(set) var facts = MigrationFacts()
+        func set(_ facts: MigrationFacts) { self.facts = facts }
+    }
+
+    private func decline(_ number: UInt64, _ reason: String) async {
+        guard await newestState.job(job)?.migration?.number == number else { return }
+        await report([
+            .migration(.abortMigration(job: job, number: number, reason: reason, declinedBy: node, time: now()))
+        ])
+    }
+
+    /// Takes the job in: its files come while the source still dumps, its container when it is handed over.
+    func receive(_ record: JobRecord, _ migration: Migration) {
+        let job = record.id
+        let number = migration.number
+        // Without the ability it has declined the migration.
+        guard let host = host.migration else { return }
+        let key = ContainerKey(job: job, incarnation: migration.next ?? record.nextIncarnation)
+        runner.operate(.migrate) { [self] in
+            var plan = await runner.plan(record, key)
+            plan.staysLocked = plan.network != nil
+            let planned = plan
+            let shell = MigrationDestinationShell(
+                MigrationDestinationOperation(
+                    isHandedOver: migration.isHandedOver,
+                    isLazy: migration.handover?.isLazy ?? false,
+                    hasAddress: planned.network != nil,
+                    now: .now
+                ),
+                plan: planned,
+                move: number,
+                from: migration.source,
+                ownDump: migration.isRollback ? ContainerKey(job: job, incarnation: migration.incarnation) : nil,
+                voice: voice(of: planned, move: number),
+                host: host,
+                link: controller.link,
+                mayRun: { [fence] in fence.mayRun },
+                logger: logger,
+                isLazy: { [self] in await newestState.job(job)?.migration?.handover?.isLazy ?? false },
+                onRunning: { [self] memory, sent in
+                    // As with any restored one, the memory limit is written once more.
+                    await runner.watch(
+                        key,
+                        allocation: planned.allocation,
+                        cpuLimit: planned.cpuLimit,
+                        memoryLimit: nil
+                    )
+                    if let memory { await follow(key, memory, from: migration.source, sent: sent) }
+                }
+            )
+            await runner.offerGivingUp { shell.tell(.cancelled(reason: $0)) }
+            let node = node
+            await runner.observeRecord { record in
+                guard let migration = record?.migration, migration.number == number, migration.destination == node
+                else {
+                    return shell.tell(.withdrawn(reason: "the migration is over"))
+                }
+                if let handover = migration.handover { shell.tell(.handedOver(isLazy: handover.isLazy)) }
+                if migration.isSourceLost { shell.tell(.sourceLost) }
+            }
+            if case .failed(let reason) = await shell.run() {
+                logger.warning("migration.failed", metadata: ["container": "\(key)", "reason": "\(reason)"])
+            } else {
+                logger.info("migration.arrived", metadata: ["container": "\(key)", "from": "\(migration.source)"])
+                for hook in controller.hooks { await hook.running(key, of: record, since: nil, in: runner.hookContext) }
+                await controller.decideNow()
+            }
+        }
+    }
+
+    private func voice(of plan: ContainerPlan, move number: UInt64) -> MigrationDestinationShell.Voice {
+        let key = plan.key
+        return MigrationDestinationShell.Voice(
+            announce: { [self] in
+                let started = Command.job(.started(job: key.job, incarnation: key.incarnation, time: now()))
+                if await report([started]).first?.acceptance != nil { return true }
+                // It may have been told before, by an answer that got lost.
+                let record = await newestState.job(key.job)
+                return record?.incarnation == key.incarnation && record?.state == .running
+            },
+            conclude: { [self] sent in
+                await report([.migration(.migrationDrained(job: key.job, number: number, sent: sent, time: now()))])
+            },
+            tell: { [self] reason, hasRun in
+                if hasRun {
+                    // What it did in that moment cannot be taken back, so the source's container must not go on either.
+                    await report([
+                        .job(
+                            .exited(
+                                job: key.job,
+                                incarnation: key.incarnation,
+                                exit: .lost,
+                                consumed: nil,
+                                time: now()
+                            )
+                        )
+                    ])
+                }
+                while let migration = await newestState.job(key.job)?.migration, migration.number == number,
+                    migration.phase != .running
+                {
+                    // A hand-over that came between failure and news is seen in the second round.
+                    let outcomes = await report([
+                        migration.isHandedOver
+                            ? .migration(.migrationFailed(job: key.job, number: number, reason: reason, time: now()))
+                            : .migration(
+                                .abortMigration(
+                                    job: key.job,
+                                    number: number,
+                                    reason: reason,
+                                    declinedBy: node,
+                                    time: now()
+                                )
+                            )
+                    ])
+                    if outcomes.isEmpty { return }
+                }
+            }
+        )
+    }
+
+    // MARK: Post-copy
+
+    /// Follows the memory of a container that has come from another node; when all is there, that node is not needed
+    /// any more.
+    ///
+    /// `sent` is what went across before it ran.
+    private func follow(_ key: ContainerKey, _ memory: RemoteMemory, from source: NodeID, sent: ByteCount) {
+        runner.followPostCopy(key) { await self.arrived(key, memory, from: source, sent: sent, $0) }
+    }
+
+    private func arrived(
+        _ key: ContainerKey,
+        _ memory: RemoteMemory,
+        from source: NodeID,
+        sent: ByteCount,
+        _ arrival: PostCopyResult?
+    ) async {
+        switch arrival?.end {
+        case .complete:
+            let duration = arrival?.duration ?? .zero
+            metrics.memoryArrival.record(duration: duration)
+            logger.info(
+                "migration.memory.arrived",
+                metadata: [
+                    "container": "\(key)", "bytes": "\(memory.byteCount)", "sent": "\(memory.sentBytes)",
+                    "duration": "\(duration.text)",
+                ]
+            )
+            runner.migrated = (sent + memory.sentBytes, arrival?.pageWait ?? .zero)
+            runner.postCopy = nil
+            await controller.reconcile([key.job])
+        case .failed(let problem):
+            logger.warning(
+                "migration.memory.lost",
+                metadata: ["container": "\(key)", "from": "\(source)", "reason": "\(problem.reason)"]
+            )
+            await note(.memoryLost(from: "node \(source)", problem.reason))
+        // Its end, which is about to be reported, says all; until then nobody may think that nothing is missing.
+        case .containerEnded, nil: break
+        }
+    }
+}

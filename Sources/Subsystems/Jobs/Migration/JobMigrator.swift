@@ -1,0 +1,79 @@
+import ClusterState
+import JobModel
+
+/// Takes this node's next step in the live migration of a job.
+///
+/// The destination prepares first. The source then freezes and dumps the container, and commits the hand-over to the
+/// log. The destination restores the container and fetches the remaining memory. The job never runs on both nodes: the
+/// destination restores only after the hand-over is committed, and a source that has proposed the hand-over thaws its
+/// container only if the log says that the job is still its own.
+@NodeActor struct JobMigrator: RunnerComponent {
+    let runner: JobRunner
+
+    var outgoing: OutgoingMigration { OutgoingMigration(runner: runner) }
+    private var incoming: IncomingMigration { IncomingMigration(runner: runner) }
+
+    /// Does what a job's move asks of this node; false when the job is to be looked at as any other.
+    func carryOut(_ task: MigrationTask, _ record: JobRecord, _ migration: Migration) -> Bool {
+        let status = runner.container
+        switch task {
+        case .prepare, .await:
+            // Of an earlier stay; it must be gone before the job comes back.
+            if let status {
+                if status.exit == nil { runner.end(status.key, grace: .zero) }
+            } else if task == .prepare {
+                if controller.mayBegin { incoming.prepare(record, migration) }
+            } else {
+                incoming.receive(record, migration)
+            }
+            return true
+        case .handOver(let incarnation):
+            // A checkpoint that somebody waits for comes first.
+            guard record.request == nil, let status, status.key.incarnation == incarnation, status.exit == nil else {
+                return false
+            }
+            // One whose memory still comes from its checkpoint cannot be dumped yet.
+            if runner.postCopy == nil { outgoing.handOver(record, status.key, migration) }
+            return true
+        case .hold(let incarnation):
+            if let status, status.key.incarnation == incarnation, status.exit == nil {
+                outgoing.hold(status.key, move: migration.number, record)
+            }
+            return true
+        case .receive(let incarnation):
+            if let status {
+                if status.key.incarnation != incarnation {
+                    if status.exit == nil { runner.end(status.key, grace: .zero) }
+                } else if status.exit == nil {
+                    // An agent before this one made it and could not tell.
+                    let started = Command.job(.started(job: record.id, incarnation: incarnation, time: now()))
+                    runner.operate(.report) { [self] in await report([started]) }
+                }
+            } else if fence.mayRun {
+                incoming.receive(record, migration)
+            }
+            return true
+        case .drain(let incarnation):
+            guard let status, status.key.incarnation == incarnation, status.exit == nil else { return false }
+            // Its memory still comes: it is a job like any other until whoever follows that concludes.
+            guard runner.postCopy == nil else { return false }
+            let measured = runner.migrated.take()
+            let sent = measured?.sent ?? migration.handover?.bytes ?? .zero
+            runner.operate(.report) { [self] in
+                let wait = await newestState.mayUse(.lockMigration) ? measured?.pageWait : nil
+                await report([
+                    .migration(
+                        .migrationDrained(
+                            job: record.id,
+                            number: migration.number,
+                            sent: sent,
+                            pageWait: wait,
+                            time: now()
+                        )
+                    )
+                ])
+            }
+            return true
+        }
+    }
+}

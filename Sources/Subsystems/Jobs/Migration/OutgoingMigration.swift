@@ -1,0 +1,200 @@
+import Checkpointing
+import ClusterState
+import Copies
+import JobModel
+import Logging
+import ResourceSamples
+
+/// The source's side of a live migration: runs a ``MigrationSourceShell``, and proposes its commands.
+@NodeActor struct OutgoingMigration: RunnerComponent {
+    let runner: JobRunner
+
+    func handOver(_ record: JobRecord, _ key: ContainerKey, _ migration: Migration) {
+        guard let host = host.migration else {
+            let abort = MigrationCommand.abortMigration(
+                job: job,
+                number: migration.number,
+                reason: "\(MissingAbility.migration)",
+                declinedBy: nil,
+                time: now()
+            )
+            return runner.operate(.migrate) { [self] in await report([.migration(abort)]) }
+        }
+        if runner.suspendGPUs(record, key, for: migration) { return }
+        // Of now: one that has just arrived had little when it was last looked at.
+        let memory = host.sample(key)?.memory ?? runner.container?.recent.last?.memory ?? .zero
+        let place = MigrationEndpoint.Key(job: key.job, number: migration.number)
+        let request = MigrationSourceRequest(
+            job: key.job,
+            number: migration.number,
+            incarnation: key.incarnation,
+            isLazy: MigrationFacts.isLazy(memory, obstacle: host.lazyRestoreObstacle)
+                && controller.endpoint.takesLazily(place) && !host.holdsLocks(key),
+            hasAddress: record.address != nil,
+            expectedBytes: memory
+        )
+        let core = MigrationSourceOperation(request, limits: settings.checkpointLimits, now: .now)
+        leave(core, key, record, to: migration.destination, host)
+    }
+
+    /// Goes on with a container that stands still because an agent before this one handed it over, or may have.
+    func hold(_ key: ContainerKey, move number: UInt64, _ record: JobRecord?) {
+        // Only a host that migrates can have handed a container over.
+        guard let host = host.migration else { return }
+        runner.container?.isFrozen = true
+        let request = MigrationSourceRequest(
+            job: key.job,
+            number: number,
+            incarnation: key.incarnation,
+            hasAddress: record?.address != nil
+        )
+        let core = MigrationSourceOperation(resuming: request, limits: settings.checkpointLimits, now: .now)
+        leave(core, key, record, to: record?.migration.flatMap { $0.number == number ? $0.destination : nil }, host)
+    }
+
+    private func leave(
+        _ core: MigrationSourceOperation,
+        _ key: ContainerKey,
+        _ record: JobRecord?,
+        to destination: NodeID?,
+        _ host: any MigrationHost
+    ) {
+        let cpuLimit = record?.cpuLimit
+        let number = core.request.number
+        let unknown = JobSpecification(name: "forgotten", kind: .batch, image: .rootFolder(path: "/"))
+        runner.operate(.migrate) { [self] in
+            let shell = MigrationSourceShell(
+                core,
+                of: .init(
+                    key: key,
+                    specification: record?.specification ?? unknown,
+                    cpuLimit: cpuLimit,
+                    destination: destination,
+                    hasOlderNodes: await !newestState.mayUse(.lockMigration)
+                ),
+                voice: voice(of: key, move: number, host),
+                host: host,
+                endpoint: controller.endpoint,
+                logger: logger,
+                now: now,
+                onFreeze: { [self] isFrozen in await runner.setFrozen(key, isFrozen, cpuLimit: cpuLimit) }
+            )
+            await lend(shell, move: number)
+            switch await shell.run() {
+            case .released: logger.info("migration.left", metadata: ["container": "\(key)", "move": "\(number)"])
+            case .keptRunning(let reason):
+                logger.warning("migration.kept", metadata: ["container": "\(key)", "reason": "\(reason)"])
+                await runner.setFrozen(key, false, cpuLimit: cpuLimit)
+            case .containerEnded:
+                logger.warning("migration.container.ended", metadata: ["container": "\(key)"])
+            }
+        }
+    }
+
+    /// Lets the rest of the controller speak to the source's side of a move.
+    private func lend(_ shell: MigrationSourceShell, move number: UInt64) async {
+        guard let key = runner.container?.key else { return shell.containerEnded() }
+        runner.operation?.containerEnded = { shell.containerEnded() }
+        runner.operation?.isUnsafeToLeave = { await shell.isUnsafeToLeave }
+        await runner.offerGivingUp { shell.giveUp($0) }
+        let node = node
+        await runner.observeRecord { record in
+            let verdict = record?.verdict(on: key.incarnation, at: node, migration: number) ?? .released
+            shell.stateChanged(verdict)
+            // The leader, a user or the destination has given it up.
+            if verdict == .isOurs || verdict == .released { shell.giveUp("the migration was aborted") }
+            if let migration = record?.migration, migration.number == number, migration.phase == .running {
+                shell.destinationRuns()
+            }
+        }
+        if runner.container?.exit != nil { shell.containerEnded() }
+    }
+
+    private func voice(
+        of key: ContainerKey,
+        move number: UInt64,
+        _ host: any MigrationHost
+    ) -> MigrationSourceShell.Voice {
+        MigrationSourceShell.Voice(
+            handOver: { [self] handover in
+                let command = Command.migration(
+                    .handOver(job: key.job, number: number, handover: handover, time: now())
+                )
+                return await judge([command], key, move: number)
+            },
+            settle: { [self] in
+                let command = Command.job(.adopted(job: key.job, incarnation: key.incarnation, time: now()))
+                return await judge([command], key, move: number)
+            },
+            releaseLocks: { [self] in await releaseLocks(of: key, move: number, host) },
+            keepDump: { [self] in await keepDump(of: key) },
+            giveUp: { [self] reason in
+                await report([
+                    .migration(
+                        .abortMigration(job: key.job, number: number, reason: reason, declinedBy: nil, time: now())
+                    )
+                ])
+            }
+        )
+    }
+
+    /// Proposes until the outcome is known, and says what is true then.
+    private func judge(_ commands: [Command], _ key: ContainerKey, move number: UInt64) async -> MigrationVerdict {
+        var commands = commands
+        while true {
+            let outcomes = await report(commands)
+            if outcomes.isEmpty { return .undecided }
+            let record = await newestState.job(key.job)
+            let verdict = record?.verdict(on: key.incarnation, at: node, migration: number) ?? .released
+            guard verdict == .undecided else { return verdict }
+            // It was refused and the move goes on: once that is given up, no hand-over of it can be accepted any more.
+            let reason = outcomes.first?.refusal?.message ?? "the hand-over was not accepted"
+            commands = [
+                .migration(.abortMigration(job: key.job, number: number, reason: reason, declinedBy: nil, time: now()))
+            ]
+        }
+    }
+
+    // MARK: File locks, which only the end of the container releases
+
+    /// Kills the frozen container of a job whose dump has been sent; false when the destination must not restore it.
+    private func releaseLocks(of key: ContainerKey, move number: UInt64, _ host: any MigrationHost) async -> Bool {
+        guard let folders = host.heldFolders(key) else { return false }
+        if await newestState.job(job)?.migration?.releasesLocks != true {
+            do {
+                await warn(aboutLockFiles: try await host.requireReleasableLocks(of: key, folders))
+            } catch {
+                // The destination cannot have begun: it still waits for the end of the dump.
+                await report([.migration(.migrationFailed(job: job, number: number, reason: "\(error)", time: now()))])
+                return false
+            }
+        }
+        let outcomes = await report([.migration(.releaseLocks(job: job, number: number, time: now()))])
+        guard outcomes.last?.acceptance != nil else { return false }
+        return (try? await host.stop(key, grace: .zero)) != nil
+    }
+
+    private func warn(aboutLockFiles paths: Set<String>) async {
+        guard !paths.isEmpty else { return }
+        await runner.warnAboutFiles(
+            "A migration released its locks for a moment. If programs on other machines use these lock files too, "
+                + "check the data that they guard: \(FileFindings.list(paths.sorted()))."
+        )
+    }
+
+    /// Takes over the dump of a migration that is over, if its rollback needs it.
+    private func keepDump(of key: ContainerKey) async -> Bool {
+        guard let migration = await newestState.job(job)?.migration, migration.isRollback,
+            migration.incarnation == key.incarnation
+        else { return false }
+        runner.keptDump = key
+        return true
+    }
+
+    func dropUnneededDump(_ record: JobRecord?) {
+        guard let key = runner.keptDump, record?.migration?.incarnation != key.incarnation else { return }
+        runner.keptDump = nil
+        guard let host = host.migration, let folders = host.heldFolders(key) else { return }
+        Task(name: "migration.dump.remove") { await host.removeFolders(folders) }
+    }
+}
