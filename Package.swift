@@ -228,7 +228,10 @@ let layers: [[Target]] = [
             module("Functions", ["FunctionPlanning", "Secrets"]),
             module(
                 "Triggers",
-                ["AccessRules", "Placement", "Storage", "HTTPClient", "Secrets", "Jobs", "Files", "Functions"]
+                [
+                    "AccessRules", "Placement", "Storage", "Containers", "HTTPClient", "Secrets", "Jobs", "Files",
+                    "Functions",
+                ]
             ),
             module(
                 "Control",

@@ -41,6 +41,8 @@ final class ClusterBench: Sendable {
     /// How long an early copy waits to be asked for: longer than a busy machine takes, unless a test waits for it.
     @TaskLocal static var earlyTimeout: Duration = .seconds(300)
     @TaskLocal static var requireRoom: @Sendable (JobID) async throws -> Void = { _ in }
+    /// Whether the agents can store uploads, data sets and kept output on disk.
+    @TaskLocal static var hasNodeFiles = false
     let fencing: FencingConfiguration
     /// Has a folder for each node, with its lease and its sealing key.
     let folder = "/tmp/godwit-cluster-test-\(UInt32.random(in: 0 ... .max))"
@@ -177,6 +179,7 @@ final class ClusterAgent: Sendable {
     let node: NodeID
     let base: AgentBase
     let assembly: Assembly
+    let fileServices: FileServices
     let host: SimulatedContainerHost
     let images: InMemoryCheckpointStore
     let output = RecordedLogs()
@@ -231,11 +234,18 @@ final class ClusterAgent: Sendable {
         var configuration = AgentConfiguration(role: .worker)
         configuration.folders.runtime = FileSystem.parent(of: leaseFile)
         configuration.folders.state = configuration.folders.runtime
+        let link = network.link(of: node, member: replica.member, directory: base.directory)
+        let containers = SystemContainerHost.containersConfiguration(configuration)
+        let nodeFiles = ClusterBench.hasNodeFiles ? try NodeFiles(containers, logger: base.logger) : nil
+        var stores = configuration
+        if nodeFiles == nil { stores.folders.state = "/dev/null" }
+        fileServices = FileServices(base, stores, link: link, nodeFiles: nodeFiles)
         var dependencies = AgentDependencies(
             host: host,
             output: output,
+            fileServices: fileServices,
             images: images,
-            link: network.link(of: node, member: replica.member, directory: base.directory),
+            link: link,
             address: try PeerAddress("\(node):7420"),
             signer: PlainSigner(identity: PeersInMemoryNetwork.identity(node)),
             lease: lease,

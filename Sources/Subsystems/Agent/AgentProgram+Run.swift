@@ -92,21 +92,11 @@ extension AgentProgram {
         do { try ClusterTraces(configuration).mark() } catch {
             logger.warning("node.marker.failed", metadata: ["error": "\(error)"])
         }
-        let host = try SystemContainerHost(
-            configuration,
-            engine: engine,
-            criu: probed.facts.criu,
-            capacity: settings.controller.capacity,
-            inventory: inventory,
-            clusterVersion: { [replica = base.replica] in await replica.state.versionOfFiles },
-            logger: logger
-        )
-        await host.gpus.refresh()
         let group = MultiThreadedEventLoopGroup(numberOfThreads: min(4, Machine.processorCount))
-        let agent = try await SystemAgent(configuration, base, host: host, monitor: monitor, group: group)
+        let agent = try await SystemAgent(configuration, base, engine: engine, criu: probed.facts.criu, inventory: inventory, monitor: monitor, group: group)
         watchdog?.observe { agent.hasLease }
         let departure = try await agent.run()
-        host.releaseHelpers()
+        agent.host.releaseHelpers()
         try await store.close()
         if let departure {
             try mark.leave(departure, now: base.now())

@@ -1,3 +1,4 @@
+import GPU
 import Ingress
 import HAProxy
 import HTTPServer
@@ -32,6 +33,7 @@ import UnixSignals
 
 /// An agent on a real machine: the assembly behind a port, with signals and the service manager.
 struct SystemAgent: Sendable {
+    let host: SystemContainerHost
     private let configuration: AgentConfiguration
     private let base: AgentBase
     private let group: any EventLoopGroup
@@ -45,7 +47,9 @@ struct SystemAgent: Sendable {
     init(
         _ configuration: AgentConfiguration,
         _ base: AgentBase,
-        host: SystemContainerHost,
+        engine: ContainersConfiguration.Engine,
+        criu: CRIUFacts?,
+        inventory: GPUInventory,
         monitor: ResourceMonitor,
         group: any EventLoopGroup
     ) async throws {
@@ -84,21 +88,45 @@ struct SystemAgent: Sendable {
                 AgentProgram.log(event, base.logger)
             }
         )
+        var containers = SystemContainerHost.containersConfiguration(configuration)
+        containers.engine = engine
+        let nodeFiles = try NodeFiles(containers, logger: base.logger)
+        let fileServices = FileServices(base, configuration, link: peers, nodeFiles: nodeFiles)
+        let batch = configuration.machines.allocationEnd == nil ? try AgentProgram.batchSystem(configuration) : nil
+        let mirroring = batch.map { queue, folder in
+            Mirroring(queue: queue, folder: folder, cluster: base.settings.facts.cluster, node: base.node, configuration)
+        }
+        let host = try SystemContainerHost(
+            configuration,
+            engine: engine,
+            criu: criu,
+            capacity: base.settings.controller.capacity,
+            inventory: inventory,
+            nodeFiles: nodeFiles,
+            supplier: fileServices.files,
+            datasets: fileServices.content,
+            mirroring: mirroring,
+            clusterVersion: { [replica = base.replica] in await replica.state.versionOfFiles },
+            logger: base.logger
+        )
+        await host.gpus.refresh()
+        self.host = host
         let lateServer = LateServer()
         let images = try AgentProgram.checkpointStore(configuration, base.replica, base.secrets(over: peers))
         var dependencies = AgentDependencies(
             host: host,
             output: host,
+            fileServices: fileServices,
             images: images,
             link: peers,
             address: try AgentProgram.advertisedAddress(configuration, port: configuration.listen.port),
             signer: tls.server,
-            lease: LeaseFile(path: SystemContainerHost.containersConfiguration(configuration).leaseFile),
+            lease: LeaseFile(path: containers.leaseFile),
             monitor: monitor,
             group: group,
             network: (SystemNetwork(), configuration),
             filter: Nftables(),
-            nameServer: Dnsmasq(addressFile: SystemContainerHost.containersConfiguration(configuration).nameServerFile),
+            nameServer: Dnsmasq(addressFile: containers.nameServerFile),
             isolatedNameServer: Dnsmasq(
                 addressFile: configuration.folders.runtime + "/isolated-name-server",
                 port: NetworkSettings.privateNamePort
@@ -115,37 +143,16 @@ struct SystemAgent: Sendable {
         )
         dependencies.hostFirewall = SystemHostFirewall()
         dependencies.allocationEnd = configuration.machines.allocationEnd
-        if dependencies.allocationEnd == nil { dependencies.batch = try AgentProgram.batchSystem(configuration) }
+        dependencies.batch = batch
         dependencies.addresses = { [advertised = dependencies.address] in
             AgentProgram.linkAddresses(configuration, advertised: advertised, ports: [configuration.listen.port])
                 .map { $0.text() }
         }
         dependencies.providers = try AgentProgram.providers(configuration, batch: dependencies.batch)
-        if let (queue, folder) = dependencies.batch {
-            host.connect(
-                Mirroring(
-                    queue: queue,
-                    folder: folder,
-                    cluster: base.settings.facts.cluster,
-                    node: base.node,
-                    configuration
-                )
-            )
-        }
         if let notice = configuration.machines.noticeAddress.map(SpotNotice.init(address:)) {
             dependencies.reclaimNotice = { try await notice.read() != nil }
         }
         dependencies.outputFolders = OutputFolders(stateFolder: configuration.folders.state)
-        dependencies.fileStore = FileStore(
-            folder: configuration.folders.state + "/files",
-            limit: configuration.limits.fileCache
-        )
-        dependencies.contentStore = ContentStore(
-            folder: configuration.folders.state + "/datasets",
-            cacheLimit: configuration.limits.datasetCache,
-            scrubPeriod: configuration.checkpoints.scrubPeriod > .zero ? configuration.checkpoints.scrubPeriod : nil,
-            scrubRate: configuration.checkpoints.scrubRate.rawValue
-        )
         dependencies.systemHost = host
         dependencies.uplink = { [relay] in relay.ownedLinks.uplink }
         dependencies.proxy = ProxySettings(

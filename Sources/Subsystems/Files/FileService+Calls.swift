@@ -30,15 +30,8 @@ extension FileService {
         "application/xml": "xml", "audio/wav": "wav",
     ]
 
-    var containerHost: SystemContainerHost {
-        get throws {
-            guard let host else { throw FileProblem("node \(node) runs no containers") }
-            return host
-        }
-    }
-
     private func path(of marker: Marker, for call: JobID) throws -> String {
-        "\(try containerHost.callsFolder)/\(call)/\(marker.rawValue)"
+        "\(try requireNodeFiles().callsFolder)/\(call)/\(marker.rawValue)"
     }
 
     /// The inputs and the output folder of a call's container, and `environment` with the variables that name them.
@@ -59,10 +52,10 @@ extension FileService {
 
     /// Fetches a call's inputs into its folder; `specification` has their names.
     private func inputs(of job: JobRecord, _ specification: JobSpecification) async throws -> [LocalInput] {
-        let host = try containerHost
+        let nodeFiles = try requireNodeFiles()
         let trigger = specification.files.trigger
-        let folder = "\(host.callsFolder)/\(job.id)"
-        await host.discardInputs(of: job.id)
+        let folder = "\(nodeFiles.callsFolder)/\(job.id)"
+        await nodeFiles.discardInputs(of: job.id)
         try FileSystem.createFolder(folder, mode: 0o700)
         var inputs: [LocalInput] = []
         for (number, input) in zip(1..., specification.files.call?.inputs ?? []) {
@@ -80,7 +73,7 @@ extension FileService {
                 let path = "\(folder)/\(number)"
                 let context = await replica.state.securityContext(of: job)
                 try store.requireRoom(for: input.size.rawValue, of: job.submitter)
-                try await host.copyInput(input.name, from: source, to: path, under: context)
+                try await nodeFiles.userFiles.copyIn(input.name, from: source, to: path, under: context)
                 return LocalInput(name: input.name, path: path)
             }
             inputs.append(local)
@@ -154,7 +147,7 @@ extension FileService {
             guard let output = specification.files.output else {
                 try await requireRoom(for: job.id, keeping: folder)
                 let sites = job.specification.allowedSites
-                try await containerHost.keptOutputs.keep(
+                try await requireNodeFiles().keptOutputs.keep(
                     folder,
                     asResultOf: job.id,
                     of: job.submitter,
@@ -176,7 +169,7 @@ extension FileService {
     package func callService(for id: JobID) async throws -> [String] {
         let job = try await record(id)
         let specification = try await outlastingElections { try await secrets.specification(of: job) }
-        let folder = "\(try containerHost.callsFolder)/\(id)/result"
+        let folder = "\(try requireNodeFiles().callsFolder)/\(id)/result"
         if try ![Marker.storing, .stored].contains(where: { try FileSystem.exists(path(of: $0, for: id)) }) {
             try await collectAnswers(for: job, specification, in: folder)
         }
@@ -245,11 +238,11 @@ extension FileService {
 
     /// Deletes old results, and the inputs that an agent left behind when it ended.
     func collectCalls() async {
-        guard let host else { return }
-        await host.keptOutputs.expireResults(now: now())
-        for call in ((try? FileSystem.list(host.callsFolder)) ?? []).map(JobID.init(rawValue:))
+        guard let nodeFiles else { return }
+        await nodeFiles.keptOutputs.expireResults(now: now())
+        for call in ((try? FileSystem.list(nodeFiles.callsFolder)) ?? []).map(JobID.init(rawValue:))
         where await replica.state.job(call)?.needsSupplies(on: node) != true {
-            await host.discardInputs(of: call)
+            await nodeFiles.discardInputs(of: call)
         }
     }
 }

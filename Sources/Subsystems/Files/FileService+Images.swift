@@ -33,7 +33,7 @@ extension FileService {
                 return WireImageFindReply()
             }
         }
-        let isOnNode = await host?.hasSource(of: job, under: securityContext, ImageAccess()) == true
+        let isOnNode = await nodeFiles?.hasImageSource(of: job, under: securityContext, ImageAccess()) == true
         return .with { $0.isOnNode = isOnNode }
     }
 
@@ -44,7 +44,7 @@ extension FileService {
         if let name = job.files.registryLogin {
             access.login = (name, { [secrets] in try await secrets.secret(name, of: owner) })
         }
-        return try await host?.images.pinned(reference, access) ?? reference
+        return try await nodeFiles?.images.pinned(reference, access) ?? reference
     }
 
     /// Gives access to the registries that a job with this `isolatedAccount` may reach.
@@ -61,15 +61,16 @@ extension FileService {
         let job = try await suppliedJob(request.job, call)
         let securityContext = await replica.state.securityContext(of: job)
         let lack = RPCFailure(.notFound, "node \(node) does not have the job's image")
-        guard let host else { throw lack }
+        guard let nodeFiles else { throw lack }
         guard request.step != .look else {
-            guard await host.hasImage(of: job, under: securityContext) else { throw lack }
+            if await nodeFiles.cachedImage(of: job) != nil { return WireImageOfferReply() }
+            let access = await imageAccess(of: job.id)
+            guard await nodeFiles.hasImageSource(of: job.specification, under: securityContext, access) else { throw lack }
             return WireImageOfferReply()
         }
         return try await failing {
-            guard let image = try await host.lendImage(of: job, under: securityContext, mayFetch: true) else {
-                throw lack
-            }
+            let image = try await nodeFiles.imageForPeer(of: job, under: securityContext) { await imageAccess(of: job.id) }
+            guard let image else { throw lack }
             let description = try JSONEncoder().encode(image)
             let digest = request.step == .pack ? try await pack(image, for: job) : ""
             return .with { ($0.description_p, $0.sha256) = (description, digest) }
@@ -86,7 +87,7 @@ extension FileService {
             if let digest = entry[note: "known"], store.entry(digest, of: job.submitter).hasContent { return digest }
             await limitStorage(of: job.submitter, isLimited: job.specification.isIsolated)
             try store.requireRoom(for: image.size.rawValue, of: job.submitter)
-            try await host?.images.pack(image, to: entry.part)
+            try await nodeFiles?.images.pack(image, to: entry.part)
             let digest = try await store.settle(entry, of: job.submitter, expecting: nil)
             try entry.set(note: "known", to: digest)
             return digest
@@ -95,7 +96,7 @@ extension FileService {
 
     /// Whether a digest is that of the image which this node has for a job.
     func isPacked(_ digest: String, for job: JobRecord) async -> Bool {
-        guard let image = try? await host?.lendImage(of: job, under: nil, mayFetch: false) else { return false }
+        guard let image = await nodeFiles?.cachedImage(of: job) else { return false }
         return (try? packed(image, for: job))?[note: "known"] == digest
     }
 
@@ -103,7 +104,7 @@ extension FileService {
 
     /// The image of a job from another node; throws `lack`, with what was tried, when none gives it.
     func borrow(for job: JobRecord, pinned: PinnedImage?, _ lack: ContainerError) async throws -> PreparedImage {
-        guard let images = host?.images, await replica.state.mayUse(.peerImages) else { throw lack }
+        guard let images = nodeFiles?.images, await replica.state.mayUse(.peerImages) else { throw lack }
         // A member would unpack as root what an owner has made up.
         let isOwned = await replica.isView
         let all = await neighbours(for: job).filter { isOwned || $0.record.owner == nil }

@@ -1,3 +1,4 @@
+import Containers
 import JobModel
 import ClusterState
 import ControlMessages
@@ -71,7 +72,7 @@ extension FileService {
         // Two nodes have it while it is moved.
         for kept in outputs where sent.insert(kept.id).inserted {
             guard kept.node != node.rawValue else {
-                try await failing { try await host?.keptOutputs.send(.with { $0.id = kept.id }, replies.send) }
+                try await failing { try await nodeFiles?.keptOutputs.send(.with { $0.id = kept.id }, replies.send) }
                 continue
             }
             try await link.stream(.keptRead, .with { $0.id = kept.id }, from: NodeID(rawValue: kept.node)) {
@@ -102,7 +103,7 @@ extension FileService {
     /// Destination, owner and rights come from the job's record: the node that keeps the output may be any worker.
     private func store(_ kept: inout WireKeptOutput, as request: WireKeptOutputRequest) async throws {
         guard let job = try await replica.job(JobID(rawValue: kept.job)), job.submitter.rawValue == kept.user,
-            let host
+            let nodeFiles
         else { throw RPCFailure(.notFound, "the record of its job was deleted; use `godwit output fetch`") }
         // What a later attempt has stored is not replaced.
         let isLast = job.incarnation.rawValue == kept.incarnation
@@ -141,10 +142,10 @@ extension FileService {
             try await storage.probe(place, through: http(storingFor: job), persistence)
             // Only the node of a running job is given its secrets, so the output comes to the key.
             if holder != node {
-                try await host.keptOutputs.take(kept, from: holder, through: link, requireRoom: roomCheck(for: job.id))
+                try await nodeFiles.keptOutputs.take(kept, from: holder, through: link, requireRoom: roomCheck(for: job.id))
             }
             kept.node = node.rawValue
-            let links = try await upload(host.keptOutputs.folder(of: id), to: place, in: storage, for: job)
+            let links = try await upload(nodeFiles.keptOutputs.folder(of: id), to: place, in: storage, for: job)
             guard links.isEmpty else {
                 throw RPCFailure(
                     .conflict,
@@ -254,8 +255,8 @@ extension FileService {
 
     func readKept(_ order: WireKeptOutputOrder, _ replies: Replies<WireKeptOutputPiece>) async throws {
         try await requireVoter(replies.call)
-        if host != nil { try await requireResidency(of: description(ofKept: order.id), for: replies.call) }
-        try await failing { try await host?.keptOutputs.send(order, replies.send) }
+        if nodeFiles != nil { try await requireResidency(of: description(ofKept: order.id), for: replies.call) }
+        try await failing { try await nodeFiles?.keptOutputs.send(order, replies.send) }
     }
 
     private func requireVoter(_ call: RPCCall) async throws {
@@ -273,7 +274,7 @@ extension FileService {
 
     /// As other nodes may see it; the job's record stands in for a description that was not written.
     private func description(ofKept id: String) async throws -> WireKeptOutput {
-        var kept = try containerHost.keptOutputs.description(of: id)
+        var kept = try requireNodeFiles().keptOutputs.description(of: id)
         if kept.user.isEmpty, let job = try await replica.job(JobID(rawValue: kept.job)) {
             kept.name = job.specification.name
             kept.user = job.submitter.rawValue
@@ -285,10 +286,10 @@ extension FileService {
 
     private func carryOutHere(_ order: WireKeptOutputOrder) async throws -> WireKeptOutputReply {
         var reply = WireKeptOutputReply()
-        guard let host else { return reply }
+        guard let nodeFiles else { return reply }
         switch order.step {
         case .list:
-            for id in host.keptOutputs.ids + (order.withResults ? host.keptOutputs.resultIDs : []) {
+            for id in nodeFiles.keptOutputs.ids + (order.withResults ? nodeFiles.keptOutputs.resultIDs : []) {
                 let kept = try await description(ofKept: id)
                 if order.user.isEmpty || order.user == kept.user, kept.isNamed(order.id) { reply.outputs.append(kept) }
             }
@@ -301,9 +302,10 @@ extension FileService {
             }
             let isRestricted = try await !description(ofKept: order.id).sites.isEmpty
             do {
-                try await host.deliverKept(order.id, to: order.folder, below: order.subfolders, under: securityContext)
+                let folder = try nodeFiles.keptOutputs.folder(of: order.id)
+                try await nodeFiles.userFiles.deliver(folder, to: order.folder, below: order.subfolders, under: securityContext)
             } catch let error where isRestricted { throw RPCFailure(.conflict, withoutPaths("\(error)")) }
-        case .discard: try await host.keptOutputs.discard(order.id)
+        case .discard: try await nodeFiles.keptOutputs.discard(order.id)
         case .UNRECOGNIZED: throw RPCFailure(.unimplemented, "node \(node) does not know this step; upgrade it")
         }
         return Self.bounded(reply)

@@ -96,7 +96,7 @@ extension FileService {
             hasBegun.value.withLock { $0 = true }
             try await emit(piece)
         }
-        if let kept = host?.keptOutputs, try FileSystem.exists(kept.folder(of: order.id)) {
+        if let kept = nodeFiles?.keptOutputs, try FileSystem.exists(kept.folder(of: order.id)) {
             return try await failing { try await kept.send(order, pass) }
         }
         var isAway = await job.node.flatMap(replica.state.node)?.state == .lost

@@ -75,8 +75,8 @@ extension FileService {
         let jobs = (Array(state.jobs(in: .on(node))) + state.jobs(in: .checkpointOn(node)))
             .filter { $0.submitter == user }.map(\.id)
         let datasets = state.datasets.all.filter { $0.owner == user }.map { "\(store.datasetsFolder)/\($0.name)" }
-        let paths = await onThread { [store, host] in
-            let all = [store.folder(of: user), folder].compactMap(\.self) + (host?.folders(of: user, jobs: jobs) ?? [])
+        let paths = await onThread { [store, nodeFiles] in
+            let all = [store.folder(of: user), folder].compactMap(\.self) + (nodeFiles?.folders(of: user, jobs: jobs) ?? [])
             return Array(Set(all).filter(FileSystem.exists)) + datasets.filter(store.sharesDisk)
         }
         let stored = await DiskUse.of(paths)

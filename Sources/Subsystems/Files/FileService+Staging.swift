@@ -21,14 +21,14 @@ extension FileService {
         for job: JobRecord,
         _ progress: Progress
     ) async throws -> ContainerFile {
-        let host = try containerHost
-        let copy = "\(host.callsFolder)/\(job.id)/input-\(stableHash(target))"
+        let nodeFiles = try requireNodeFiles()
+        let copy = "\(nodeFiles.callsFolder)/\(job.id)/input-\(stableHash(target))"
         try await tryOnThread { try FileSystem.removeAll(copy) }
         try FileSystem.createFolder(FileSystem.parent(of: copy), mode: 0o700)
         let state = Shared((byteCount: Int64(0), isCancelled: false))
         let owner = job.submitter
         try await withTaskCancellationHandler {
-            try await host.stageIn(path, to: copy, under: replica.state.securityContext(of: job)) { [store] size in
+            try await nodeFiles.userFiles.stageIn(path, to: copy, under: replica.state.securityContext(of: job)) { [store] size in
                 try store.requireRoom(for: size, of: owner)
                 try state.value.withLock {
                     if $0.isCancelled { throw CancellationError() }
@@ -70,7 +70,7 @@ extension FileService {
         for output in job.specification.files.stageOut ?? [] {
             switch output.destination {
             case .node(let path) where seen.insert(FileSystem.parent(of: path)).inserted:
-                try await containerHost.stageOut(nil, to: path, under: replica.state.securityContext(of: job))
+                try await requireNodeFiles().userFiles.stageOut(nil, to: path, under: replica.state.securityContext(of: job))
             case .storage(let place) where seen.insert("\(output.login ?? "") \(place.bucket)").inserted:
                 let name = output.login ?? ""
                 try await probe(place, for: job, secret: secret(name, of: job), named: name)
@@ -132,7 +132,7 @@ extension FileService {
         let entries = try await tryOnThread { try FileSystem.tree(at: source) }
         let http = await http(storingFor: job)
         if case .node(let path) = root {
-            try await containerHost.stageOut(source, to: path, under: replica.state.securityContext(of: job))
+            try await requireNodeFiles().userFiles.stageOut(source, to: path, under: replica.state.securityContext(of: job))
         } else {
             report.skippedLinks += entries.filter { $0.status.kind == .symbolicLink }.map { match.path + $0.path }
         }

@@ -23,8 +23,8 @@ package final class FileService: Service {
     let link: any PeerLink
     let secrets: SecretKeeper
     let store: FileStore
-    /// Nil where containers are not real.
-    let host: SystemContainerHost?
+    /// Nil in an agent with simulated containers.
+    let nodeFiles: NodeFiles?
     let caller: ServiceCaller
     let now: @Sendable () -> Timestamp
     /// A day is for terabytes; what stalls ends sooner.
@@ -49,7 +49,7 @@ package final class FileService: Service {
         link: any PeerLink,
         secrets: SecretKeeper,
         store: FileStore,
-        host: SystemContainerHost?,
+        nodeFiles: NodeFiles?,
         caller: ServiceCaller,
         logger: Logger,
         now: @escaping @Sendable () -> Timestamp
@@ -59,7 +59,7 @@ package final class FileService: Service {
         self.link = link
         self.secrets = secrets
         self.store = store
-        self.host = host
+        self.nodeFiles = nodeFiles
         self.caller = caller
         self.logger = logger
         self.now = now
@@ -121,6 +121,11 @@ package final class FileService: Service {
         return failed
     }
 
+    func requireNodeFiles() throws -> NodeFiles {
+        guard let nodeFiles else { throw FileProblem("node \(node) runs no containers") }
+        return nodeFiles
+    }
+
     /// The client for everything that this node requests on behalf of a job.
     func http(for job: JobRecord) async -> any HTTPClient {
         unrestrictedHTTP.refusing(await replica.state.connectionRefusal(for: job.isolatedAccount, on: node))
@@ -156,7 +161,7 @@ extension Subsystem {
             ],
             services: [service],
             problems: {
-                service.host?.keptOutputProblem.map { [Problem(Reason(.outputKept, node: service.node), message: $0)] }
+                service.nodeFiles?.keptOutputProblem.map { [Problem(Reason(.outputKept, node: service.node), message: $0)] }
                     ?? []
             }
         )

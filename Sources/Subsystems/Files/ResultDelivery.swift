@@ -1,4 +1,5 @@
 import ClusterState
+import Containers
 import HTTPClient
 import JobModel
 import Jobs
@@ -45,17 +46,18 @@ struct ResultDelivery {
     }
 
     private func store(_ own: Content, inFolder path: String, modified: Timestamp?) async throws -> [String] {
-        let host = try files.containerHost
+        let userFiles = try files.requireNodeFiles().userFiles
         let context = await files.replica.state.securityContext(of: call)
-        let earlier = name.isEmpty ? [:] : try? await Self.content(host.earlierResult(name, in: path, under: context))
+        let earlier = name.isEmpty ? [:] : try? await Self.content(userFiles.content(of: name, in: path, under: context))
         let others = earlier?.filter { own[$0.key] == nil }
         let obstacle = await obstacle(toDeleting: others)
         // New files would start the next function of a chain again.
         let isRepeated = others?.isEmpty == true && earlier?.values.contains { $0 == modified } == true
-        let overwritten = try await host.deliverResult(
+        let overwritten = try await userFiles.deliver(
             folder,
             to: path,
             below: name.unicodeScalars.split(separator: "/").map { String($0) },
+            hidesNames: true,
             modified: modified,
             asWhole: obstacle == nil && !isRepeated,
             under: context

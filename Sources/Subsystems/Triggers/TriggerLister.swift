@@ -1,4 +1,5 @@
 package import ClusterState
+import Containers
 import ControlMessages
 import Files
 import FoundationEssentials
@@ -33,15 +34,15 @@ package final class TriggerLister: TriggerSource {
     private let secrets: SecretKeeper
     private let local: LocalSources
 
-    /// `host` is nil where containers are not real, and no path is refused.
-    package init(node: NodeID, replica: Replica, link: any PeerLink, secrets: SecretKeeper, host: SystemContainerHost?)
+    /// `nodeFiles` is nil where containers are not real, and no path is refused.
+    package init(node: NodeID, replica: Replica, link: any PeerLink, secrets: SecretKeeper, nodeFiles: NodeFiles?)
     {
         self.node = node
         self.replica = replica
         self.link = link
         self.secrets = secrets
         local = LocalSources(http: CurlClient(threadLimit: 16)) { path, context in
-            if let host { try host.openFolder(path, under: context) } else { try? HeldFile(path) }
+            if let nodeFiles { try nodeFiles.userFiles.openFolder(path, under: context) } else { try? HeldFile(path) }
         }
     }
 

@@ -6,8 +6,6 @@ import Cluster
 import JobModel
 import Control
 import Copies
-import Datasets
-import Files
 import Jobs
 import NIO
 import Peers
@@ -21,6 +19,7 @@ import Tunnels
 struct AgentDependencies: Sendable {
     var host: any ContainerHost
     var output: any LogSource
+    var fileServices: FileServices
     var images: any CheckpointStore
     var link: any PeerLink
     /// Where others are going to reach this agent, as far as that is known before it listens.
@@ -59,10 +58,7 @@ struct AgentDependencies: Sendable {
     var reclaimNotice: (@Sendable () async throws -> Bool)?
     /// Where the output of ended containers lies; nil in memory.
     var outputFolders: OutputFolders?
-    /// Where the files of jobs lie; by default nowhere that can be written.
-    var fileStore = FileStore(folder: "/dev/null/files", limit: .zero)
-    var contentStore = ContentStore(folder: "/dev/null/datasets", cacheLimit: .zero)
-    /// The host again, where it is the real one: only that takes files, and lends images.
+    /// The same as `host` if that is the real one, which alone has GPUs and log quotas.
     var systemHost: SystemContainerHost?
     /// Where and on which ports HAProxy runs; nil in memory.
     var proxy: ProxySettings?

@@ -57,11 +57,8 @@ struct Assembly: Sendable {
             bytesPerSecond: settings.rates.migrations.rawValue,
             facts: dependencies.migrationFacts
         )
-        let caller = ServiceCaller(replica: base.replica, hub: base.hub)
-        let files = parts.files(caller)
-        let content = parts.content(files)
-        dependencies.systemHost?.connect(files)
-        dependencies.systemHost?.connect(datasets: content)
+        let files = dependencies.fileServices.files
+        let content = dependencies.fileServices.content
         fence = await parts.fence()
         keeper = parts.keeper(files)
         controller = parts.controller(keeper, endpoint, fence)
@@ -82,7 +79,7 @@ struct Assembly: Sendable {
             replica: base.replica,
             link: dependencies.link,
             secrets: parts.secrets,
-            host: dependencies.systemHost
+            nodeFiles: dependencies.fileServices.nodeFiles
         )
         ingress = parts.ingress()
         let serviceReporter = ServiceReporter(
@@ -92,7 +89,7 @@ struct Assembly: Sendable {
             directory: base.directory,
             link: dependencies.link,
             proxy: ingress,
-            caller: caller,
+            caller: dependencies.fileServices.caller,
             logger: base.logger,
             usage: { [controller] in await controller.takeInstanceUsage() }
         )

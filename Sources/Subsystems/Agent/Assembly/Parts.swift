@@ -68,35 +68,6 @@ struct Parts: Sendable {
         )
     }
 
-    func files(_ caller: ServiceCaller) -> FileService {
-        FileService(
-            node: base.node,
-            replica: base.replica,
-            link: dependencies.link,
-            secrets: secrets,
-            store: dependencies.fileStore,
-            host: dependencies.systemHost,
-            caller: caller,
-            logger: base.logger,
-            now: base.now
-        )
-    }
-
-    func content(_ files: FileService) -> ContentService {
-        ContentService(
-            node: base.node,
-            replica: base.replica,
-            hub: base.hub,
-            link: dependencies.link,
-            secrets: secrets,
-            files: files,
-            store: dependencies.contentStore,
-            host: dependencies.systemHost,
-            logger: base.logger,
-            now: base.now
-        )
-    }
-
     func sender() -> CopySender {
         CopySender(images: dependencies.images, bytesPerSecond: settings.rates.copies.rawValue, metrics: copyMetrics)
     }
@@ -176,7 +147,7 @@ struct Parts: Sendable {
                     + missing + node.mounts.labels
                     + [NodeRecord.label(containerLimit: node.containerLimit)]
                     + (node.disk.map { [NodeRecord.label(disk: $0)] } ?? [])
-                    + (dependencies.systemHost?.keptOutputProblem == nil ? [] : [NodeRecord.keptOutputLabel])
+                    + (dependencies.fileServices.nodeFiles?.keptOutputProblem == nil ? [] : [NodeRecord.keptOutputLabel])
             }
         )
         offer.gpus = node.gpus

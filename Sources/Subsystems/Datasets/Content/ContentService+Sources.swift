@@ -1,4 +1,5 @@
 import ClusterState
+import Containers
 import ControlMessages
 import DatasetFiles
 import Digests
@@ -64,7 +65,7 @@ extension ContentService {
         let access = await replica.state.access
         let account = isConfined && access.isClosed(.paths) ? try access.requireAccount(of: user) : nil
         let context = account.map { access.securityContext(of: user, boundTo: $0) }
-        let held = try await tryOnThread { [host] in try host?.openFolder(path, under: context) }
+        let held = try await tryOnThread { [nodeFiles] in try nodeFiles?.userFiles.openFolder(path, under: context) }
         guard let held, held.status?.kind == .folder else {
             throw ContentError("there is no folder \(path) on this node; mount it here, or use a node that has it")
         }

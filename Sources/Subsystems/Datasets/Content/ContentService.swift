@@ -47,8 +47,8 @@ package final class ContentService: Sendable {
     let secrets: SecretKeeper
     let files: FileService
     let store: ContentStore
-    /// Nil where containers are not real.
-    let host: SystemContainerHost?
+    /// Nil in an agent with simulated containers.
+    let nodeFiles: NodeFiles?
     let logger: Logger
     let now: @Sendable () -> Timestamp
     let tickets = Mutex<[UserID: [Ticket]]>([:])
@@ -65,7 +65,7 @@ package final class ContentService: Sendable {
         secrets: SecretKeeper,
         files: FileService,
         store: ContentStore,
-        host: SystemContainerHost?,
+        nodeFiles: NodeFiles?,
         logger: Logger,
         now: @escaping @Sendable () -> Timestamp
     ) {
@@ -76,7 +76,7 @@ package final class ContentService: Sendable {
         self.secrets = secrets
         self.files = files
         self.store = store
-        self.host = host
+        self.nodeFiles = nodeFiles
         self.logger = logger
         self.now = now
     }

@@ -174,6 +174,8 @@ package protocol ContainerHost: Sendable {
     var migration: (any MigrationHost)? { get }
     /// Containers with their own address; nil on a host that lacks them.
     var network: (any NetworkHost)? { get }
+    /// Runs jobs in a batch system; nil on a host without one.
+    var mirroring: Mirroring? { get }
 
     /// Every container that exists on the node, whoever started it; what is half-made is removed first.
     func adopt() async throws -> [FoundContainer]
@@ -244,6 +246,8 @@ extension ContainerHost {
     package var migration: (any MigrationHost)? { self as? any MigrationHost }
     /// The host itself, if it conforms.
     package var network: (any NetworkHost)? { self as? any NetworkHost }
+    /// A host has no batch system by default.
+    package var mirroring: Mirroring? { nil }
     /// Sets it as a limit.
     package func setMemoryShare(_ share: ByteCount, of key: ContainerKey) async throws {
         try setMemoryLimit(share, of: key)

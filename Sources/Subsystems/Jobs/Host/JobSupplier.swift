@@ -34,30 +34,3 @@ package struct StagingReport: Sendable {
     package init() {}
 }
 
-/// Of a host that is no part of an agent: it has no secrets and no other nodes.
-struct NoSupplier: JobSupplier {
-    private var lack: ContainerError {
-        ContainerError(.toolMissing, "Nothing fetches or stores files here.", remedy: "Run the job on an agent.")
-    }
-
-    func imageAccess(of job: JobID) async -> ImageAccess { ImageAccess() }
-
-    func supplies(
-        of job: JobID,
-        environment: [JobSpecification.EnvironmentVariable]
-    ) async throws -> (files: [ContainerFile], environment: [JobSpecification.EnvironmentVariable]) { throw lack }
-
-    func sharedFiles(of job: JobID) async throws -> [ContainerFile] { throw lack }
-
-    func store(_ folder: String, at place: StoragePlace, for job: JobID) async throws -> [String] { throw lack }
-
-    func stageOut(_ matches: [OutputPlan.Match], from folder: String, for job: JobID) async throws -> StagingReport {
-        throw lack
-    }
-
-    func storeResult(_ folder: String, of call: JobID) async throws -> [String] { throw lack }
-
-    func callService(for call: JobID) async throws -> [String] { throw lack }
-
-    func requireRoom(for job: JobID, keeping folder: String?) async throws {}
-}

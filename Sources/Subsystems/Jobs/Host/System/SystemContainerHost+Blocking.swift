@@ -1,5 +1,5 @@
-package import ClusterState
-package import Containers
+import ClusterState
+import Containers
 package import JobModel
 import LinuxSystem
 import Synchronization
@@ -11,33 +11,11 @@ extension SystemContainerHost {
         if job.touchesNodePaths { try await ThreadExecutor.run(body) } else { try await body() }
     }
 
-    /// Throws if the file system of one of the paths does not answer.
-    func requireResponsive(_ paths: [String]) async throws {
-        for path in paths {
-            guard case .unresponsive = try await PathProbe.shared.state(of: path) else { continue }
-            throw ContainerError(
-                .timedOut,
-                "The file system of \(path) does not answer.",
-                remedy: "An administrator must check its server."
-            )
-        }
-    }
-
-    /// Whether the image could be made here now without a registry.
-    package func hasSource(
-        of job: JobSpecification,
-        under securityContext: SecurityContext?,
-        _ access: ImageAccess
-    ) async -> Bool {
-        do { try await requireResponsive(job.imagePaths) } catch { return false }
-        return await images.has(job.image, under: securityContext, access)
-    }
-
     /// Gives a file server ten minutes to come back, unless the job is being stopped.
     func waitUntilResponsive(_ paths: [String], for job: JobRecord) async throws {
         let deadline = ContinuousClock.now + .seconds(job.state == .stopping ? 0 : 600)
         while true {
-            do { return try await requireResponsive(paths) } catch is ContainerError
+            do { return try await nodeFiles.requireResponsive(paths) } catch is ContainerError
                 where ContinuousClock.now < deadline
             {
                 try await Task.sleep(for: .seconds(2))

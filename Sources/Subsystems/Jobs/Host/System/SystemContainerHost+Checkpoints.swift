@@ -14,7 +14,7 @@ extension SystemContainerHost: CheckpointHost {
         specification: JobSpecification
     ) async throws -> CheckpointFolders {
         // CRIU would wait for the file server while the job is frozen.
-        try await requireResponsive(specification.mounts.map(\.source))
+        try await nodeFiles.requireResponsive(specification.mounts.map(\.source))
         try await supplier.requireRoom(for: key.job, keeping: nil)
         let folders = try makeFolders(key, "checkpoint")
         do {

@@ -1,20 +1,14 @@
 package import JobModel
 package import ClusterState
-package import Containers
+import Containers
 import ControlMessages
 import FoundationEssentials
 import LinuxSystem
 import Logging
 import SwiftProtobuf
-import Synchronization
 
 // What containers are given, and what is kept of them.
 extension SystemContainerHost {
-    var supplier: any JobSupplier { lateSupplier.withLock { $0 } }
-
-    /// Lets it use what only the assembled agent has; before any container is started.
-    package func connect(_ supplier: any JobSupplier) { lateSupplier.withLock { $0 = supplier } }
-
     /// The job's own, and for one among the node's programs the folders that are open to its user.
     func mounts(of plan: ContainerPlan) -> [JobSpecification.Mount] {
         let own = plan.specification.mounts
@@ -43,15 +37,16 @@ extension SystemContainerHost {
         specification.files.inputs == nil ? [] : try await supplier.sharedFiles(of: job)
     }
 
+    func datasetMounts(of job: JobID, _ specification: JobSpecification) async throws -> [SuppliedMount] {
+        specification.datasets == nil ? [] : try await datasets.datasetMounts(of: job)
+    }
+
     // MARK: Output
 
     /// Where the output of a container lies until that is removed.
     func outputFolder(of key: ContainerKey) -> String { "\(runtime.configuration.stateFolder)/output/\(key)" }
 
-    /// The output that could not be stored.
-    package var keptOutputs: KeptOutputs { KeptOutputs(stateFolder: runtime.configuration.stateFolder) }
-
-    /// What cannot be stored is moved to ``keptOutputs``, from where a repetition takes it.
+    /// What cannot be stored is moved to ``NodeFiles/keptOutputs``, from where a repetition takes it.
     package func storeOutput(
         of key: ContainerKey,
         for job: JobRecord,
@@ -62,6 +57,7 @@ extension SystemContainerHost {
         let folder = outputFolder(of: key)
         let names = job.outputSubfolders
         let id = "\(key)"
+        let keptOutputs = nodeFiles.keptOutputs
         do {
             try FileSystem.createFolder(folder, mode: 0o700)
             // An agent before this one may have come so far.
@@ -133,7 +129,7 @@ extension SystemContainerHost {
                 report.failure = "\(reason)\(reason.hasSuffix(".") ? "" : ".") \(error)"
                 return report
             }
-            await onThread { [keptOutputs] in try? keptOutputs.keep(folder, as: description) }
+            await onThread { bestEffort("keep output", of: key) { try keptOutputs.keep(folder, as: description) } }
             report.failure = reason
             report.isKept = keptOutputs.ids.contains(id)
         }
@@ -162,58 +158,4 @@ extension SystemContainerHost {
         ]
     }
 
-    /// Copies kept output into a folder of this node, as the job's end would have.
-    package func deliverKept(
-        _ id: String,
-        to path: String,
-        below names: [String],
-        under securityContext: SecurityContext?
-    ) async throws {
-        try await runtime.userFiles.deliver(keptOutputs.folder(of: id), to: path, below: names, under: securityContext)
-    }
-
-    /// The folders on the state's disk with a user's kept output, and with images, inputs and checkpoints of `jobs`.
-    ///
-    /// Some may not exist. It blocks its thread.
-    package func folders(of user: UserID, jobs: [JobID]) -> [String] {
-        let state = runtime.configuration.stateFolder
-        let kept = keptOutputs
-        let own = (kept.ids + kept.resultIDs).filter { (try? kept.description(of: $0))?.user == user.rawValue }
-        let images = jobs.compactMap(jobImages.image).map { "\(state)/images/\($0.key)" }
-        let sharesDisk = FileSystem.status(state + "/checkpoints/.")?.device == FileSystem.status(state + "/.")?.device
-        return own.compactMap { try? kept.folder(of: $0) } + images + jobs.map { "\(callsFolder)/\($0)" }
-            + (sharesDisk ? jobs.map { "\(state)/checkpoints/\($0)" } : [])
-    }
-
-    /// For `godwit status`: that output is kept here.
-    package var keptOutputProblem: String? {
-        guard case let count = keptOutputs.ids.count, count > 0 else { return nil }
-        return "Output that could not be stored is kept here (\(count)). See `godwit output list`."
-    }
-
-    // MARK: Images for other nodes
-
-    /// The image that a job has here, or could have without a registry unless `mayFetch`; nil when there is none.
-    package func lendImage(
-        of job: JobRecord,
-        under securityContext: SecurityContext?,
-        mayFetch: Bool
-    ) async throws -> PreparedImage? {
-        let source = job.specification.image
-        if case .rootFolder = source { return nil }
-        if let known = jobImages.image(of: job.id), let image = await images.image(known.key) { return image }
-        guard mayFetch else { return nil }
-        try await requireResponsive(job.specification.imagePaths)
-        var access = await supplier.imageAccess(of: job.id)
-        access.fetchFromPeer = nil
-        let image = try await images.prepare(source, under: securityContext, access: access)
-        note(image.pin, of: job.id, isStored: true)
-        return image
-    }
-
-    /// Whether this node has a job's image or its file.
-    package func hasImage(of job: JobRecord, under securityContext: SecurityContext?) async -> Bool {
-        if (try? await lendImage(of: job, under: securityContext, mayFetch: false)) != nil { return true }
-        return await hasSource(of: job.specification, under: securityContext, supplier.imageAccess(of: job.id))
-    }
 }

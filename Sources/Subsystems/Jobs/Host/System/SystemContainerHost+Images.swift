@@ -11,7 +11,7 @@ extension SystemContainerHost {
         try plan.securityContext?.check(plan.specification)
         guard let image = plan.image else { return try await prepareImage(plan) }
         // It comes from the task before in the block. A task that can be checkpointed needs its own note.
-        if !plan.specification.reusesContainer { note(image.pin, of: plan.key.job, isStored: image.size > .zero) }
+        if !plan.specification.reusesContainer { nodeFiles.pin(image.pin, of: plan.key.job, isStored: image.size > .zero) }
         return image
     }
 
@@ -24,7 +24,7 @@ extension SystemContainerHost {
             under: plan.securityContext,
             access: access
         )
-        note(pinned.completed(by: image.pin), of: plan.key.job, isStored: image.size > .zero)
+        nodeFiles.pin(pinned.completed(by: image.pin), of: plan.key.job, isStored: image.size > .zero)
         return image
     }
 
@@ -38,20 +38,13 @@ extension SystemContainerHost {
         {
             // The rules may have changed since then.
             if access.denial != nil || access.needsSignature { return try await prepareImage(plan, pinned: known) }
-            note(known, of: plan.key.job, isStored: image.size > .zero)
+            nodeFiles.pin(known, of: plan.key.job, isStored: image.size > .zero)
             return image
         }
         let image = try await images.prepare(plan.specification.image, under: plan.securityContext, access: access)
-        for job in [plan.key.job, owner] { note(image.pin, of: job, isStored: image.size > .zero) }
+        for job in [plan.key.job, owner] { nodeFiles.pin(image.pin, of: job, isStored: image.size > .zero) }
         if image.size > .zero { await collectImages() }
         return image
-    }
-
-    /// Remembers the image of a job; where that cannot be written, it is known at least until the agent ends.
-    func note(_ image: PinnedImage, of job: JobID, isStored: Bool) {
-        do { try jobImages.note(image, of: job, isStored: isStored) } catch {
-            logger.warning("image.note.failed", metadata: ["job": "\(job)", "error": "\(error)"])
-        }
     }
 
     /// Jobs that keep an image in the cache.

@@ -34,7 +34,7 @@ extension SystemContainerHost: MigrationHost {
         specification: JobSpecification,
         isLazy: Bool
     ) async throws -> CheckpointFolders {
-        try await requireResponsive(specification.mounts.map(\.source))
+        try await nodeFiles.requireResponsive(specification.mounts.map(\.source))
         let folders = try makeFolders(key, "migration")
         do {
             try await precopyStreams(of: key, into: folders)
@@ -161,7 +161,7 @@ extension SystemContainerHost: MigrationHost {
             under: securityContext,
             access: access
         )
-        note(facts.image?.completed(by: prepared.pin) ?? prepared.pin, of: job, isStored: prepared.size > .zero)
+        nodeFiles.pin(facts.image?.completed(by: prepared.pin) ?? prepared.pin, of: job, isStored: prepared.size > .zero)
     }
 }
 

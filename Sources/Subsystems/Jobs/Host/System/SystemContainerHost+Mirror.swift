@@ -3,17 +3,8 @@ import Containers
 import JobModel
 import LinuxSystem
 import Logging
-import Synchronization
-
-extension ContainerHost {
-    /// Nil on a host without a batch system.
-    package var mirroring: Mirroring? { (self as? SystemContainerHost)?.lateMirroring.withLock { $0 } }
-}
 
 extension SystemContainerHost {
-    /// Lets it store the output of mirrored jobs; before the controller opens.
-    package func connect(_ mirroring: Mirroring) { lateMirroring.withLock { $0 = mirroring } }
-
     /// The folder of a job that is a mirrored one.
     func mirrorFolder(of key: ContainerKey, for job: JobRecord) -> MirrorFolder? {
         job.specification.isMirrored ? mirroring?.folder(of: key) : nil

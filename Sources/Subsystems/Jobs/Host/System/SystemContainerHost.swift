@@ -17,8 +17,10 @@ package import Tunnels
 /// The containers of this node through runc, CRIU and cgroups.
 package final class SystemContainerHost: ContainerHost, LogSource {
     let runtime: ContainerRuntime
-    /// The unpacked images of this node.
-    package let images: ImageCache
+    let nodeFiles: NodeFiles
+    let supplier: any JobSupplier
+    let datasets: any DatasetSupplier
+    package let mirroring: Mirroring?
     let archive: LogArchive
     let logQuota: LogQuota
     /// The DNS domains of users on this node.
@@ -29,13 +31,12 @@ package final class SystemContainerHost: ContainerHost, LogSource {
     let logger: Logger
     let open = Mutex<[ContainerKey: OpenContainer]>([:])
     let pool = Mutex(ContainerPool())
-    let jobImages: JobImages
     /// When the CPUs were last divided among containers without a cgroup.
     let lastSharing = Mutex<Int64>(0)
     let isSweepingJournals = Mutex(false)
-    let lateSupplier = Mutex<any JobSupplier>(NoSupplier())
-    let lateDatasets = Mutex<(any DatasetSupplier)?>(nil)
-    let lateMirroring = Mutex<Mirroring?>(nil)
+    
+    var images: ImageCache { nodeFiles.images }
+    var jobImages: JobImages { nodeFiles.jobImages }
 
     struct OpenContainer {
         let group: any ProcessGroup
@@ -53,6 +54,10 @@ package final class SystemContainerHost: ContainerHost, LogSource {
         criu: CRIUFacts?,
         capacity: VCPUCount,
         inventory: GPUInventory,
+        nodeFiles: NodeFiles,
+        supplier: any JobSupplier,
+        datasets: any DatasetSupplier,
+        mirroring: Mirroring?,
         clusterVersion: @escaping @Sendable () async -> Int,
         logger: Logger
     ) throws {
@@ -69,8 +74,10 @@ package final class SystemContainerHost: ContainerHost, LogSource {
         runtime = try ContainerRuntime(containers, slice: slice, criu: criu) {
             await StateFeature.dumpsWithoutMaskedFolders.exists(in: clusterVersion())
         }
-        images = try ImageCache(containers)
-        jobImages = try JobImages(folder: configuration.folders.state + "/job-images")
+        self.nodeFiles = nodeFiles
+        self.supplier = supplier
+        self.datasets = datasets
+        self.mirroring = mirroring
         archive = LogArchive(folder: configuration.folders.state + "/logs")
         logQuota = LogQuota(archive, limit: configuration.containerLogs.userLimit)
         userDomains = UserDomains(runtimeFolder: configuration.folders.runtime)
@@ -146,7 +153,7 @@ package final class SystemContainerHost: ContainerHost, LogSource {
             let key = ContainerKey(job: parts.job, incarnation: parts.incarnation)
             if let name = container.image, jobImages.image(of: key.job)?.key != name {
                 let image = await images.image(name)
-                note(image?.pin ?? PinnedImage(name), of: key.job, isStored: image != nil)
+                nodeFiles.pin(image?.pin ?? PinnedImage(name), of: key.job, isStored: image != nil)
             }
             switch container.state {
             case .running:
@@ -172,11 +179,6 @@ package final class SystemContainerHost: ContainerHost, LogSource {
             found[found.count - 1].startedAt = runtime.startTime(of: container.id)
         }
         return found
-    }
-
-    /// Opens a folder that a job may read; nil if there is none.
-    package func openFolder(_ path: String, under securityContext: SecurityContext?) throws -> HeldFile? {
-        try runtime.userFiles.openFolder(path, under: securityContext)
     }
 
     package func missing(of paths: [String]) async -> String? { await PathProbe.shared.firstMissing(of: paths) }

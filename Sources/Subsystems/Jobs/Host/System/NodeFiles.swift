@@ -1,0 +1,120 @@
+package import ClusterState
+package import Containers
+package import JobModel
+import LinuxSystem
+package import Logging
+
+/// The files on this node that both the container host and the file services use.
+///
+/// It knows neither of them, so calls go in one direction: from the host to the file services, and from both to here.
+package struct NodeFiles: Sendable {
+    /// The unpacked images.
+    package let images: ImageCache
+    /// Reads and writes users' own folders with their permissions.
+    package let userFiles: UserFiles
+    let jobImages: JobImages
+    private let stateFolder: String
+    private let logger: Logger
+
+    /// Creates the folders for images, and reads which image each job uses.
+    package init(_ configuration: ContainersConfiguration, logger: Logger) throws {
+        images = try ImageCache(configuration)
+        userFiles = UserFiles(configuration)
+        jobImages = try JobImages(folder: configuration.stateFolder + "/job-images")
+        stateFolder = configuration.stateFolder
+        self.logger = logger
+    }
+
+    // MARK: Inputs and output
+
+    /// Contains a folder for each active function call, with its inputs and the progress of storing its result.
+    ///
+    /// Inputs that other jobs copy from the node's folders are staged there too.
+    package var callsFolder: String { "\(stateFolder)/calls" }
+
+    /// Deletes a job's folder in ``callsFolder``.
+    package func discardInputs(of job: JobID) async {
+        let folder = "\(callsFolder)/\(job)"
+        guard FileSystem.exists(folder) else { return }
+        await onThread { bestEffort("delete staged inputs", of: job) { try FileSystem.removeAll(folder) } }
+    }
+
+    /// The output that could not be stored at its destination.
+    package var keptOutputs: KeptOutputs { KeptOutputs(stateFolder: stateFolder) }
+
+    /// The message for `godwit status` while this node keeps output.
+    package var keptOutputProblem: String? {
+        let count = keptOutputs.ids.count
+        guard count > 0 else { return nil }
+        return "Output that could not be stored is kept here (\(count)). See `godwit output list`."
+    }
+
+    /// Lists the folders on the state disk with a user's kept output, and the images, inputs and checkpoints of `jobs`.
+    ///
+    /// Some of them may not exist. The call blocks its thread.
+    package func folders(of user: UserID, jobs: [JobID]) -> [String] {
+        let state = stateFolder
+        let kept = keptOutputs
+        let own = (kept.ids + kept.resultIDs).filter { (try? kept.description(of: $0))?.user == user.rawValue }
+        let images = jobs.compactMap(jobImages.image).map { "\(state)/images/\($0.key)" }
+        let sharesDisk = FileSystem.status(state + "/checkpoints/.")?.device == FileSystem.status(state + "/.")?.device
+        return own.compactMap { try? kept.folder(of: $0) } + images + jobs.map { "\(callsFolder)/\($0)" }
+            + (sharesDisk ? jobs.map { "\(state)/checkpoints/\($0)" } : [])
+    }
+
+    // MARK: Images
+
+    /// Records which image a job uses; if the write fails, the record lasts until the agent exits.
+    func pin(_ image: PinnedImage, of job: JobID, isStored: Bool) {
+        do { try jobImages.note(image, of: job, isStored: isStored) } catch {
+            logger.warning("image.note.failed", metadata: ["job": "\(job)", "error": "\(error)"])
+        }
+    }
+
+    /// Returns the image that a job is pinned to, if it is in the cache.
+    package func cachedImage(of job: JobRecord) async -> PreparedImage? {
+        if case .rootFolder = job.specification.image { return nil }
+        guard let pinned = jobImages.image(of: job.id) else { return nil }
+        return await images.image(pinned.key)
+    }
+
+    /// Whether this node could unpack a job's image now without a registry.
+    package func hasImageSource(
+        of job: JobSpecification,
+        under securityContext: SecurityContext?,
+        _ access: ImageAccess
+    ) async -> Bool {
+        do { try await requireResponsive(job.imagePaths) } catch { return false }
+        return await images.has(job.image, under: securityContext, access)
+    }
+
+    /// Returns a job's image for another node, and fetches it if necessary; nil for a root folder, which is not copied.
+    package func imageForPeer(
+        of job: JobRecord,
+        under securityContext: SecurityContext?,
+        access makeAccess: () async -> ImageAccess
+    ) async throws -> PreparedImage? {
+        let source = job.specification.image
+        if case .rootFolder = source { return nil }
+        if let image = await cachedImage(of: job) { return image }
+        try await requireResponsive(job.specification.imagePaths)
+        var access = await makeAccess()
+        // Two nodes would otherwise ask each other.
+        access.fetchFromPeer = nil
+        let image = try await images.prepare(source, under: securityContext, access: access)
+        pin(image.pin, of: job.id, isStored: true)
+        return image
+    }
+
+    /// Throws if the file system of one of the paths does not answer.
+    func requireResponsive(_ paths: [String]) async throws {
+        for path in paths {
+            guard case .unresponsive = try await PathProbe.shared.state(of: path) else { continue }
+            throw ContainerError(
+                .timedOut,
+                "The file system of \(path) does not answer.",
+                remedy: "An administrator must check its server."
+            )
+        }
+    }
+}

@@ -1,0 +1,21 @@
+import Containers
+import JobModel
+import Jobs
+
+/// Stands in for the file services in tests whose jobs have no files.
+struct NoSupplier: JobSupplier, DatasetSupplier {
+    private struct UnexpectedCall: Error {}
+
+    func imageAccess(of job: JobID) -> ImageAccess { ImageAccess() }
+    func requireRoom(for job: JobID, keeping folder: String?) {}
+
+    func supplies(of job: JobID, environment: [JobSpecification.EnvironmentVariable]) throws -> JobSupplies { throw UnexpectedCall() }
+    func sharedFiles(of job: JobID) throws -> [ContainerFile] { throw UnexpectedCall() }
+    func store(_ folder: String, at place: StoragePlace, for job: JobID) throws -> [String] { throw UnexpectedCall() }
+    func stageOut(_ matches: [OutputPlan.Match], from folder: String, for job: JobID) throws -> StagingReport { throw UnexpectedCall() }
+    func storeResult(_ folder: String, of call: JobID) throws -> [String] { throw UnexpectedCall() }
+    func callService(for call: JobID) throws -> [String] { throw UnexpectedCall() }
+    func fetchDatasets(of job: JobID) throws { throw UnexpectedCall() }
+    func datasetMounts(of job: JobID) throws -> [SuppliedMount] { throw UnexpectedCall() }
+    func storeDataset(_ folder: String, of key: ContainerKey) throws { throw UnexpectedCall() }
+}
