@@ -133,12 +133,12 @@ let layers: [[Target]] = [
             module("YAML", ["CYAML"]),
             module("Storage", ["StateCore", "CLZ4", "CSQLite"]),
             module("Tunnels", ["Overlay", "LinuxSystem", "Digests"]),
-            module("FileJournal", ["ResourceSamples", "CLinux", "CFanotify", "LinuxSystem"]),
+            module("FileJournal", ["Waiting", "ResourceSamples", "CLinux", "CFanotify", "LinuxSystem"]),
             module(
                 "Containers",
                 [
                     "JobModel", "ResourceSamples", "AccessRules", "Checkpointing", "CLinux", "LinuxSystem", "YAML",
-                    "Tunnels", "FileJournal",
+                    "Tunnels", "FileJournal", "Waiting",
                 ]
             ),
             module("ImageStore", ["Checkpointing", "COpenSSL", "CLZ4", "LinuxSystem", "Digests"]),
@@ -146,8 +146,8 @@ let layers: [[Target]] = [
             module("HTTPClient", ["CCurl", "CExpat", "LinuxSystem"]),
             module("OpenID", ["COpenSSL", "Digests", "HTTPClient"]),
             module("BatchSystem", ["LinuxSystem"]),
-            module("Providers", ["LinuxSystem", "HTTPClient", "BatchSystem"]),
-            module("GPU", ["ResourceSamples", "CNVML", "CCUDA", "LinuxSystem"]),
+            module("Providers", ["Waiting", "LinuxSystem", "HTTPClient", "BatchSystem"]),
+            module("GPU", ["Waiting", "ResourceSamples", "CNVML", "CCUDA", "LinuxSystem"]),
         ]
     ),
     layer(
@@ -299,7 +299,7 @@ let layers: [[Target]] = [
                     "ClusterModel", "JobModel", "JobFile", "LinuxSystem", "DatasetFiles", "YAML", "TLS", "Transport",
                     "ControlMessages",
                     "Methods", "Joining", "SlurmCLI", "ForeignJobs", "Reports", "JobClient", "ControlAPI",
-                    "LoginClient", argumentParser, nio, protobuf,
+                    "LoginClient", "Waiting", argumentParser, nio, protobuf,
                 ]
             ),
             program(

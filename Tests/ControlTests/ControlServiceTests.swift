@@ -9,13 +9,13 @@ import SwiftProtobuf
 import TLS
 import Testing
 import Transport
-import Waiting
 
 @testable import AgentTestSupport
 @testable import Control
 @testable import Jobs
 @testable import Replication
 @testable import Telemetry
+@testable import Waiting
 
 /// What users may ask of an agent, and what they are told.
 @Suite(.timeLimit(.minutes(5)))

@@ -2,10 +2,10 @@ import JobModel
 import ClusterState
 import ResourceSamples
 import Testing
-import Waiting
 
 @testable import AgentTestSupport
 @testable import Jobs
+@testable import Waiting
 
 /// Hooks are called in order, at each stage of a container's life.
 @Suite(.timeLimit(.minutes(5)))
@@ -26,7 +26,8 @@ struct JobHookTests {
             plan.specification.arguments.append(name)
         }
 
-        func running(_ key: ContainerKey, of record: JobRecord, since start: Timestamp?, in context: HookContext) async {
+        func running(_ key: ContainerKey, of record: JobRecord, since start: Timestamp?, in context: HookContext) async
+        {
             journal.lines.append("running \(name)")
             try? await gate?.pass()
         }

@@ -82,13 +82,14 @@ package struct ClusterEndpoint: Sendable {
     package func confirmed(_ reply: WireTokenReply, key: TokenKey, software: String) async throws -> WireTokenReply {
         let token = AccessToken(key, registered: reply.token)
         let credentials = try credentials(for: token)
-        for attempt in 0..<9 {
+        var backoff = Backoff(first: .milliseconds(10), maximum: .seconds(3))
+        for _ in 0..<9 {
             do {
                 try await ControlClient.connect(credentials, software: software).close()
                 break
             } catch let failure as RPCFailure {
                 guard failure.code == .forbidden else { break }
-                try await Task.sleep(for: .milliseconds(10 << attempt))
+                try await Task.sleep(for: backoff.next())
             }
         }
         var reply = reply

@@ -5,6 +5,7 @@ package import NIO
 import SwiftProtobuf
 package import TLS
 package import Transport
+import Waiting
 
 /// The control plane of a cluster, in the messages of `control.proto`.
 ///
@@ -46,12 +47,10 @@ package final class ControlClient: Sendable {
             software: software,
             connectTimeout: .nanoseconds(connectTimeout.nanosecondsClamped)
         )
-        do {
-            return ControlClient(try await firstAnswer(credentials, tls, configuration, group ?? sharedLoop), tls)
-        } catch let failure as RPCFailure where failure.reason.code == .keyUnknown {
-            // A follower learns of a new token a moment after the leader has answered.
-            try await Task.sleep(for: .milliseconds(50))
-            return ControlClient(try await firstAnswer(credentials, tls, configuration, group ?? sharedLoop), tls)
+        // A follower learns of a new token a moment after the leader has answered.
+        func isUnknownKey(_ error: any Error) -> Bool { (error as? RPCFailure)?.reason.code == .keyUnknown }
+        return try await withRetries(.constant(.milliseconds(50)), attempts: 2, if: isUnknownKey) {
+            ControlClient(try await firstAnswer(credentials, tls, configuration, group ?? sharedLoop), tls)
         }
     }
 

@@ -382,9 +382,7 @@ package struct CheckpointOperation: Sendable {
     }
 
     private func pause(after attempts: Int) -> Duration {
-        var wait = Duration.milliseconds(100)
-        for _ in 0..<min(attempts, 16) where wait < limits.thawBackoff { wait = wait * 2 }
-        return min(wait, limits.thawBackoff)
+        Backoff(first: .milliseconds(100), maximum: limits.thawBackoff).delay(attempt: attempts + 1)
     }
 
     private var gibibytes: Int64 { (max(0, request.expectedBytes.rawValue) + (1 << 30) - 1) >> 30 }

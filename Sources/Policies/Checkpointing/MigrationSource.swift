@@ -388,9 +388,7 @@ package struct MigrationSourceOperation: Sendable {
     }
 
     private var pause: Duration {
-        var wait = Duration.milliseconds(100)
-        for _ in 1..<max(1, min(attempts, 10)) where wait < limits.thawBackoff { wait = wait * 2 }
-        return min(wait, limits.thawBackoff)
+        Backoff(first: .milliseconds(100), maximum: limits.thawBackoff).delay(attempt: max(1, attempts))
     }
 
     private var dumpLimit: Duration {

@@ -7,6 +7,7 @@ import SwiftProtobuf
 import Synchronization
 import TLS
 import Transport
+import Waiting
 
 /// A connection to a real agent.
 struct ControlConnection: AgentConnection {
@@ -39,8 +40,13 @@ struct ControlConnection: AgentConnection {
         // News of revocations must not use up the time of the command itself.
         loaded.revocations?.patience = limit / 5
         let credentials = loaded
+        let names = credentials.agents.map(\.description).joined(separator: ", ")
+        let noAnswer = RPCFailure(
+            .unavailable,
+            "no answer from \(names) within \(limit): is it the right address and port?"
+        )
         let client = try await translating {
-            try await withLimit(limit, to: credentials.agents) {
+            try await withTimeout(limit, throwing: noAnswer) {
                 try await ControlClient.connect(
                     credentials,
                     software: "godwit \(Godwit.version)",
@@ -64,28 +70,6 @@ struct ControlConnection: AgentConnection {
             throw CommandFailure(.failure, error.message)
         } catch let failure as RPCFailure {
             throw CommandFailure(.usage, failure.message)
-        }
-    }
-
-    /// Gives up after the limit, with a failure that says whom it waited for.
-    private static func withLimit(
-        _ limit: Duration,
-        to agents: [AgentAddress],
-        _ body: @escaping @Sendable () async throws -> ControlClient
-    ) async throws -> ControlClient {
-        try await withThrowingTaskGroup(of: ControlClient.self) { group in
-            group.addTask { try await body() }
-            group.addTask {
-                try await Task.sleep(for: limit)
-                let names = agents.map(\.description).joined(separator: ", ")
-                throw RPCFailure(
-                    .unavailable,
-                    "no answer from \(names) within \(limit): is it the right address and port?"
-                )
-            }
-            defer { group.cancelAll() }
-            guard let client = try await group.next() else { preconditionFailure("the group has two tasks") }
-            return client
         }
     }
 

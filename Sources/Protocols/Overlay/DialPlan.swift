@@ -41,6 +41,6 @@ package struct DialPlan: Sendable {
 
     /// How long to wait after failures at one address: briefly while nothing else leads to its node.
     package static func pause(afterFailures count: Int, hasWay: Bool) -> Duration {
-        min(.milliseconds(100) * (1 << min(count, 10)), hasWay ? .seconds(30) : .seconds(1))
+        Backoff(first: .milliseconds(100), maximum: .seconds(hasWay ? 30 : 1)).delay(attempt: count + 1)
     }
 }

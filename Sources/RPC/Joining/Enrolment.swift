@@ -64,7 +64,7 @@ package struct Enrolment: Sendable {
         let pending = try PendingCertificate(of: credential, for: wanted, keyFile: keyFile)
         let tls = try TLSContext(.client, credential)
         let began = ContinuousClock.now
-        var pause = Duration.milliseconds(100)
+        var backoff = Backoff(first: .milliseconds(100), maximum: .seconds(authority == nil ? 5 : 1))
         var told = Set<String>()
         while WallClock.now() < deadline {
             var refusalCount = 0
@@ -99,8 +99,7 @@ package struct Enrolment: Sendable {
                     "no agent knows this invitation: it has expired, or is of another cluster; ask for a new one"
                 )
             }
-            try await Task.sleep(for: pause)
-            pause = min(pause * 2, .seconds(authority == nil ? 5 : 1))
+            try await Task.sleep(for: backoff.next())
         }
         throw timeout
     }

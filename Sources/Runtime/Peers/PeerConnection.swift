@@ -334,8 +334,9 @@ final class PeerConnection: Sendable {
 
     private func backOff(_ state: inout State, _ failure: RPCFailure) {
         let settings = context.settings
-        let delay = min(settings.firstRetryDelay * (1 << min(state.failureCount, 16)), settings.longestRetryDelay)
         state.failureCount += 1
+        let delay = Backoff(first: settings.firstRetryDelay, maximum: settings.longestRetryDelay)
+            .delay(attempt: state.failureCount)
         state.phase = .backingOff(until: context.now() + delay * (0.5 + context.chance() / 2), failure)
     }
 

@@ -18,11 +18,7 @@ extension Replica {
 
     /// The state, as soon as it holds what the leader refers to; a follower learns of that a moment later.
     package nonisolated func state(on node: NodeID, with isThere: (ClusterState) -> Bool) async throws -> ClusterState {
-        for _ in 0..<150 {
-            let state = await self.state
-            if isThere(state) { return state }
-            try await Task.sleep(for: .milliseconds(20))
-        }
+        if let state = try await wait(within: .seconds(3), until: { isThere($0) }) { return state }
         throw RPCFailure(.unavailable, "node \(node) has not learned of this from the leader yet", wasNotBegun: true)
     }
 }

@@ -262,9 +262,7 @@ extension JobRecord {
 
     private func checkpointPause(_ interval: Duration) -> Duration {
         let bound = max(interval, Self.longestCheckpointPause)
-        var pause = interval
-        for _ in 0..<(failedCheckpoints ?? 0) where pause < bound { pause = pause * 2 }
-        return min(pause, bound)
+        return Backoff(first: interval, maximum: bound).delay(attempt: (failedCheckpoints ?? 0) + 1)
     }
 
     /// Whether the job may be asked now to leave its node with a last checkpoint: it runs, its rule allows to go on

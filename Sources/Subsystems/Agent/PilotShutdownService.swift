@@ -4,6 +4,7 @@ import Jobs
 import LinuxSystem
 import Replication
 import ServiceLifecycle
+import Waiting
 
 /// Saves a pilot's jobs and their output when the batch system ends its allocation early.
 ///
@@ -31,9 +32,7 @@ struct PilotShutdownService: Service {
         defer { notice.cancel() }
         await controller.stopJobsForShutdown(within: Self.limit)
         // The leader stops the machine when it has fetched the output.
-        while await isInUse, ContinuousClock.now < end, !Task.isCancelled {
-            try? await Task.sleep(for: .milliseconds(100))
-        }
+        _ = try? await waitUntil(within: end - .now, every: .milliseconds(100)) { await !isInUse }
     }
 
     private var isInUse: Bool {

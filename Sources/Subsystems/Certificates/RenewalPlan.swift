@@ -18,7 +18,7 @@ struct RenewalPlan: Sendable, Equatable {
     /// Nodes ask spread over so much of the certificate's life after its half.
     static let spread = 0.05
     /// The first pause after a failure, and the longest.
-    static let pauses = (first: Duration.seconds(60), longest: Duration.seconds(3600))
+    static let backoff = Backoff(first: .seconds(60), maximum: .seconds(3600))
 
     /// This node's place among the others, 0..<1; drawn once.
     let share: Double
@@ -50,8 +50,8 @@ struct RenewalPlan: Sendable, Equatable {
     /// is left.
     mutating func failed(_ certificate: CertificateSummary, now: Timestamp, chance: Double) {
         let left = max(.seconds(8), certificate.notAfter - now)
-        let pause = min(Self.pauses.first * (1 << min(failureCount, 10)), Self.pauses.longest, left / 8)
         failureCount += 1
+        let pause = min(Self.backoff.delay(attempt: failureCount), left / 8)
         pausedUntil = now + pause * (0.5 + chance / 2)
     }
 

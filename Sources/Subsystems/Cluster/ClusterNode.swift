@@ -181,7 +181,7 @@ package final class ClusterNode: CallRouting, Service {
     func join() async throws {
         guard follower == nil, await replica.status.membership.isEmpty else { return }
         guard let address = advertised else { preconditionFailure("an agent joins after it listens") }
-        var pause: Duration = .milliseconds(200)
+        var backoff = Backoff(first: .milliseconds(200), maximum: .seconds(10))
         while true {
             for seed in seeds {
                 do {
@@ -212,8 +212,7 @@ package final class ClusterNode: CallRouting, Service {
                 }
                 try Task.checkCancellation()
             }
-            try await Task.sleep(for: pause)
-            pause = min(pause * 2, .seconds(10))
+            try await Task.sleep(for: backoff.next())
         }
     }
 

@@ -54,9 +54,10 @@ extension ClusterNode {
         change.policy = try SitePolicy(request)
         if let refusal = try await replica.propose(.site(.setSite(change))).refusal { throw RPCFailure(refusal) }
         // Nodes that answer have confirmed it after two requests.
-        let end = replica.clock() + .seconds(change.partitionTimeout == nil ? 0 : 5)
-        while await !replica.state.sites[site].partitionTimeout.isSettled, replica.clock() < end {
-            try await Task.sleep(for: .milliseconds(50))
+        if change.partitionTimeout != nil {
+            try await replica.wait(within: .seconds(5), every: .milliseconds(50)) {
+                $0.sites[site].partitionTimeout.isSettled
+            }
         }
         let state = await replica.state
         let fencing = fence.configuration.raised(to: state.sites[site].partitionTimeout.wanted)

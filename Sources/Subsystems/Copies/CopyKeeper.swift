@@ -326,13 +326,12 @@ package actor CopyKeeper: CopySource, Service {
     /// Proposes until it is known what became of it, or the agent stops.
     @discardableResult
     func propose(_ command: Command) async -> Outcome? {
-        var pause = Duration.milliseconds(200)
+        var backoff = Backoff(first: .milliseconds(200), maximum: .seconds(10))
         while !Task.isCancelled {
             do { return try await replica.propose(command) } catch {
                 logger.debug("checkpoint.copy.report.failed", metadata: ["error": "\(error)"])
             }
-            try? await Task.sleep(for: pause)
-            pause = min(pause * 2, .seconds(10))
+            try? await Task.sleep(for: backoff.next())
         }
         return nil
     }

@@ -134,7 +134,7 @@ package actor IngressService: Service, ProxyTrafficSource {
     private func follow(_ subscription: ChangeHub.Subscription) async {
         var timer: Task<Void, any Error>?
         defer { timer?.cancel() }
-        var pause = Duration.milliseconds(50)
+        var failureCount = 0
         subscription.wake()
         for await _ in subscription.changes {
             _ = subscription.take()
@@ -153,9 +153,10 @@ package actor IngressService: Service, ProxyTrafficSource {
             }
             problemLines = result.problems
             signals.news.continuation.yield()
-            pause = result.isSettled ? .milliseconds(50) : min(pause * 2, .seconds(5))
+            failureCount = result.isSettled ? 0 : failureCount + 1
             guard !result.isSettled else { continue }
-            timer = Task(name: "ingress.retry") { [pause] in
+            let pause = Backoff(first: .milliseconds(100), maximum: .seconds(5)).delay(attempt: failureCount)
+            timer = Task(name: "ingress.retry") {
                 try await Task.sleep(for: pause)
                 isRetryDue = true
                 subscription.wake()

@@ -44,14 +44,12 @@ extension NetworkContext {
         let command = try await command(request, by: UserID(rawValue: call.peer.commonName))
         if let refusal = try await replica.propose(.network(command)).refusal { throw RPCFailure(refusal) }
         // So that the answer tells how it went, and a job can follow at once.
-        for _ in 0..<100 {
-            let state = await replica.state
+        try await replica.wait(within: .seconds(5), every: .milliseconds(50)) { state in
             let nodes = state.members.filter { $0.state == .active }.map(\.node) + [own.node]
             let haveSpoken = nodes.allSatisfy {
                 state.network.attachment(of: $0).map { $0.report.isReady || !$0.report.problems.isEmpty } ?? false
             }
-            if haveSpoken || state.network.settings == nil { break }
-            try await Task.sleep(for: .milliseconds(50))
+            return haveSpoken || state.network.settings == nil
         }
         return WireNetworkReply(await replica.state)
     }

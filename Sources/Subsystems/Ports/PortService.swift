@@ -12,6 +12,7 @@ import SwiftProtobuf
 import Synchronization
 import TLS
 import Transport
+import Waiting
 
 /// Answers `godwit forward` and `godwit job exec`.
 final class PortService: Sendable {
@@ -144,10 +145,9 @@ final class PortService: Sendable {
     private func give(_ request: WirePortPassRequest) async throws -> WirePortOpenReply {
         let target = try PortTarget(request)
         // This node may not have applied yet what the leader has judged by.
-        let end = ContinuousClock.now + .seconds(5)
-        while let objection = target.objection(from: node, isForAdmin: request.isAdmin, in: await replica.state) {
-            guard .now < end else { throw objection }
-            try await Task.sleep(for: .milliseconds(20))
+        try await withRetries(.constant(.milliseconds(20)), within: .seconds(5)) {
+            let state = await replica.state
+            if let objection = target.objection(from: node, isForAdmin: request.isAdmin, in: state) { throw objection }
         }
         let id = UInt64.random(in: .min ... .max)
         passes.withLock { $0.add(id, to: target, for: request.user, now: .now) }
@@ -202,11 +202,9 @@ final class PortService: Sendable {
         switch target {
         case .command(let id, let words):
             // A container that is being made or stands still takes no program.
-            for _ in 0..<1200 {
-                guard let state = await replica.state.job(id)?.state, state.mayHaveContainer, state != .running,
-                    state != .stopping
-                else { break }
-                try await Task.sleep(for: .milliseconds(100))
+            try await replica.wait(within: .seconds(120), every: .milliseconds(100)) {
+                guard let state = $0.job(id)?.state else { return true }
+                return !state.mayHaveContainer || state == .running || state == .stopping
             }
             guard let command = try containers.run(words, id, TerminalSize(request)) else {
                 throw RPCFailure(.conflict, "the job has no container at the moment; try again when it runs")

@@ -9,6 +9,7 @@ import Replication
 import SwiftProtobuf
 import Synchronization
 import Transport
+import Waiting
 
 /// Brings what jobs have written on a machine to a voter, before the machine goes.
 struct OutputFetch: Sendable {
@@ -55,24 +56,17 @@ struct OutputFetch: Sendable {
         let last = await means.replica.state.machines.lastKeeper(of: record.name)
         let since = last.flatMap { $0.keeper == means.facts.node ? $0.until - ActStamp.tolerance : nil } ?? .epoch
         let request = WireOutputFetchRequest.with { $0.sinceUnixSeconds = since.seconds }
-        try await withThrowingTaskGroup { group in
-            group.addTask(name: "scale.output") {
-                var lack: String?
-                if await means.replica.state.version >= NodeRecord.keptOutputMovesSince {
-                    lack = try await output.kept.takeAll(from: record.name, through: means.link) {
-                        try await check($0, on: record)
-                        return await means.roomCheck(JobID(rawValue: $0.job))
-                    }
+        let tooSlow = RPCFailure(.unavailable, "its output was not fetched within \(Self.timeLimit.text)")
+        try await withTimeout(Self.timeLimit, throwing: tooSlow) {
+            var lack: String?
+            if await means.replica.state.version >= NodeRecord.keptOutputMovesSince {
+                lack = try await output.kept.takeAll(from: record.name, through: means.link) {
+                    try await check($0, on: record)
+                    return await means.roomCheck(JobID(rawValue: $0.job))
                 }
-                try await fetchLogs(request, from: record, into: output)
-                if let lack { throw RPCFailure(.conflict, "it keeps output for which there is no room. \(lack)") }
             }
-            group.addTask(name: "scale.output.limit") {
-                try await Task.sleep(for: Self.timeLimit)
-                throw RPCFailure(.unavailable, "its output was not fetched within \(Self.timeLimit.text)")
-            }
-            defer { group.cancelAll() }
-            try await group.next()
+            try await fetchLogs(request, from: record, into: output)
+            if let lack { throw RPCFailure(.conflict, "it keeps output for which there is no room. \(lack)") }
         }
     }
 

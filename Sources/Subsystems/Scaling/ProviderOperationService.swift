@@ -16,7 +16,7 @@ import ServiceLifecycle
 /// It keeps nothing that matters: the next leader finds the same records, and every call can be made twice.
 actor ProviderOperationService: Service {
     /// The longest pause between two tries.
-    private static let pauseLimit = Duration.seconds(30)
+    private static let backoff = Backoff(first: .milliseconds(500), maximum: .seconds(30))
 
     /// The classes that have the same machines at a provider.
     private struct Source: Hashable {
@@ -146,8 +146,8 @@ actor ProviderOperationService: Service {
                         of: settings,
                         in: term
                     )
-                    try? await Task.sleep(for: min(.milliseconds(500) * (1 << min(attempt, 6)), Self.pauseLimit))
                     attempt += 1
+                    try? await Task.sleep(for: Self.backoff.delay(attempt: attempt))
                 }
             }
             complain(nil, about: record.name.rawValue, of: settings, in: term)

@@ -9,6 +9,7 @@ package import Replication
 import SwiftProtobuf
 import TLS
 import Transport
+import Waiting
 
 /// What a checkpoint key is wanted for.
 package enum KeyUse: Sendable {
@@ -161,14 +162,16 @@ package struct SecretKeeper: Sendable {
 
     /// Tries again while no leader answers; the body is told how long one try may take.
     func trying<Value>(for timeout: Duration, _ body: (Duration) async throws -> Value) async throws -> Value {
-        let end = ContinuousClock.now + timeout
-        while true {
-            do { return try await body(min(timeout, .seconds(3))) } catch let failure as RPCFailure
-                where ![.forbidden, .notFound].contains(failure.code)
-            {
-                guard ContinuousClock.now < end else { throw RPCFailure(.unavailable, failure.message) }
+        func isTransient(_ error: any Error) -> Bool {
+            guard let failure = error as? RPCFailure else { return false }
+            return ![.forbidden, .notFound].contains(failure.code)
+        }
+        do {
+            return try await withRetries(.constant(.milliseconds(100)), within: timeout, if: isTransient) {
+                try await body(min(timeout, .seconds(3)))
             }
-            try await Task.sleep(for: .milliseconds(100))
+        } catch let failure as RPCFailure where isTransient(failure) {
+            throw RPCFailure(.unavailable, failure.message)
         }
     }
 }

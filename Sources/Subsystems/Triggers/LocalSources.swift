@@ -5,6 +5,7 @@ import HTTPClient
 import JobModel
 import LinuxSystem
 import Synchronization
+import Waiting
 
 /// Lists and watches sources from this node.
 final class LocalSources: Sendable {
@@ -44,26 +45,18 @@ final class LocalSources: Sendable {
         refusing refusal: (@Sendable (String, UInt16) -> String?)?
     ) async throws -> SourceListing {
         let http = http.refusing(refusal)
-        return try await withThrowingTaskGroup { group in
-            group.addTask(name: "trigger.list") { [self] in
-                switch source(of: order) {
-                case .folder(let folder):
-                    try await folder.list(as: context?.unixUser) { try self.open(order.trigger.folder ?? "", context) }
-                case .storage(let place):
-                    try await list(
-                        BucketListing(of: place, secret: login, named: order.trigger.login ?? ""),
-                        through: http
-                    )
-                case .orthanc(let server): try await server.list(login: login, through: http)
-                }
+        let tooSlow = ListingError("the listing took longer than \(Self.timeLimit.text); check the storage")
+        return try await withTimeout(Self.timeLimit, throwing: tooSlow) { [self] in
+            switch source(of: order) {
+            case .folder(let folder):
+                try await folder.list(as: context?.unixUser) { try self.open(order.trigger.folder ?? "", context) }
+            case .storage(let place):
+                try await list(
+                    BucketListing(of: place, secret: login, named: order.trigger.login ?? ""),
+                    through: http
+                )
+            case .orthanc(let server): try await server.list(login: login, through: http)
             }
-            group.addTask(name: "trigger.limit") {
-                try await Task.sleep(for: Self.timeLimit)
-                throw ListingError("the listing took longer than \(Self.timeLimit.text); check the storage")
-            }
-            defer { group.cancelAll() }
-            guard let listing = try await group.next() else { throw CancellationError() }
-            return listing
         }
     }
 

@@ -122,9 +122,8 @@ struct UserHandler: Sendable {
 
     /// Waits for less than the timeout of a request; the client then repeats the removal.
     private func awaitEndOfWork(of user: UserID) async throws {
-        let end = ContinuousClock.now + Self.stopTimeout
-        while .now < end, await !store.replica.state.work(where: { $0.submitter == user }).isEmpty {
-            try await Task.sleep(for: .milliseconds(500))
+        try await store.replica.wait(within: Self.stopTimeout, every: .milliseconds(500)) { state in
+            state.work(where: { $0.submitter == user }).isEmpty
         }
     }
 

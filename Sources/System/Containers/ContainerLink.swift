@@ -1,6 +1,7 @@
 internal import JobModel
 internal import LinuxSystem
 internal import Tunnels
+internal import Waiting
 
 /// The interfaces of one container: a pair, one end in the container's network namespace and one on the bridge.
 ///
@@ -132,16 +133,10 @@ struct ContainerLink: Sendable {
     /// The kernel takes up to a second to believe that an interface works (link watch), in which the bridge refuses
     /// that and all frames are lost; newer ones look at once when they are asked for the interface.
     private func forward(_ port: String) async throws {
-        let deadline = ContinuousClock.now + .seconds(3)
-        while true {
-            do {
-                return try await atBridge { (kernel) throws(SystemError) in
-                    _ = try kernel.link(port)
-                    try kernel.setPort(port, isForwarding: true)
-                }
-            } catch {
-                guard ContinuousClock.now < deadline else { throw error }
-                try await Task.sleep(for: .milliseconds(2))
+        try await withRetries(.constant(.milliseconds(2)), within: .seconds(3)) {
+            try await atBridge { (kernel) throws(SystemError) in
+                _ = try kernel.link(port)
+                try kernel.setPort(port, isForwarding: true)
             }
         }
     }

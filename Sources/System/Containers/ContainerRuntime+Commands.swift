@@ -2,6 +2,7 @@ internal import JobModel
 internal import FoundationEssentials
 internal import Glibc
 package import LinuxSystem
+internal import Waiting
 
 /// A further program in a running container.
 package struct ContainerCommand: Sendable {
@@ -22,9 +23,7 @@ package struct ContainerCommand: Sendable {
     /// Ends what an attended program has left running, which would hold its output open; at once for any other.
     package func endWhatOutlivesIt() async throws {
         guard let first = attended?.readProcess()?.identity.pid else { return }
-        while Self.session(folder).map({ Glibc.kill($0, 0) == 0 }) ?? true {
-            try await Task.sleep(for: .milliseconds(100))
-        }
+        try await waitUntil(every: .milliseconds(100)) { Self.session(folder).map { Glibc.kill($0, 0) != 0 } ?? false }
         if attended?.isOfApptainer == true {
             // It ran beside the container, so only its process group tells what it has left.
             if let session = Self.session(folder) { _ = Glibc.kill(-session, SIGKILL) }
@@ -74,12 +73,11 @@ extension ContainerFolder {
 
     /// Waits, at most for `limit`, while a command that is younger than that meets the condition.
     fileprivate func waitForCommands(within limit: Duration, where isAwaited: (String) -> Bool) async throws {
-        let deadline = ContinuousClock.now + limit
         func isYoung(_ command: String) -> Bool {
             FileSystem.status(command).map { WallClock.now() - $0.modified < limit } ?? false
         }
-        while ContinuousClock.now < deadline, commands.contains(where: { isYoung($0) && isAwaited($0) }) {
-            try await Task.sleep(for: .milliseconds(20))
+        try await waitUntil(within: limit, every: .milliseconds(20)) {
+            !commands.contains { isYoung($0) && isAwaited($0) }
         }
     }
 

@@ -2,6 +2,7 @@ internal import AccessRules
 internal import JobModel
 internal import Glibc
 internal import LinuxSystem
+internal import Waiting
 
 // Holds a container before its first instruction, for an `PrivilegeInspection`, a check of its `MountedFiles`, or its
 // tracker.
@@ -51,7 +52,7 @@ extension ContainerRuntime {
         let options = try FileSystem.read(folder.criuOptions) + Array("action-script \"\(script)\"\n".utf8)
         try FileSystem.writePlain(options, to: folder.criuOptions)
         let inspecting = Task(name: "inspect \(request.id)") {
-            while !FileSystem.exists("\(script).asked") { try await Task.sleep(for: .milliseconds(2)) }
+            try await waitUntil(every: .milliseconds(2)) { FileSystem.exists("\(script).asked") }
             do {
                 try await tryOnThread { try Self.inspect(cgroup, folder, as: unixUser, mounted) }
                 if request.tracking != nil { try await attachTracker(in: folder, to: Self.firstProcess(in: cgroup)) }

@@ -30,11 +30,10 @@ struct InterruptedDump: Sendable {
 
     /// Waits until nothing of it runs; what still does at the deadline, by ``MonotonicClock``, is killed.
     func end(by deadline: Int64) async throws {
-        var pause = Duration.milliseconds(5)
+        var backoff = Backoff(first: .milliseconds(5), maximum: .milliseconds(100))
         while MonotonicClock.nanoseconds() < deadline {
             if processes().isEmpty { return }
-            try await Task.sleep(for: pause)
-            pause = min(pause * 2, .milliseconds(100))
+            try await Task.sleep(for: backoff.next())
         }
         let last = MonotonicClock.nanoseconds() + Duration.seconds(2).nanoseconds
         while case let left = processes(), !left.isEmpty, MonotonicClock.nanoseconds() < last {

@@ -58,7 +58,7 @@ extension Cgroup {
         let start = MonotonicClock.nanoseconds()
         for mountPoint in hierarchy.mountPoints {
             let folder = mountPoint + path
-            var wait = Duration.milliseconds(1)
+            var backoff = Backoff(first: .milliseconds(1), maximum: .milliseconds(50))
             while let error = Self.failureOfRemovingTree(folder) {
                 guard error.code == EBUSY, .nanoseconds(MonotonicClock.nanoseconds() - start) < timeout else {
                     throw SystemError(
@@ -68,8 +68,7 @@ extension Cgroup {
                         remedy: error.code == EBUSY ? "Processes are still in it: kill them first." : nil
                     )
                 }
-                try await Task.sleep(for: wait)
-                wait = min(wait * 2, .milliseconds(50))
+                try await Task.sleep(for: backoff.next())
             }
         }
     }

@@ -86,7 +86,7 @@ extension ProcessGroup {
     @concurrent
     package func kill(timeout: Duration = .seconds(10)) async throws {
         let start = MonotonicClock.nanoseconds()
-        var wait = Duration.microseconds(200)
+        var backoff = Backoff(first: .microseconds(200), maximum: .milliseconds(20))
         var left: Set<ProcessIdentity> = []
         while true {
             // A process leaves its cgroup a moment before it has ended.
@@ -103,8 +103,7 @@ extension ProcessGroup {
                         + "look at /proc/\(first.pid)/stack; a hanging file system is the usual cause."
                 )
             }
-            try await Task.sleep(for: wait)
-            wait = min(wait * 2, .milliseconds(20))
+            try await Task.sleep(for: backoff.next())
         }
     }
 

@@ -7,6 +7,7 @@ import Methods
 import NIOHTTP1
 import SwiftProtobuf
 import Transport
+import Waiting
 
 /// One request to the GA4GH Task Execution Service API; the cluster's jobs are its only state.
 struct TESCall {
@@ -185,15 +186,13 @@ struct TESCall {
 
     /// Every request of this API is safe to repeat.
     private func ask<Input, Reply>(_ method: Method<Input, Reply>, _ input: Input) async throws -> Reply {
-        let end = ContinuousClock.now + Self.retryTime
-        while true {
-            do { return try await call.agent.refreshed().call(method, input) } catch let failure as RPCFailure {
-                let mayPass =
-                    [.unavailable, .deadlineExceeded].contains(failure.code)
-                    || failure.reason.code.rawValue == "rateLimited"
-                guard mayPass, .now < end else { throw failure }
-                try await Task.sleep(for: .milliseconds(500))
-            }
+        func isTransient(_ error: any Error) -> Bool {
+            guard let failure = error as? RPCFailure else { return false }
+            return [.unavailable, .deadlineExceeded].contains(failure.code)
+                || failure.reason.code.rawValue == "rateLimited"
+        }
+        return try await withRetries(.constant(.milliseconds(500)), within: Self.retryTime, if: isTransient) {
+            try await call.agent.refreshed().call(method, input)
         }
     }
 }

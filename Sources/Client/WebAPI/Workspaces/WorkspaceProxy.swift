@@ -10,6 +10,7 @@ import SwiftProtobuf
 import Synchronization
 import TLS
 import Transport
+import Waiting
 
 /// Serves each work space at a host name of its own, to browsers that have followed a link of its owner.
 final class WorkspaceProxy: Sendable {
@@ -155,15 +156,14 @@ final class WorkspaceProxy: Sendable {
         _ agent: PooledConnection,
         isSignedIn: @escaping @Sendable () -> Bool
     ) async throws -> Response {
-        var retries = request.method == .GET && !request.headers.contains(name: "content-length") ? 2 : 0
-        while true {
-            do { return try await forwardOnce(request, session, agent, isSignedIn: isSignedIn) } catch let failure
-                as RPCFailure where [.notFound, .conflict].contains(failure.code)
-            {
-                guard retries > 0 else { throw APIError(.serviceUnavailable, failure.message) }
-                retries -= 1
-                try await Task.sleep(for: .milliseconds(250))
+        func isTransient(_ error: any Error) -> Bool { [.notFound, .conflict].contains((error as? RPCFailure)?.code) }
+        let attempts = request.method == .GET && !request.headers.contains(name: "content-length") ? 3 : 1
+        do {
+            return try await withRetries(.constant(.milliseconds(250)), attempts: attempts, if: isTransient) {
+                try await forwardOnce(request, session, agent, isSignedIn: isSignedIn)
             }
+        } catch let failure as RPCFailure where isTransient(failure) {
+            throw APIError(.serviceUnavailable, failure.message)
         }
     }
 

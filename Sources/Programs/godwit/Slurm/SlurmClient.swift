@@ -39,17 +39,17 @@ struct SlurmClient: Sendable {
     /// Repeats something while no agent or no leader answers.
     func retrying<Value>(_ body: () async throws -> Value) async throws -> Value {
         let end = context.now() + Self.retrySeconds
-        var pause = Duration.milliseconds(50)
+        var backoff = Backoff(first: .milliseconds(50), maximum: .seconds(2))
         while true {
             do { return try await body() } catch let failure as CommandFailure
                 where [.unreachable, .timedOut].contains(failure.status) && context.now() < end
             {
+                let pause = backoff.next()
                 // Some engines take any text there for a failure.
                 if context.diagnostics.isTerminal, pause == .milliseconds(400) {
                     context.diagnostics.write("\(command): \(oneLine(failure.message)); retrying for a minute\n")
                 }
                 try await context.sleep(pause)
-                pause = min(pause * 2, .seconds(2))
             }
         }
     }

@@ -7,6 +7,7 @@ import Replication
 import SubsystemCore
 import TLS
 import Transport
+import Waiting
 
 /// Answers `ca trust`: adds, removes and lists certificate authorities.
 struct AuthorityHandler: Sendable {
@@ -71,12 +72,12 @@ struct AuthorityHandler: Sendable {
     /// A node is without a connection for a moment when its way changes, but asks for its right to run every second.
     private func nodes(livingOn authority: String) async throws -> [NodeID] {
         guard let trust, await replica.state.nodes.count > 1 else { return [] }
-        let end = ContinuousClock.now + .seconds(3)
-        while true {
-            let nodes = trust.nodes(of: authority)
-            guard nodes.isEmpty, .now < end else { return nodes }
-            try await Task.sleep(for: .milliseconds(100))
+        var nodes: [NodeID] = []
+        try await waitUntil(within: .seconds(3), every: .milliseconds(100)) {
+            nodes = trust.nodes(of: authority)
+            return !nodes.isEmpty
         }
+        return nodes
     }
 
     /// Trusts an authority no longer; the leader answers.

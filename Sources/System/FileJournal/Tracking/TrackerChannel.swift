@@ -1,6 +1,7 @@
 internal import FoundationEssentials
 internal import Glibc
 internal import LinuxSystem
+internal import Waiting
 
 /// What a tracker is started with.
 struct TrackerSettings: Codable {
@@ -92,8 +93,7 @@ package struct TrackerChannel: Sendable {
 
     /// Waits until the tracker of an ended container has closed its journal, or the time is over.
     package func waitForEnd(timeout: Duration) async {
-        let end = ContinuousClock.now + timeout
-        while isAlive, ContinuousClock.now < end, !Task.isCancelled { try? await Task.sleep(for: .milliseconds(2)) }
+        _ = try? await waitUntil(within: timeout, every: .milliseconds(2)) { !isAlive }
     }
 
     func readSettings() throws -> TrackerSettings { try read("json") }

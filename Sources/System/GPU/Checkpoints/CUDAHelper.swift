@@ -2,6 +2,7 @@ internal import ClusterModel
 internal import FoundationEssentials
 internal import Glibc
 package import LinuxSystem
+internal import Waiting
 
 /// A child process that calls the CUDA driver, one request at a time, so that the agent survives a hang or a crash.
 ///
@@ -71,9 +72,7 @@ package final class CUDAHelper: CUDADriver {
 
     /// Waits until a helper has exited, perhaps one of an earlier agent; false if it has not in time.
     package static func waitForExit(of helper: ProcessIdentity, within timeout: Duration) async throws -> Bool {
-        let end = ContinuousClock.now + timeout
-        while helper.isAlive, ContinuousClock.now < end { try await Task.sleep(for: .milliseconds(10)) }
-        return !helper.isAlive
+        try await waitUntil(within: timeout, every: .milliseconds(10)) { !helper.isAlive }
     }
 
     // MARK: The child

@@ -1,6 +1,7 @@
 internal import ClusterModel
 internal import Glibc
 internal import LinuxSystem
+internal import Waiting
 
 /// Keeps tasks and processes that use one folder of machines apart; the kernel frees what a dead one held.
 ///
@@ -22,12 +23,9 @@ enum LocalLock {
             _ = set(F_UNLCK, at: byte, of: file)
             close(file)
         }
-        let end = ContinuousClock.now + .seconds(120)
-        while let code = set(F_WRLCK, at: byte, of: file) {
-            guard code == EAGAIN || code == EACCES, ContinuousClock.now < end else {
-                throw SystemError("lock", path, code: code)
-            }
-            try await Task.sleep(for: .milliseconds(5))
+        func isHeld(_ error: any Error) -> Bool { [EAGAIN, EACCES].contains((error as? SystemError)?.code) }
+        try await withRetries(.constant(.milliseconds(5)), within: .seconds(120), if: isHeld) {
+            if let code = set(F_WRLCK, at: byte, of: file) { throw SystemError("lock", path, code: code) }
         }
         return try await body()
     }

@@ -1,6 +1,7 @@
 internal import ClusterModel
 internal import Glibc
 internal import LinuxSystem
+internal import Waiting
 
 extension LocalMachine {
     /// Keys that keep machines apart, or by which their remains are found.
@@ -55,8 +56,7 @@ extension LocalMachine {
         if let agent {
             Self.send(SIGTERM, to: agent)
             // Time to say goodbye to its peers.
-            let end = ContinuousClock.now + .seconds(3)
-            while agent.isAlive, ContinuousClock.now < end { try await Task.sleep(for: .milliseconds(5)) }
+            try await waitUntil(within: .seconds(3), every: .milliseconds(5)) { !agent.isAlive }
         }
         // The shims go first, or they would record an end of their jobs.
         let end = ContinuousClock.now + .seconds(30)
