@@ -179,7 +179,7 @@ struct NomadFiles {
     private static func object(_ address: String) -> String? {
         let isForced = address.hasPrefix("s3:")
         guard isForced || !address.contains("://") else { return nil }
-        let rest = address.firstRange(of: "://").map { address[$0.upperBound...] } ?? address.trimmingPrefix("s3::")
+        let rest = URLParts(address)?.afterScheme ?? address.trimmingPrefix("s3::")
         guard case (let host, let path?) = String(rest).cut(at: "/") else { return nil }
         guard host.hasSuffix(".amazonaws.com") else { return isForced ? "s3://" + path : nil }
         return "s3://" + (host.firstRange(of: ".s3").map { host[..<$0.lowerBound] + "/" } ?? "") + path

@@ -17,10 +17,11 @@ package struct WebSettings: Sendable {
 
         /// Reads `https://HOST[:PORT][/PATH]`; `http` is accepted only for the loopback.
         package init(_ text: String) throws {
-            isSecure = text.hasPrefix("https://")
-            let rest = text.dropFirst(isSecure ? 8 : 7)
+            let url = URLParts(text)
+            isSecure = url?.scheme == "https"
+            let rest = url?.afterScheme ?? ""
             let parts = rest.split(separator: "/").map(String.init)
-            guard isSecure || text.hasPrefix("http://"), let name = parts.first?.lowercased(),
+            guard url?.isHTTP == true, let name = parts.first?.lowercased(),
                 rest.allSatisfy({ $0.isASCII && ($0.isLetter || $0.isNumber || "-._~:/[]".contains($0)) })
             else { throw RPCFailure(.invalid, "write the address as https://HOST[:PORT][/PATH]") }
             guard isSecure || isLoopbackHost(name) else {

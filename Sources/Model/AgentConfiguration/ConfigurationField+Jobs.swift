@@ -186,7 +186,7 @@ extension ConfigurationField {
             example: "http://169.254.169.254",
             "On an EC2 spot instance: the metadata URL that is polled for interruption notices, so that the "
                 + "node is drained in time."
-        ) { $0.hasPrefix("http://") || $0.hasPrefix("https://") ? $0 : nil },
+        ) { URLParts($0)?.isHTTP == true ? $0 : nil },
         .optional(
             .machines,
             "allocationEnd",

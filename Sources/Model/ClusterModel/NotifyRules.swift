@@ -10,13 +10,10 @@ package struct NotifyRules: Sendable, Equatable {
 
     /// Whether a text is an http or https URL that leads where it seems to: without a user, and without `..`.
     package static func isURL(_ text: String) -> Bool {
-        let lower = text.lowercased()
-        guard let scheme = ["http://", "https://"].first(where: text.hasPrefix), text.utf8.count <= 2048,
-            text.utf8.allSatisfy({ (33..<127).contains($0) && !"\\#".utf8.contains($0) })
+        guard let url = URLParts(http: text), text.utf8.count <= 2048, !text.contains("\\"), !text.contains("#")
         else { return false }
-        let place = lower.dropFirst(scheme.count).prefix { $0 != "?" }
-        let host = place.prefix { $0 != "/" }
-        return !host.isEmpty && !host.contains("@") && !["..", "%2e", "%2f"].contains { place.contains($0) }
+        let location = "\(url.authority)\(url.path)".lowercased()
+        return !["..", "%2e", "%2f"].contains { location.contains($0) }
     }
 
     /// Whether a text is one plain address, which neither a header nor a command line can take for more.

@@ -124,10 +124,7 @@ extension JobSpecificationParser {
         guard let text = reader.text(node, path: path, expected: "a path or a URL") else { return nil }
         guard text.contains("://") else { return nodePath(node, path).map { .upload(path: $0) } }
         if let place = StoragePlace(text: text), !place.key.isEmpty, !text.hasSuffix("/") { return .storage(place) }
-        let host = text.split(separator: "/", omittingEmptySubsequences: false).dropFirst(2).first ?? ""
-        if ["http://", "https://"].contains(where: text.hasPrefix), !host.isEmpty, !host.contains("@"),
-            text.utf8.count <= 4096, text.utf8.allSatisfy({ (33..<127).contains($0) })
-        {
+        if let url = URLParts(http: text), !url.segments[0].contains("@"), text.utf8.count <= 4096 {
             return .url(text)
         }
         // Not quoted: it may hold a password.

@@ -86,7 +86,7 @@ extension JobSpecificationParser {
         case (nil, nil, let node?):
             guard let text = reader.text(node, path: "trigger.dicom") else { return nil }
             let url = String(text.dropLast(text.reversed().prefix { $0 == "/" }.count))
-            if ["http://", "https://"].contains(where: url.hasPrefix), url.utf8.count <= 1024,
+            if URLParts(url)?.isHTTP == true, url.utf8.count <= 1024,
                 url.utf8.allSatisfy({ (33..<127).contains($0) && !"@?#".utf8.contains($0) })
             {
                 return .dicom(url: url)

@@ -1,3 +1,5 @@
+import ClusterModel
+
 // What only a job's owner, administrators and the node that runs it may read.
 extension JobSpecification {
     /// What is as private as the values of the environment: inline file texts, the queries of files' URLs, what
@@ -37,7 +39,7 @@ extension JobSpecification {
 
     /// Chat services put their tokens into the path.
     private static func webhookParts(_ url: String) -> (visible: String, hidden: String)? {
-        url.firstRange(of: "://").flatMap { url[$0.upperBound...].firstIndex(where: "/?".contains) }.map(url.cut)
+        URLParts(url).flatMap { $0.afterScheme.firstIndex(where: "/?".contains) }.map(url.cut)
     }
 
     /// Takes the private parts of a job file that has the same files; false, and no change, when it has others.

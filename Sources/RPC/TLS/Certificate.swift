@@ -94,9 +94,7 @@ package final class Certificate: @unchecked Sendable {
     /// The cluster that an authority's certificate is for, from its URI name; also that of a delegate.
     package var authorityCluster: ClusterID? {
         guard isAuthority, let uri = try? uriName else { return nil }
-        let scheme = "spiffe://"
-        guard uri.hasPrefix(scheme) else { return nil }
-        let parts = uri.dropFirst(scheme.count).split(separator: "/", omittingEmptySubsequences: false).map(String.init)
+        guard let parts = URLParts(uri, scheme: "spiffe")?.segments else { return nil }
         guard isLabel(parts[0]), parts.count == 1 || Delegation(uri: uri) != nil else { return nil }
         return ClusterID(rawValue: parts[0])
     }

@@ -13,9 +13,7 @@ package struct Delegation: Sendable, Hashable {
 
     /// Reads a URI name; nil when it is not that of a delegate.
     init?(uri: String) {
-        let scheme = "spiffe://"
-        guard uri.hasPrefix(scheme) else { return nil }
-        let parts = uri.dropFirst(scheme.count).split(separator: "/", omittingEmptySubsequences: false).map(String.init)
+        guard let parts = URLParts(uri, scheme: "spiffe")?.segments else { return nil }
         guard parts.last == "delegate", isLabel(parts[0]) else { return nil }
         if parts.count == 2 {
             site = nil

@@ -175,11 +175,9 @@ package enum PeerIdentity: Sendable, Hashable, CustomStringConvertible {
     ///
     /// - Throws: `TLSError` with code `identityInvalid`.
     package init(uri: String, organizationalUnit: String) throws {
-        let scheme = "spiffe://"
-        guard uri.hasPrefix(scheme) else {
-            throw TLSError(.identityInvalid, "its name \(quoted(uri)) does not begin with \(scheme)")
+        guard let parts = URLParts(uri, scheme: "spiffe")?.segments else {
+            throw TLSError(.identityInvalid, "its name \(quoted(uri)) does not begin with spiffe://")
         }
-        let parts = uri.dropFirst(scheme.count).split(separator: "/", omittingEmptySubsequences: false).map(String.init)
         let labels = parts.enumerated().filter { $0.offset != 1 && $0.offset != 3 }.map(\.element)
         guard labels.allSatisfy(isLabel) else {
             throw TLSError(.identityInvalid, "its name \(quoted(uri)) holds a part that is not a lower-case DNS label")

@@ -1,3 +1,5 @@
+import ClusterModel
+
 /// The parts of a `docker://` reference, with Docker's defaults.
 package struct RegistryName {
     /// With the port, if one is written.
@@ -12,8 +14,7 @@ package struct RegistryName {
 
     /// Nil for another transport, and for what no registry can have.
     package init?(_ reference: String) {
-        let text = reference.dropFirst("docker://".count)
-        guard reference.hasPrefix("docker://"), !text.contains(".."),
+        guard let text = URLParts(reference, scheme: "docker")?.afterScheme, !text.contains(".."),
             text.allSatisfy({ $0.isASCII && ($0.isLetter || $0.isNumber || "._-/:@".contains($0)) })
         else { return nil }
         let halves = text.split(separator: "@", maxSplits: 1)

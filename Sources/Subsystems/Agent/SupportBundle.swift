@@ -120,10 +120,9 @@ struct SupportBundle {
     }
 
     private static func redacted(word: Substring) -> String {
-        if let scheme = word.firstRange(of: "://") {
-            let authority = word[scheme.upperBound...].prefix { !"/?#".contains($0) }
-            let host = authority.split(separator: "@").last ?? ""
-            return word[..<scheme.upperBound] + host + (authority.endIndex == word.endIndex ? "" : "/" + mask)
+        if let url = URLParts(String(word)) {
+            let host = url.authority.split(separator: "@").last ?? ""
+            return "\(url.scheme)://\(host)" + (url.afterAuthority.isEmpty ? "" : "/" + mask)
         }
         for equals in word.indices.dropLast() where word[equals] == "=" && namesSecret(word[..<equals].suffix(16)) {
             return word[...equals] + mask

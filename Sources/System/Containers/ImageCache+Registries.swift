@@ -148,8 +148,8 @@ extension ImageCache {
             + "for a private registry name a secret in `registryLogin`, or log in there as root with "
             + "`skopeo login --authfile \(Privileges.current.isRoot ? "/root" : "~")/.config/containers/auth.json`."
         // `images/tool` is a name at Docker Hub, and a path whose beginning was left out.
-        let name = reference.dropFirst("docker://".count)
-        guard reference.hasPrefix("docker://"), let host = name.split(separator: "/").first, host.count < name.count,
+        guard let name = URLParts(reference, scheme: "docker")?.afterScheme,
+            let host = name.split(separator: "/").first, host.count < name.count,
             !host.contains("."), !host.contains(":")
         else { return remedy }
         return "\(remedy) If it is a file or folder, write ./\(name)."

@@ -1,3 +1,5 @@
+import ClusterModel
+
 /// Sends one request and gives its answer; tests put scripted answers in its place.
 package protocol HTTPClient: Sendable {
     /// Any status is an answer. An error is `refused` only when nothing was sent and asking again would not help.
@@ -156,9 +158,8 @@ package func percentDecoded(_ text: some StringProtocol, isQuery: Bool = false) 
 
 /// A URL to which paths can be added; nil unless it is http or https without a user, which would show in errors.
 package func baseURL(_ text: String) -> String? {
-    guard let scheme = ["http://", "https://"].first(where: text.hasPrefix),
-        text.utf8.allSatisfy({ (33..<127).contains($0) && !"@?#".utf8.contains($0) }),
-        let first = text.dropFirst(scheme.count).first, first != "/"
-    else { return nil }
+    guard let url = URLParts(http: text), !url.afterAuthority.contains(where: { "@?#".contains($0) }) else {
+        return nil
+    }
     return String(text.dropLast(text.reversed().prefix { $0 == "/" }.count))
 }

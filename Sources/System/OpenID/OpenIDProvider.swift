@@ -106,7 +106,6 @@ package struct OpenIDProvider: Sendable, Hashable {
     }
 
     private static func isLoopback(_ url: String) -> Bool {
-        guard let scheme = ["http://", "https://"].first(where: url.hasPrefix) else { return false }
-        return isLoopbackHost(url.dropFirst(scheme.count).prefix { $0 != "/" })
+        URLParts(http: url).map { isLoopbackHost($0.segments[0]) } ?? false
     }
 }

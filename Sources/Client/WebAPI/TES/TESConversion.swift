@@ -244,7 +244,7 @@ struct TESConversion {
         throw APIError(.badRequest, "\(field): write an absolute path, or a URL with file, s3, http or https")
     }
 
-    private static func isHTTP(_ url: String) -> Bool { url.hasPrefix("http://") || url.hasPrefix("https://") }
+    private static func isHTTP(_ url: String) -> Bool { URLParts(url)?.isHTTP == true }
 
     /// Nil unless the URL is a bare path, or a file URL without another host.
     static func nodePath(_ url: String) -> String? {

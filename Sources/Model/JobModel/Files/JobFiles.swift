@@ -1,3 +1,5 @@
+import ClusterModel
+
 /// What a job is given besides its image and variables, and what is kept of it.
 package struct JobFiles: Sendable, Codable, Equatable {
     /// When a registry is asked what a tag means.
@@ -169,8 +171,8 @@ package struct StoragePlace: Sendable, Codable, Equatable, CustomStringConvertib
 
     /// Reads `s3://BUCKET/KEY`.
     package init?(text: String) {
-        guard text.hasPrefix("s3://"), text.utf8.count <= 1024 else { return nil }
-        let parts = text.dropFirst(5).split(separator: "/")
+        guard let url = URLParts(text, scheme: "s3"), text.utf8.count <= 1024 else { return nil }
+        let parts = url.afterScheme.split(separator: "/")
         guard let first = parts.first, first.first != ".", !parts.contains(".."), !parts.contains("."),
             first.allSatisfy({ $0.isASCII && ($0.isLetter || $0.isNumber || ".-_".contains($0)) })
         else { return nil }

@@ -1,4 +1,5 @@
 import ArgumentParser
+import ClusterModel
 import ControlMessages
 import Glibc
 import JobClient
@@ -50,7 +51,7 @@ struct BrowserOptions: ParsableArguments {
         if port != nil || pages != nil {
             throw ValidationError("--link starts no server; leave out --port and --pages")
         }
-        guard link.hasPrefix("https://") || link.hasPrefix("http://"), !link.contains("#") else {
+        guard URLParts(link)?.isHTTP == true, !link.contains("#") else {
             throw ValidationError("Write --link as https://HOST[:PORT][/PATH]")
         }
     }
