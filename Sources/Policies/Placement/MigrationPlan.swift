@@ -104,7 +104,7 @@ package struct MigrationPlan: Sendable {
         let declined = Set(job.failedMigrations?.nodes ?? [])
         let fresh = there.filter { !declined.contains($0.record.node) }
         // Members share a node only if no other one can take them.
-        let apart = job.isMember ? fresh.filter { !$0.gangs.contains(job.parent ?? job.id) } : []
+        let apart = job.gangID.map { gang in fresh.filter { !$0.gangs.contains(gang) } } ?? []
         if let choice = Self.best(for: candidate, among: [apart, fresh, there]) { return choice }
         let others = there.compactMap { view in
             UnschedulableReason.first(to: candidate, on: view).map { "\(view.record.node) \($0.text)" }
@@ -118,7 +118,7 @@ package struct MigrationPlan: Sendable {
 
     /// Tries groups of nodes in turn; a member is overcommitted only if no node has its vCPUs free.
     private static func best(for job: PlacementCandidate, among groups: [[NodeView]]) -> Choice? {
-        let free = job.specification.gang == nil ? [] : groups.map { $0.filter { !overcommits(job, $0) } }
+        let free = job.specification.type.requiresAllCPUs ? groups.map { $0.filter { !overcommits(job, $0) } } : []
         for views in free + groups where !views.isEmpty {
             let choice = Placement.choose(job, among: views)
             guard let view = views.first(where: { $0.record.node == choice.node }) else { continue }
@@ -128,7 +128,8 @@ package struct MigrationPlan: Sendable {
     }
 
     private static func overcommits(_ job: PlacementCandidate, _ node: NodeView) -> Bool {
-        job.specification.gang != nil && node.promised.rawValue + job.rate > node.record.vcpus.rawValue + 1e-9
+        job.specification.type.requiresAllCPUs
+            && node.promised.rawValue + job.rate > node.record.vcpus.rawValue + 1e-9
     }
 
     private static func warning(for job: PlacementCandidate, on node: NodeView) -> String {

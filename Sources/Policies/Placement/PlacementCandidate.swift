@@ -133,7 +133,7 @@ package struct PlacementCandidate: Sendable {
         likeness = specification.labels.map { $0.key + "\u{1F}" + $0.value }.joined(separator: "\u{1E}")
         seed = stableHash(view.id.rawValue)
         rate = pinned?.rawValue ?? demand.map { min($0.limit, $0.work / $0.deadline) } ?? 0
-        width = specification.isMirrored ? 0 : specification.resources.cpus.rawValue
+        width = specification.execution.usesClusterResources ? specification.resources.cpus.rawValue : 0
         devices = specification.resources.gpus
         _gpuRequest = Rare(wrappedValue: specification.resources.gpuRequest)
         spread = specification.spread

@@ -49,7 +49,7 @@ package enum ReservationPlan {
                     var others = views ?? NodeView.all(of: state, suspects: suspects, now: now)
                     if let command = way(of: job, why: why, isDue: left <= 0, &others, state, now: now) {
                         commands.append(command)
-                    } else if job.instance != nil {
+                    } else if job.role.isReplacedByParent {
                         instances.insert(job.id)
                     }
                     views = others
@@ -91,8 +91,8 @@ package enum ReservationPlan {
             let reason = "\(why) It is preempted with a checkpoint and resumes when capacity is free."
             return .migration(.preemptForReservation(job: job.id, checkpoints: true, reason: reason, time: now))
         }
-        guard isDue, job.instance != nil || job.specification.checkpoint.recovery != .fail else { return nil }
-        let reason = "\(why) The job cannot be \(job.instance == nil ? "checkpointed" : "migrated"), so it is stopped."
+        guard isDue, job.role.isReplacedByParent || job.specification.checkpoint.recovery != .fail else { return nil }
+        let reason = "\(why) The job cannot be \(job.role.isReplacedByParent ? "migrated" : "checkpointed"), so it is stopped."
         return .migration(.preemptForReservation(job: job.id, checkpoints: false, reason: reason, time: now))
     }
 

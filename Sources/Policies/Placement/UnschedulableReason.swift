@@ -221,7 +221,7 @@ package enum UnschedulableReason: Sendable, Equatable {
     /// Whether a node that takes no jobs of its own accord refuses one, because it names neither the node nor its role.
     package static func isRefused(_ specification: JobSpecification, by record: NodeRecord) -> Bool {
         let constraints = specification.constraints
-        return !record.takesJobs && constraints.roles.isEmpty && constraints.nodes.isEmpty && !specification.isMirrored
+        return !record.takesJobs && constraints.roles.isEmpty && constraints.nodes.isEmpty && specification.execution.usesClusterResources
     }
 
     /// What the job's constraints say against a node; nil when they allow it.

@@ -30,7 +30,7 @@ extension Replica {
         var found = state.job(numbered: number)
         if found == nil { found = try await archived(.jobNumber(upTo: number.value)).first?.itselfOrTask(number) }
         // An array knows less of an ended task than the archive does.
-        guard let task = found, task.isTask else { return found }
+        guard let task = found, task.role.isSummarizedByParent else { return found }
         return try await job(task.id) ?? task
     }
 
@@ -144,7 +144,7 @@ extension ArchivedJob {
         self.init(number: archived.number, id: job.id)
         (name, state, submitted, ended) = (job.specification.name, job.state, job.submitted, job.ended ?? job.submitted)
         jobNumber = job.indexedNumber
-        array = job.isTask || job.isMember ? job.parent : nil
+        array = job.indexingParent
         submission = job.idempotencyKey.map { Self.submission(by: job.submitter, key: $0) }
         (self.summary, record) = (Data(summary(job)), Data(bytes))
     }

@@ -24,7 +24,7 @@ extension ClusterState {
     package func service(calledBy job: JobRecord) -> ServiceView? {
         let owner = job.submitter
         return job.specification.function?.service.flatMap { holder(ofName: $0, for: owner) }
-            .flatMap { $0.submitter == owner && !$0.specification.isWorkspace ? jobTable.view($0) : nil }
+            .flatMap { $0.submitter == owner && !$0.specification.type.isOwnerOnly ? jobTable.view($0) : nil }
     }
 
     /// The services that warm functions name.

@@ -62,8 +62,7 @@ extension ClusterState {
         return jobs(mounting: [id]).first { other in
             guard other.writtenVolumes.contains(id) else { return false }
             if other.service != nil { return other.id != own?.record.id && !isStopped(other) }
-            let isScheduled = other.flow?.schedule != nil || other.isTemplate && other.specification.service == nil
-            return other.function != nil || isScheduled
+            return other.role.startsJobsRepeatedly
         }
     }
 

@@ -12,14 +12,14 @@ extension JobChange {
     mutating func startDeclined(_ incarnation: Incarnation, because reason: String, _ code: Reason.Code) throws(Refusal)
     {
         try require(incarnation)
-        guard record.state == .starting || record.state == .restoring, !record.isGang, let node = record.node else {
+        guard record.state == .starting || record.state == .restoring, record.role.runsOnNode, let node = record.node else {
             throw Refusal(.stale, "Job \(record.id) is \(record.state.rawValue); its start is known or past.")
         }
         let cause = Reason(code, node: node)
         let sentence =
             "Node \(node) could not start it: \(Self.clause(String(reason.prefix(1000)))). This uses no retry."
         let event = JobEvent.reported(.warned, sentence, reason: cause)
-        guard record.isMember else {
+        if record.role.hasOwnLifecycle {
             requeue(event, notBefore: time + Self.declinePause)
             return report(wait: cause)
         }
@@ -34,7 +34,7 @@ extension JobChange {
     ///
     /// The job is suspended with its checkpoints. A run of a schedule fails instead, since it blocks the later runs.
     mutating func abandonRestore(after obstacle: RestoreObstacle) -> Bool {
-        guard has(.restoreAttemptLimit), record.resumption != nil, record.instance == nil,
+        guard has(.restoreAttemptLimit), record.resumption != nil, !record.role.isReplacedByParent,
             obstacle.tries.isMultiple(of: Self.restoreAttemptLimit)
         else { return false }
         let why = "Its restore has failed \(obstacle.tries) times: \(Self.clause(obstacle.reason))."

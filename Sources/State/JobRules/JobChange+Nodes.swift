@@ -9,7 +9,7 @@ extension JobChange {
             throw refuse("only a queued job is assigned to a node", "There is nothing to do.")
         }
         try requireUngated()
-        guard record.specification.gang == nil else {
+        guard !record.specification.type.isCoscheduled else {
             throw refuse("the members of a job are assigned together", "Wait for the leader's choice.")
         }
         try place(on: node, because: reason)
@@ -88,7 +88,7 @@ extension JobChange {
             enter(.queued, cause)
             decide(.assignedNodeGone(because: cause))
         }
-        guard !record.isMember, let entry = chosenEntry, entry.holders.contains(node), !nodes.holds(entry) else {
+        guard record.role.hasOwnLifecycle, let entry = chosenEntry, entry.holders.contains(node), !nodes.holds(entry) else {
             return
         }
         if record.state == .queued, let resumption = record.resumption {
@@ -101,7 +101,7 @@ extension JobChange {
                 return waitForNode(with: resumption.origin == .recovery ? absent ?? entry : entry, because: cause)
             }
             next(after: resumption, because: why)
-        } else if record.instance == nil {
+        } else if !record.role.isReplacedByParent {
             let other = restorable(before: nil).map { (generation: $0.generation, holders: nodes.liveHolders(of: $0)) }
             enter(record.state, .holderGone(of: entry.generation, other: other, because: cause))
         }

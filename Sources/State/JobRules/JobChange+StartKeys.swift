@@ -5,7 +5,7 @@ import StateCore
 extension JobRecord {
     /// When a waiting job must start to have its time limit before `notAfter`; nil for all others.
     package var latestStart: Timestamp? {
-        guard state == .queued, assignment == nil, !isMember, let end = specification.notAfter,
+        guard state == .queued, assignment == nil, role.hasOwnLifecycle, let end = specification.notAfter,
             !isParent || tasks?.implicitCount ?? 0 > 0
         else { return nil }
         // A job that has run keeps its work, and gets the time that is left.

@@ -106,8 +106,9 @@ extension JobRecord {
 
     /// The groups that it belongs to, except those of ``DependencyIndex``; they follow from the record alone.
     var groups: [JobGroup] {
+        let role = role
         var groups: [JobGroup] = [.all]
-        if !catalog.isEmpty, !isGang {
+        if !catalog.isEmpty, role.ownsCheckpointFiles {
             let nodes = catalog.flatMap { $0.holders + $0.wantedCopies + ($0.copies?.declined ?? []) }
             groups += [.checkpointed] + Set(nodes).sorted().map(JobGroup.checkpointOn)
         }
@@ -116,18 +117,18 @@ extension JobRecord {
         }
         if !hasSealedParts, !specification.privateParts.isEmpty { groups.append(.plainParts) }
         if !pendingNotifications.isEmpty { groups.append(.withPendingNotifications) }
-        if mayLeaveState { groups.append(isTask ? .archivableTasks : .archivable) }
+        if mayLeaveState { groups.append(role.isSummarizedByParent ? .archivableTasks : .archivable) }
         guard !state.isFinal else { return groups + [.ended] + endedCallGroups }
         groups += [.live, awaitsFirstPlacement ? .waiting : .active]
         groups += flowGroups
         groups += volumeGroups
         if awaitsFirstPlacement, !isGated, specification.objective != nil { groups.append(.waitingDeadline) }
-        if tasks != nil, hasAdmittedDeadline { groups.append(.admittedArrays) }
+        if role == .array, hasAdmittedDeadline { groups.append(.admittedArrays) }
         if isQuarantined { groups.append(.quarantined) }
         if latestStart != nil { groups.append(.expiring) }
         if needsFiles { groups.append(.needingFiles) }
         if specification.usesDatasets { groups.append(.usingDatasets) }
-        if !awaitsFirstPlacement, state == .queued, assignment == nil, !isMember { groups.append(.interrupted) }
+        if !awaitsFirstPlacement, state == .queued, assignment == nil, role.hasOwnLifecycle { groups.append(.interrupted) }
         if isGang, state.mayHaveContainer { groups.append(.placedGangs) }
         if isGang, state == .starting || state == .restoring { groups.append(.startingGangs) }
         if address != nil || specification.network?.address != nil { groups.append(.addressed) }

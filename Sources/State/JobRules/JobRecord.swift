@@ -171,7 +171,7 @@ extension JobRecord {
     package static let quickLossLimit = 10
 
     /// When the job must be done; nil without an objective.
-    package var deadline: Timestamp? { isParent ? nil : endOfObjective }
+    package var deadline: Timestamp? { specification.objective != nil && role.isRunnable ? endOfObjective : nil }
 
     /// Of an array, which has no deadline itself.
     package var deadlineOfTasks: Timestamp? { tasks == nil ? nil : endOfObjective }
@@ -207,7 +207,7 @@ extension JobRecord {
     /// The memory limit that holds now; nil means none.
     package var memoryLimit: ByteCount? {
         // A queue may have given it a default, but it takes none of its node's memory.
-        specification.isMirrored ? nil : limits.memory ?? specification.resources.memory
+        specification.execution.usesClusterResources ? limits.memory ?? specification.resources.memory : nil
     }
 
     /// The hard CPU ceiling that holds now; nil means none.
@@ -285,13 +285,13 @@ extension JobRecord {
     /// What the agent of `node` must do about this job now.
     package var task: JobTask {
         switch state {
-        case _ where isGang: .none
+        case _ where !role.runsOnNode: .none
         case .queued where isGated: .none
         case .queued: .wait(until: notBefore)
         case .starting: .start(incarnation)
         case .restoring: resumption.map { .restore(incarnation, from: $0.generation) } ?? .start(incarnation)
         case .running:
-            if case .checkpoint(let stops, _, _, _) = request, !isMember {
+            if case .checkpoint(let stops, _, _, _) = request, role.hasOwnLifecycle {
                 .checkpoint(incarnation, stops: stops)
             } else {
                 .run(incarnation)

@@ -58,7 +58,7 @@ extension JobTable {
         into acceptance: inout Acceptance
     ) {
         tendGangs(withPartsOn: node, at: time, in: cluster, into: &acceptance)
-        for job in activeJobs where job.specification.gang == nil && !absentHolders(for: job, in: cluster).isEmpty {
+        for job in activeJobs where !job.specification.type.isCoscheduled && !absentHolders(for: job, in: cluster).isEmpty {
             var change = JobChange(job, at: time, in: cluster)
             change.nodeReturned(node)
             take(change, into: &acceptance)
@@ -91,7 +91,7 @@ extension JobTable {
         // Mirrored jobs stay on a lost node, and must not keep it from being removed.
         let isLost = cluster.nodes[node]?.state == .lost
         let left = jobs(in: .on(node)).filter {
-            ($0.state.mayHaveContainer && $0.node == node && !(isLost && $0.specification.isMirrored))
+            ($0.state.mayHaveContainer && $0.node == node && !(isLost && $0.specification.execution.isExternallyManaged))
                 || ($0.migration?.isSourceLost == false && $0.occupiedNodes.contains(node))
         }
         guard left.isEmpty else {
@@ -191,7 +191,7 @@ extension JobTable {
             )
             // Every array is judged, a single job only when it is in danger.
             if record.id == id {
-                change.decide(.reported(end != nil ? .admitted : job.isParent ? .queued : .warned, sentence))
+                change.decide(.reported(end != nil ? .admitted : job.role.isRunnable ? .warned : .queued, sentence))
             }
             take(change, into: &acceptance)
         }
@@ -272,7 +272,7 @@ extension JobRecord {
 
     /// Whether it has not begun, and has a deadline of its own that nobody has judged.
     package var awaitsAdmission: Bool {
-        guard admission?.verdict == .bestEffort, admission?.deadline == nil, awaitsFirstPlacement, !isTask,
+        guard admission?.verdict == .bestEffort, admission?.deadline == nil, awaitsFirstPlacement, role.hasOwnAdmission,
             !specification.hasFixedCPUs
         else { return false }
         // Any other array was judged when it was submitted.

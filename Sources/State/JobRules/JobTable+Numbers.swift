@@ -7,7 +7,7 @@ extension JobTable {
     mutating func giveNumber(to record: inout JobRecord, after old: JobRecord?) {
         guard record.number == nil, !record.isTask else { return }
         if let known = old?.number { return record.number = known }
-        if record.isMember { return record.number = record.parent.flatMap { records[$0]?.number } }
+        if let gang = record.gangID { return record.number = records[gang]?.number }
         record.number = lastNumber + 1
         lastNumber += 1 + (record.tasks?.count ?? 0)
     }
@@ -21,7 +21,7 @@ extension JobTable {
 
 extension JobRecord {
     /// The number by which the state and the archive find it; nil where they find it through its parent.
-    package var indexedNumber: Int? { isTask || isMember ? nil : number }
+    package var indexedNumber: Int? { role.hasOwnNumber ? number : nil }
 
     /// What a number means, if that is this job or one of its tasks.
     package func itselfOrTask(_ wanted: JobNumber) -> JobRecord? {

@@ -70,7 +70,7 @@ struct GangAdmission {
 
     var waitingPromises: [JobRecord] {
         [JobGroup.waitingDeadline, .interrupted].flatMap { group in
-            state.jobs(in: group).filter { $0.hasAdmittedDeadline && !$0.isTask && $0.deadline ?? now > now }
+            state.jobs(in: group).filter { $0.hasAdmittedDeadline && $0.role.hasOwnAdmission && $0.deadline ?? now > now }
         }
     }
 

@@ -18,7 +18,7 @@ struct GangPreemption {
         let now = job.now
         guard job.demand != nil, state.count(of: .placedGangs) > 0 else { return nil }
         let present = state.jobsLeft(on: name).filter { $0.id != job.id }
-        let candidates = Set(present.filter(\.isMember).compactMap(\.parent)).compactMap(state.job)
+        let candidates = Set(present.compactMap(\.gangID)).compactMap(state.job)
             .filter { Self.mayYield($0, to: job, in: state) }
             .sorted { ($0.specification.memberCount, $1.mark) < ($1.specification.memberCount, $0.mark) }
         func isEnough(_ gangs: [JobRecord]) -> Bool {

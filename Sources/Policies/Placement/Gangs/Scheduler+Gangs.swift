@@ -10,7 +10,7 @@ extension Scheduler {
         let gang = state.gang(of: record) ?? record
         if let member = record.member {
             ticket.countsAsJob = member.number == 0
-            ticket.array = member.number == 0 && gang.isTask ? gang.parent : nil
+            ticket.array = member.number == 0 ? gang.arrayID : nil
         } else {
             let sharesNodes = record.specification.membersMayShareNodes
             ticket.gang = Ticket.Gang(count: settings.count, spansSites: settings.spansSites, sharesNodes: sharesNodes)

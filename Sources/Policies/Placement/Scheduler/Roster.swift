@@ -31,7 +31,7 @@ struct Roster: Sendable {
         var avoided: [NodeID]
         /// Its mounts that are unavailable on some node.
         var mounts: [MountKey]
-        var isMirrored: Bool
+        var usesClusterResources: Bool
         var stay: Stay?
     }
 
@@ -191,7 +191,7 @@ struct Roster: Sendable {
             owners: owners.filter { $0.admits(record.specification, of: record.submitter) }.map(\.user),
             avoided: nodes,
             mounts: record.specification.mounts(among: faultyMounts, of: record.submitter).map(\.key),
-            isMirrored: record.specification.isMirrored,
+            usesClusterResources: record.specification.execution.usesClusterResources,
             stay: mindsPilots && waits
                 ? Stay(
                     isRestored: record.specification.checkpoint.recovery == .restore,

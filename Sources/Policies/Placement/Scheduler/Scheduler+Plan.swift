@@ -124,7 +124,7 @@ extension Scheduler {
         beside booked: [Pass.Booked],
         budget: inout Int
     ) -> Start? {
-        if record.specification.gang != nil { return choose(forGang: record, offer, beside: booked) }
+        if record.specification.type.isCoscheduled { return choose(forGang: record, offer, beside: booked) }
         var job = PlacementCandidate(record, in: state, now: now)
         job.siteRanking = SiteRanking(for: record, in: state, now: now)
         let offered = offer.nodes.map { roster.parts[$0].view }
@@ -158,7 +158,7 @@ extension Scheduler {
         guard job.pinned != nil else { return false }
         var before = view ?? roster.views[number]
         for booking in booked where roster.parts[booking.node].view == number && booking.job != job.id {
-            guard let other = record(booking.job), other.hasAdmittedDeadline, !other.isTask, !other.isGang else { continue }
+            guard let other = record(booking.job), other.hasAdmittedDeadline, other.role.hasOwnAdmission, other.role.runsOnNode else { continue }
             let waiting = PlacementCandidate(other, now: now)
             before.add(
                 waiting.paused(for: .seconds(saturating: min(1e9, max(0, booking.start - now.seconds)))) ?? waiting

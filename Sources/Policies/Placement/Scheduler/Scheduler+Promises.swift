@@ -10,10 +10,10 @@ extension ClusterState {
     /// They need more than they were admitted with, and others may have been admitted on their room. A promise that has
     /// no other beside it stays.
     package func withdrawals(ofReturning returning: [JobID], now: Timestamp) -> [Command] {
-        let own = returning.compactMap(job).filter { $0.hasAdmittedDeadline && !$0.isTask && !$0.state.isFinal }
+        let own = returning.compactMap(job).filter { $0.hasAdmittedDeadline && $0.role.hasOwnAdmission && !$0.state.isFinal }
         guard !own.isEmpty else { return [] }
         let all = (activeJobs + jobs(in: .waitingDeadline)).filter {
-            $0.hasAdmittedDeadline && !$0.isTask && $0.deadline ?? now > now
+            $0.hasAdmittedDeadline && $0.role.hasOwnAdmission && $0.deadline ?? now > now
         }
         let promises = Set((all + promisedArrays(at: now)).map(\.id))
         let sentence =
@@ -39,7 +39,7 @@ extension Scheduler {
         let changed = new.changedJobs(since: state).compactMap(new.job)
         guard let first = changed.first else { return nil }
         let own = Set(changed.map(\.id) + changed.compactMap(\.parent))
-        promises.removeAll { own.contains($0.id) || $0.isTask && $0.parent.map(own.contains) == true }
+        promises.removeAll { own.contains($0.id) || $0.arrayID.map(own.contains) == true }
         if let (promise, node) = running(promises, lateIn: new) ?? waiting(promises, lateIn: new, by: changed) {
             return (promise, changed.first { $0.occupiedNodes.contains(node) } ?? first)
         }
@@ -65,7 +65,7 @@ extension Scheduler {
         lateIn new: ClusterState,
         by changed: [JobRecord]
     ) -> (JobRecord, NodeID)? {
-        let waiting = promises.filter { !$0.isTask && line.waiting($0.id)?.isPromised == true }
+        let waiting = promises.filter { $0.role.hasOwnAdmission && line.waiting($0.id)?.isPromised == true }
         guard let weight = waiting.map(\.specification.weight).min() else { return nil }
         var before = self
         var after = self

@@ -115,7 +115,7 @@ package struct Scheduler: Sendable {
         guard holds != promisesHoldCPUs else { return }
         promisesHoldCPUs = holds
         for record in state.jobs(in: .active)
-        where record.hasAdmittedDeadline || record.pinnedAllocation != nil || record.instance != nil {
+        where record.hasAdmittedDeadline || record.pinnedAllocation != nil || record.role.hasCPUGuarantee {
             if line.isRunning(record.id) { read(record.id, record) }
         }
     }
@@ -137,7 +137,7 @@ package struct Scheduler: Sendable {
             arrays.removeValue(forKey: id)
             return
         }
-        if record.tasks != nil || record.function != nil, arrays[id] == nil { arrays[id] = .some(nil) }
+        if record.role.queuesChildren, arrays[id] == nil { arrays[id] = .some(nil) }
         if record.tasks != nil, record.hasAdmittedDeadline { promisedArrays.insert(id) }
         if record.tasks != nil, awaitsAdmission(record) { unjudgedArrays.insert(id) }
         if let deadline = record.deadline, deadline > now { wake(id, at: deadline) }
@@ -146,7 +146,7 @@ package struct Scheduler: Sendable {
         if record.isGang || record.hasAdmittedDeadline && record.specification.hasFixedCPUs {
             waitingGangs[id] = record.hasAdmittedDeadline
         }
-        if record.assignment != nil || !record.isTask && explained.count < explainedLimit {
+        if record.assignment != nil || !record.role.isSummarizedByParent && explained.count < explainedLimit {
             explained.insert(id)
             untold.insert(id)
         }
@@ -192,7 +192,7 @@ package struct Scheduler: Sendable {
     /// What a job holds where it has not begun and cannot stay counts against nobody.
     func occupiedNodes(_ job: JobRecord) -> [NodeID] {
         // A member is not placed again by itself.
-        if job.isMember { return job.occupiedNodes }
+        if !job.role.hasOwnLifecycle { return job.occupiedNodes }
         guard job.state == .queued else { return job.state.mayHaveContainer ? job.occupiedNodes : [] }
         guard let node = job.assignedNode, !roster.suspects.contains(node), let record = state.node(node),
             record.acceptsAssignments, !UnschedulableReason.isRefused(job.specification, by: record),
@@ -209,7 +209,7 @@ package struct Scheduler: Sendable {
         if ticket.size.gpus > 0, let request = record.specification.resources.gpuRequest {
             ticket.size.gpus = request.units(of: roster.mostGPUMemory)
         }
-        ticket.array = record.isTask ? record.parent : record.specification.array.map { _ in record.id }
+        ticket.array = record.arrayID ?? record.specification.array.map { _ in record.id }
         if record.specification.function != nil { ticket.array = record.parent ?? record.id }
         ticket.account = number(of: record.shareAccount)
         ticket.pool = roster.pool(
@@ -224,10 +224,10 @@ package struct Scheduler: Sendable {
         ticket.rank.index = record.index ?? 0
         ticket.holdsCPU = record.holdsCPU
         ticket.isExclusive = record.specification.isExclusive
-        ticket.neverEnds = record.instance != nil
+        ticket.neverEnds = record.role.runsUntilStopped
         ticket.makesWay =
             record.specification.scheduling.timeLimit == nil && !ticket.holdsCPU && ticket.size.gpus == 0
-            && (record.specification.checkpoint.recovery == .restore || record.instance != nil)
+            && (record.specification.checkpoint.recovery == .restore || record.role.isReplacedByParent)
         if !record.isPaused, let left = record.runTimeLeft(at: now) {
             ticket.length = max(0.001, left.inSeconds)
             ticket.expected = ticket.length
@@ -249,7 +249,7 @@ package struct Scheduler: Sendable {
     /// Lets a job hold the vCPUs that it must have while an array or a gang counts on the rest.
     func holdingPromisedCPUs(_ ticket: Ticket, of record: JobRecord) -> Ticket {
         guard !ticket.holdsCPU,
-            record.instance != nil || promisesHoldCPUs && (ticket.isPromised || record.pinnedAllocation != nil)
+            record.role.hasCPUGuarantee || promisesHoldCPUs && (ticket.isPromised || record.pinnedAllocation != nil)
         else {
             return ticket
         }
@@ -283,7 +283,7 @@ package struct Scheduler: Sendable {
     /// Takes note of how long a job had its room.
     private mutating func learn(from record: JobRecord) {
         guard let ended = record.ended, let started = record.firstStarted, record.incarnation.rawValue == 1,
-            !record.isMember
+            record.role.countsAsJob
         else {
             return
         }
@@ -304,7 +304,7 @@ extension JobRecord {
     /// CPUs; an instance of a service shares them, like a job with a deadline, unless it requires them.
     var holdsCPU: Bool {
         guard specification.hasContainer else { return false }
-        guard instance == nil else { return specification.requiredCPUs != nil }
+        guard !role.hasCPUGuarantee else { return specification.requiredCPUs != nil }
         return isTask || specification.array != nil || specification.function != nil
             || specification.hasFixedCPUs || specification.isExclusive
             || specification.objective == nil

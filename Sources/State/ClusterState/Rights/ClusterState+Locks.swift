@@ -37,7 +37,7 @@ extension ClusterState {
 
     private func lock(for job: JobRecord) -> AccessLock? {
         // A member follows its gang.
-        guard !job.isMember else { return job.lock }
+        guard job.role.hasOwnLifecycle else { return job.lock }
         if let owner = users[job.submitter] {
             if owner.isDisabled { return .ownerDisabled }
             if let revoked = owner.revoked, admissionTime(of: job) <= revoked { return .ownerRevoked }

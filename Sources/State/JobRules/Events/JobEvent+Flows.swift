@@ -56,7 +56,7 @@ extension JobEvent {
             schedule.state == .completed ? .completed : schedule.state == .cancelled ? .cancelled : .failed
         return Self(
             kind,
-            "Its \(schedule.service == nil ? "schedule" : "service") '\(schedule.specification.name)' has ended."
+            "Its \(schedule.role.noun) '\(schedule.specification.name)' has ended."
         )
     }
 

@@ -174,7 +174,9 @@ extension JobRecord {
     /// Whether no node may begin it whatever the room.
     package var isGated: Bool {
         if awaitedWriter != nil { return true }
-        return flow != nil && (isParent || isThrottled || awaitsOthers || awaitsDatasets || isMember && !isPlaced)
+        guard flow != nil else { return false }
+        let role = role
+        return !role.isRunnable || isThrottled || awaitsOthers || awaitsDatasets || !role.hasOwnLifecycle && !isPlaced
     }
 
     static let indexVariable = "GODWIT_TASK_INDEX"
@@ -194,7 +196,7 @@ extension JobRecord {
     /// Refuses what needs a container.
     package func requireNoParent() throws(Refusal) {
         guard isParent else { return }
-        if isTemplate, specification.service == nil { throw templateRefusal }
+        if role == .stepTemplate { throw templateRefusal }
         let name = specification.name
         let first = specification.array?.indices[0] ?? max(1, service?.lastInstance ?? function?.lastCall ?? 1)
         let child = flow?.steps?.first?.name ?? "\(name.prefix { $0 != "@" })[\(first)]"
@@ -206,10 +208,11 @@ extension JobRecord {
     var flowGroups: [JobGroup] {
         guard let flow else { return [] }
         var groups: [JobGroup] = flow.schedule?.due == nil ? [] : [.scheduled]
-        if service != nil { groups.append(.services) }
-        if function != nil { groups.append(.functions) }
+        let role = role
+        if role == .service { groups.append(.services) }
+        if role == .function { groups.append(.functions) }
         if isParent, firstStarted != nil { groups.append(.startedParents) }
-        if let parent, isTemplate {
+        if let parent, role.isTemplate {
             groups.append(.templates(of: parent))
         } else if let parent {
             groups.append(.children(of: parent))

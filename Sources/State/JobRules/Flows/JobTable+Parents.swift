@@ -27,14 +27,14 @@ extension JobTable {
             isTied = isTied || job.flow != nil
             if job.state.isFinal { noteEnd(of: job, for: &pending, at: time, in: cluster, into: &acceptance) }
             if job.state.isFinal { noteEnd(ofCall: job, at: time, in: cluster, into: &acceptance) }
-            if tendsGangs, let gang = job.isMember ? job.parent : job.isGang ? job.id : nil,
+            if tendsGangs, let gang = job.role.isGang ? job.id : job.gangID,
                 position >= tended[gang] ?? 0, !awaitsOtherMembers(job)
             {
                 tended[gang] = acceptance.changed.count
                 tendGang(gang, at: time, in: cluster, into: &acceptance)
             }
             if let block = job.flow?.block { advance(block, at: time, in: cluster, into: &acceptance) }
-            if job.parent != nil, !job.isMember { report(job, &pending, at: time, in: cluster, into: &acceptance) }
+            if job.parent != nil, job.role.hasOwnLifecycle { report(job, &pending, at: time, in: cluster, into: &acceptance) }
             if job.firstStarted == time, cluster.has(.extendedDependencies) {
                 tellDependents(of: job, at: time, in: cluster, into: &acceptance)
             }
@@ -195,7 +195,7 @@ extension JobRecord {
         }
         inheritWarnings(of: child)
         if child.state.isFinal, let warning = child.outputWarning {
-            outputWarning = child.isParent ? warning : "\(child.specification.name): \(warning)"
+            outputWarning = child.role.isRunnable ? "\(child.specification.name): \(warning)" : warning
         }
         if tasks != nil, let position = child.index.flatMap({ try? self.position(ofTask: $0) }) {
             // The record of an earlier round still changes when its checkpoints go.

@@ -19,14 +19,14 @@ extension JobRecord {
     ///
     /// A former member's running job may finish, which an instance of a service never would.
     var isPausedByLock: Bool {
-        guard let lock, state.mayHaveContainer, !specification.isMirrored else { return false }
-        return lock == .ownerDisabled || lock == .ownerRevoked || instance != nil
+        guard let lock, state.mayHaveContainer, !specification.execution.isExternallyManaged else { return false }
+        return lock == .ownerDisabled || lock == .ownerRevoked || role.runsUntilStopped
     }
 
     /// Explains its lock, with the remedy; nil without one.
     package var lockMessage: String? {
         let enable = "An administrator lets it continue with `godwit user enable \(submitter)`."
-        let isApplied = specification.service != nil || specification.function != nil
+        let isApplied = specification.type.isApplied
         switch lock {
         case nil: return nil
         case .ownerDisabled: return "Its owner \(submitter) is disabled. \(enable)"
