@@ -143,12 +143,11 @@ struct SystemAgent: Sendable {
         )
         dependencies.hostFirewall = SystemHostFirewall()
         dependencies.allocationEnd = configuration.machines.allocationEnd
-        dependencies.batch = batch
         dependencies.addresses = { [advertised = dependencies.address] in
             AgentProgram.linkAddresses(configuration, advertised: advertised, ports: [configuration.listen.port])
                 .map { $0.text() }
         }
-        dependencies.providers = try AgentProgram.providers(configuration, batch: dependencies.batch)
+        dependencies.providers = try AgentProgram.providers(configuration, batch: batch)
         if let notice = configuration.machines.noticeAddress.map(SpotNotice.init(address:)) {
             dependencies.reclaimNotice = { try await notice.read() != nil }
         }

@@ -1,6 +1,5 @@
 import HAProxy
 import AgentConfiguration
-import BatchSystem
 import Certificates
 import Cluster
 import JobModel
@@ -46,8 +45,6 @@ struct AgentDependencies: Sendable {
     var containers = JobContainers()
     /// The certificates and the connections that they vouch for; nil on a network in memory, which has neither.
     var tls: (context: ReloadableTLSContext, server: LateServer, peers: PeerConnections)?
-    /// The batch system, and a folder that its compute nodes see; nil in memory.
-    var batch: (queue: BatchQueue, folder: String)?
     /// What this agent can call, by name.
     var providers: [String: any Provider] = [:]
     /// Where the machines that it starts may reach it, as `HOST:PORT`.
