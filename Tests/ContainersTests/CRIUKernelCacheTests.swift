@@ -10,7 +10,7 @@ struct CRIUKernelCacheTests {
         let log = "/tmp/godwit-test-kernel-cache-\(UInt32.random(in: 0..<UInt32.max)).log"
         defer { try? FileSystem.removeAll(log) }
         let check = ProgramCommand(criu, ["check", "-v4", "--log-file", log])
-        #expect(try await ProcessRunner.run(check, timeout: patience).isSuccess)
+        #expect(try await ProcessRunner.run(check, timeout: testTimeout).isSuccess)
         #expect(try FileSystem.readText(log, limit: 1 << 20).contains("Loaded kdat cache"))
     }
 }

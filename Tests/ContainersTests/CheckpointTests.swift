@@ -64,7 +64,7 @@ struct CheckpointTests {
             func check(_ id: ContainerID, then dump: CheckpointOptions? = nil) async throws {
                 #expect(try await node.line(of: id) { $0.hasPrefix("crane") } == "crane 100:200 3145728 200020 open")
                 if let dump { _ = try await node.runtime.checkpoint(id, dump) }
-                #expect(try await node.runtime.stop(id, grace: patience).cause == .code(3))
+                #expect(try await node.runtime.stop(id, grace: testTimeout).cause == .code(3))
             }
             let options = CheckpointOptions(folder: try node.memoryFolder())
             try await check(start("a-1"), then: options)

@@ -84,7 +84,7 @@ struct FenceTests {
             try lend(long, node)
             let running = try await node.runtime.start(fenced(node.request("a-1", ["/probe", "terminate"])))
             _ = try await node.line(of: running.id) { $0 == "ready" }
-            let exit = try await node.runtime.stop(running.id, grace: patience)
+            let exit = try await node.runtime.stop(running.id, grace: testTimeout)
             #expect(exit.cause == .code(3) && !exit.isFenced)
         }
     }

@@ -27,7 +27,7 @@ import Testing
         for step in steps {
             let result = try await ProcessRunner.run(
                 ProgramCommand(step[0], Array(step.dropFirst())),
-                timeout: patience
+                timeout: testTimeout
             )
             guard result.isSuccess else { throw Missing("\(step.joined(separator: " ")): \(result.complaint)") }
         }
@@ -66,7 +66,7 @@ import Testing
             let archive = "\(node.folder)/image.tar"
             _ = try await ProcessRunner.run(
                 ProgramCommand("tar", ["--create", "--file", archive, "--directory", layout, "."]),
-                timeout: patience
+                timeout: testTimeout
             )
             #expect(try await node.images.prepare(.ociArchive(path: archive, reference: "one")).key == first.key)
             #expect(try await node.images.prepare(.ociArchive(path: archive, reference: "one")).key == first.key)
@@ -82,7 +82,7 @@ import Testing
             let old = try await node.images.prepare(source)
             let change = try await ProcessRunner.run(
                 ProgramCommand("umoci", ["config", "--image", "\(layout):one", "--config.env", "COLOUR=red"]),
-                timeout: patience
+                timeout: testTimeout
             )
             #expect(change.isSuccess)
             #expect(try await node.images.prepare(source, pinned: old.pin) == old)
@@ -134,7 +134,7 @@ import Testing
             // A blob that is cut short.
             let image = try await ProcessRunner.run(
                 ProgramCommand("sh", ["-c", "ls -S \(layout)/blobs/sha256/* | head -1"]),
-                timeout: patience
+                timeout: testTimeout
             )
             try FileSystem.writeAtomically("short", to: image.outputText)
             let damaged = try await failure(node, .ociFolder(path: layout, reference: "one"))
@@ -148,7 +148,7 @@ import Testing
             func pack() async throws {
                 _ = try await ProcessRunner.run(
                     ProgramCommand("tar", ["--create", "--file", archive, "--directory", node.image.rootFolder, "."]),
-                    timeout: patience
+                    timeout: testTimeout
                 )
             }
             try await pack()
@@ -167,7 +167,7 @@ import Testing
                 let archive = "\(node.folder)/root\(index).tar"
                 _ = try await ProcessRunner.run(
                     ProgramCommand("tar", ["--create", "--file", archive, "--directory", node.image.rootFolder, "."]),
-                    timeout: patience
+                    timeout: testTimeout
                 )
                 keys.append(try await node.images.prepare(.rootArchive(path: archive)).key)
             }
@@ -186,7 +186,7 @@ import Testing
             let archive = "\(node.folder)/root.tar"
             _ = try await ProcessRunner.run(
                 ProgramCommand("tar", ["--create", "--file", archive, "--directory", node.image.rootFolder, "."]),
-                timeout: patience
+                timeout: testTimeout
             )
             try FileSystem.createFolder("\(node.folder)/small")
             try Mounts.tmpfs(on: "\(node.folder)/small", size: .kibibytes(64))

@@ -260,7 +260,7 @@ extension TestNode {
     fileprivate func shell(_ line: String) async throws {
         let result = try await ProcessRunner.run(
             ProgramCommand("sh", ["-c", "umask 022 && cd \(allowed) && \(line)"]),
-            timeout: patience
+            timeout: testTimeout
         )
         try #require(result.isSuccess, "\(result.complaint)")
     }

@@ -47,7 +47,7 @@ struct TestBridges {
         for (place, ports) in [("one", 2), ("two", 1)] {
             let command = ProgramCommand("bridge", ["-n", "\(name)-\(place)", "link", "show"])
             for _ in 0..<2000 {
-                let shown = try await ProcessRunner.run(command, timeout: patience).outputText
+                let shown = try await ProcessRunner.run(command, timeout: testTimeout).outputText
                 if shown.split(separator: "\n").count(where: { $0.contains("state forwarding") }) == ports { break }
                 try await Task.sleep(for: .milliseconds(2))  // polls: what the bridge makes of its ports
             }
@@ -85,7 +85,7 @@ struct TestBridges {
     @discardableResult
     func ip(_ line: String) async throws -> String {
         let command = ProgramCommand("ip", line.split(separator: " ").map(String.init))
-        let result = try await ProcessRunner.run(command, timeout: patience)
+        let result = try await ProcessRunner.run(command, timeout: testTimeout)
         guard result.isSuccess else { throw Missing("ip \(line): \(result.complaint) (apt-get install iproute2)") }
         return result.outputText
     }
@@ -184,7 +184,7 @@ final class EchoClient: Sendable {
     /// Waits until so many more bytes have come back, or something is wrong.
     func flow(_ bytes: Int = 20_000) async throws {
         let goal = now.received + bytes
-        let deadline = ContinuousClock.now + patience
+        let deadline = ContinuousClock.now + testTimeout
         while now.received < goal, !now.hasEnded, ContinuousClock.now < deadline {
             try await Task.sleep(for: .milliseconds(1))  // polls: what the other thread receives
         }
@@ -194,7 +194,7 @@ final class EchoClient: Sendable {
     /// Ends sending and waits until everything has come back.
     func finish() async throws -> State {
         state.withLock { $0.isStopping = true }
-        let deadline = ContinuousClock.now + patience
+        let deadline = ContinuousClock.now + testTimeout
         while !now.hasEnded, ContinuousClock.now < deadline {
             try await Task.sleep(for: .milliseconds(1))  // polls: the end of the stream
         }

@@ -5,7 +5,7 @@ import LinuxSystem
 import Testing
 
 /// The bound for what ends by itself: only what hangs reaches it, however busy the machine is.
-let patience = Duration.seconds(240)
+let testTimeout = Duration.seconds(240)
 
 /// A node of its own for one test: folders, a cgroup and a runtime, all of which are gone afterwards.
 struct TestNode {
@@ -149,7 +149,7 @@ enum ProbeProgram {
         try FileSystem.writeAtomically("not a program", to: "\(work)/data/text", mode: 0o644)
         let result = try await ProcessRunner.run(
             ProgramCommand("cc", ["-static", "-O1", "-o", "\(work)/probe", "\(work).c"]),
-            timeout: patience
+            timeout: testTimeout
         )
         guard result.isSuccess else {
             throw Missing("The test program cannot be compiled (apt-get install gcc libc6-dev): \(result.complaint)")

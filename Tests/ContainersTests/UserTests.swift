@@ -17,7 +17,7 @@ import Testing
                 ["--testing-library", "swift-testing", "--filter", "StrictUmaskTests"],
                 environment: ProcessRunner.environment + [StrictUmask.order]
             ),
-            timeout: patience
+            timeout: testTimeout
         )
         let output = String(decoding: result.output + result.errorOutput, as: UTF8.self)
         #expect(result.isSuccess && output.contains(StrictUmask.lastWord), "\(output)")
@@ -44,7 +44,7 @@ private enum StrictUmask {
                     "tar",
                     ["--create", "--file", archive, "--directory", node.image.rootFolder, "probe", "data/file"]
                 ),
-                timeout: patience
+                timeout: testTimeout
             )
             try #require(packed.isSuccess)
             umask(0o077)

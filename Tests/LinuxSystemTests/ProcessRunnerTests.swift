@@ -9,7 +9,7 @@ import Testing
     }
 
     @Test func `collects both outputs and the exit status`() async throws {
-        let result = try await ProcessRunner.run(shell("echo out; echo err >&2; exit 3"), timeout: patience)
+        let result = try await ProcessRunner.run(shell("echo out; echo err >&2; exit 3"), timeout: testTimeout)
         #expect(result.exit == .exited(code: 3))
         #expect(result.outputText == "out" && result.errorText == "err" && result.complaint == "err")
         #expect(!result.isSuccess && !result.hasTimedOut && !result.isTruncated)
@@ -19,7 +19,7 @@ import Testing
     func `a program connects only where it may`(allowed: String) async throws {
         let script =
             "import socket; own = socket.create_server(('127.0.0.1', 0)); socket.create_connection(own.getsockname())"
-        let result = try await ProcessRunner.run(ProgramCommand("python3", ["-c", script]), timeout: patience) {
+        let result = try await ProcessRunner.run(ProgramCommand("python3", ["-c", script]), timeout: testTimeout) {
             address,
             _ in address == allowed
         }
@@ -33,7 +33,7 @@ import Testing
             environment: ["A=1=2"],
             workingDirectory: "/usr"
         )
-        let result = try await ProcessRunner.run(command, timeout: patience)
+        let result = try await ProcessRunner.run(command, timeout: testTimeout)
         #expect(result.outputText == "a 'b' $c|1=2||/usr")
     }
 
@@ -42,7 +42,7 @@ import Testing
         // Opened behind our back, without close-on-exec.
         let leaked = unsafe open("/dev/null", O_RDONLY)
         defer { close(leaked) }
-        let result = try await ProcessRunner.run(ProgramCommand("/bin/ls", ["/proc/self/fd"]), timeout: patience)
+        let result = try await ProcessRunner.run(ProgramCommand("/bin/ls", ["/proc/self/fd"]), timeout: testTimeout)
         // 3 is the folder that ls reads.
         #expect(result.outputText == "0\n1\n2\n3")
         _ = secret.rawValue
@@ -65,12 +65,12 @@ import Testing
         let counted = try await ProcessRunner.run(
             ProgramCommand("/usr/bin/wc", ["-c"]),
             input: input,
-            timeout: patience
+            timeout: testTimeout
         )
         #expect(counted.outputText == "1048576")
-        let ignored = try await ProcessRunner.run(ProgramCommand("/bin/true"), input: input, timeout: patience)
+        let ignored = try await ProcessRunner.run(ProgramCommand("/bin/true"), input: input, timeout: testTimeout)
         #expect(ignored.isSuccess)
-        let none = try await ProcessRunner.run(ProgramCommand("/bin/cat"), timeout: patience)
+        let none = try await ProcessRunner.run(ProgramCommand("/bin/cat"), timeout: testTimeout)
         #expect(none.isSuccess && none.output.isEmpty)
     }
 
@@ -90,7 +90,7 @@ import Testing
     @Test func `keeps a bounded part of the output and reads the rest away`() async throws {
         let result = try await ProcessRunner.run(
             shell("head -c 3000000 /dev/zero; echo end >&2"),
-            timeout: patience,
+            timeout: testTimeout,
             outputLimit: 1000
         )
         #expect(result.isSuccess && result.isTruncated)
@@ -99,8 +99,8 @@ import Testing
     }
 
     @Test func `a daemon that keeps the pipes open does not hold us up`() async throws {
-        let result = try await ProcessRunner.run(shell("sleep 300 & echo $!"), timeout: patience)
-        #expect(result.isSuccess && result.duration < patience)
+        let result = try await ProcessRunner.run(shell("sleep 300 & echo $!"), timeout: testTimeout)
+        #expect(result.isSuccess && result.duration < testTimeout)
         kill(try #require(Int32(result.outputText)), SIGKILL)
     }
 
@@ -117,7 +117,7 @@ import Testing
 
     @Test func `a session of its own`() async throws {
         let command = ProgramCommand("/bin/sh", ["-c", "cut -d' ' -f1,6 /proc/$$/stat"], startsSession: true)
-        let words = try await ProcessRunner.run(command, timeout: patience).outputText.split(separator: " ")
+        let words = try await ProcessRunner.run(command, timeout: testTimeout).outputText.split(separator: " ")
         #expect(words.count == 2 && words[0] == words[1])
     }
 
@@ -125,7 +125,7 @@ import Testing
         signal(SIGPIPE, SIG_IGN)
         let result = try await ProcessRunner.run(
             shell("grep -E 'Sig(Ign|Blk)' /proc/self/status"),
-            timeout: patience
+            timeout: testTimeout
         )
         let masks = result.outputText.split(separator: "\n").compactMap { UInt64($0.suffix(16), radix: 16) }
         // glibc keeps 32 and 33 for itself, and ignores them in what it spawns.
@@ -134,13 +134,13 @@ import Testing
 
     @Test func `a missing program is named with a remedy`() async {
         let error = await #expect(throws: SystemError.self) {
-            try await ProcessRunner.run(ProgramCommand("no-such-program"), timeout: patience)
+            try await ProcessRunner.run(ProgramCommand("no-such-program"), timeout: testTimeout)
         }
         #expect(error?.code == ENOENT)
         #expect(error?.description.contains("no-such-program") ?? false)
         #expect(error?.description.contains("Install it") ?? false)
         let folder = await #expect(throws: SystemError.self) {
-            try await ProcessRunner.run(ProgramCommand("/bin/true", workingDirectory: "/absent"), timeout: patience)
+            try await ProcessRunner.run(ProgramCommand("/bin/true", workingDirectory: "/absent"), timeout: testTimeout)
         }
         #expect(folder?.description.contains("/absent") ?? false)
     }

@@ -75,10 +75,10 @@ final class Event: Sendable {
 }
 
 /// The bound for what ends by itself: only what hangs reaches it, however busy the machine is.
-let patience = Duration.seconds(240)
+let testTimeout = Duration.seconds(240)
 
 /// Asks until the answer is yes; a test fails where it asks, not here.
-func eventually(within limit: Duration = patience, _ condition: () throws -> Bool) async rethrows -> Bool {
+func eventually(within limit: Duration = testTimeout, _ condition: () throws -> Bool) async rethrows -> Bool {
     let start = MonotonicClock.nanoseconds()
     while try !condition() {
         if .nanoseconds(MonotonicClock.nanoseconds() - start) > limit { return false }

@@ -30,7 +30,7 @@ struct EC2ProviderTests {
             credentials: .environment(key)
         )
         configuration.noticeAddress = "http://notices.invalid"
-        configuration.patience = CloudTimeouts(pauses: ScriptedCloud.patience.pauses, settlingTime: settlingTime)
+        configuration.timeouts = CloudTimeouts(pauses: ScriptedCloud.timeouts.pauses, settlingTime: settlingTime)
         try await body(EC2Provider(configuration, http: cloud))
         #expect(cloud.isPlayed, sourceLocation: sourceLocation)
         return cloud.requests

@@ -25,7 +25,7 @@ struct OpenStackProviderTests {
     ) async throws -> [HTTPRequest] {
         let cloud = ScriptedCloud([login()] + steps)
         var configuration = OpenStackProvider.Configuration(credentials: .environment(variables))
-        configuration.patience = ScriptedCloud.patience
+        configuration.timeouts = ScriptedCloud.timeouts
         try await body(OpenStackProvider(configuration, http: cloud))
         #expect(cloud.isPlayed, sourceLocation: sourceLocation)
         return cloud.requests

@@ -48,7 +48,7 @@ struct RealCloudTests {
         var configuration = OpenStackProvider.Configuration(credentials: .file("\(folder)/\(file)"))
         configuration.pageSize = 2
         // On a busy machine a server is built for longer than a call waits by default.
-        configuration.patience.pauses = Array(repeating: .seconds(1), count: 120)
+        configuration.timeouts.pauses = Array(repeating: .seconds(1), count: 120)
         return OpenStackProvider(configuration)
     }
 

@@ -12,7 +12,7 @@ final class ScriptedCloud: HTTPClient {
     typealias Step = (wanted: String, outcome: Result<HTTPAnswer, HTTPError>)
 
     static let machine = MachineMark(owner: "home-1", name: "small-1", token: "0123456789abcdef")
-    static let patience = CloudTimeouts(pauses: [.zero, .zero])
+    static let timeouts = CloudTimeouts(pauses: [.zero, .zero])
     static let identity = "-----BEGIN PRIVATE KEY-----\nMIGHAgEAMBMGByqGSM49AgEGCCqGSM49AwEHBG0wawIBAQQg\n"
 
     private let state: Mutex<(steps: [Step], requests: [HTTPRequest])>

@@ -211,7 +211,7 @@ struct ReplicaGroupTests {
         await replicas[2].hurry()
         await #expect(throws: ReplicationError.self) { try await before.value }
         await #expect(throws: ReplicationError.self) { try await replicas[2].propose(Self.submission(2)) }
-        // Patience is a minute here.
+        // The timeout is a minute here.
         #expect(began.duration(to: network.clock.now) < .seconds(50))
         await network.close()
     }

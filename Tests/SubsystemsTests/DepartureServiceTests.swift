@@ -54,7 +54,7 @@ struct DepartureServiceTests {
             directory: directory,
             peers: network.link(of: knot, member: replica.member, directory: directory),
             forget: forget,
-            patience: .milliseconds(100),
+            timeout: .milliseconds(100),
             logger: Bench().logger,
             now: { start }
         )

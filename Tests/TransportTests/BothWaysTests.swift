@@ -15,8 +15,8 @@ struct BothWaysTests {
     }
 
     private func withClient(
-        server: RPCServerConfiguration = .patient,
-        client: RPCClientConfiguration = .patient,
+        server: RPCServerConfiguration = .deferred,
+        client: RPCClientConfiguration = .deferred,
         handle: @escaping @Sendable (RPCCall) async throws -> Void,
         body: (RPCClient) async throws -> Void
     ) async throws {
@@ -53,7 +53,7 @@ struct BothWaysTests {
     }
 
     @Test func `Several tasks send on one call, which is answered once after their end`() async throws {
-        var server = RPCServerConfiguration.patient
+        var server = RPCServerConfiguration.deferred
         server.limits.receiveWindowBytes = 1
         try await withClient(server: server) { call in
             #expect(call.incoming.isExpected)
@@ -77,7 +77,7 @@ struct BothWaysTests {
 
     @Test(arguments: [0, 1000])
     func `A handler that stops reading stops its sender and no other call`(length: Int) async throws {
-        var server = RPCServerConfiguration.patient
+        var server = RPCServerConfiguration.deferred
         server.limits.receiveWindowBytes = 8 * (length + 128)
         let (isFull, goOn) = (Signal<Void>(), Signal<Void>())
         try await withClient(server: server) { call in
@@ -163,7 +163,7 @@ struct BothWaysTests {
     }
 
     @Test func `Calls beyond the bound are not begun, and an end makes room`() async throws {
-        var server = RPCServerConfiguration.patient
+        var server = RPCServerConfiguration.deferred
         server.limits.maximumExchangesPerConnection = 1
         try await withClient(server: server, handle: Self.mirror) { client in
             let first = client.open()
@@ -193,7 +193,7 @@ struct BothWaysTests {
 
     @Test(arguments: [true, false])
     func `With a peer of version 1 only such a call fails`(isAgentOlder: Bool) async throws {
-        var (server, client) = (RPCServerConfiguration.patient, RPCClientConfiguration.patient)
+        var (server, client) = (RPCServerConfiguration.deferred, RPCClientConfiguration.deferred)
         let first = ProtocolVersion(rawValue: 1)
         if isAgentOlder { server.versions = first...first } else { client.versions = first...first }
         try await withClient(server: server, client: client) { call in

@@ -60,7 +60,7 @@ func untilCancelled() async {
 
 extension RPCLimits {
     /// The same for a machine that is busy with other work: a peer that is slow because of that is not given up.
-    var patient: RPCLimits {
+    var deferred: RPCLimits {
         var limits = self
         (limits.handshakeTimeout, limits.slowReaderTimeout) = (.minutes(4), .minutes(4))
         return limits
@@ -68,13 +68,13 @@ extension RPCLimits {
 }
 
 extension RPCServerConfiguration {
-    static let patient = RPCServerConfiguration(software: "godwitd test", limits: .agent.patient)
+    static let deferred = RPCServerConfiguration(software: "godwitd test", limits: .agent.deferred)
 }
 
 extension RPCClientConfiguration {
-    static let patient = RPCClientConfiguration(
+    static let deferred = RPCClientConfiguration(
         software: "godwit test",
-        limits: .client.patient,
+        limits: .client.deferred,
         connectTimeout: .minutes(4),
         lifeCheckInterval: .minutes(4)
     )
@@ -94,25 +94,25 @@ struct ClosureHandler: RPCHandler {
     var body: @Sendable (RPCCall) async throws -> Void
     var atOnce: @Sendable (RPCRequest) -> ByteBuffer? = { _ in nil }
     func handle(_ call: RPCCall) async throws { try await body(call) }
-    var patiently: @Sendable (RPCRequest) -> Bool = { _ in false }
+    var isDeferrable: @Sendable (RPCRequest) -> Bool = { _ in false }
     func answerAtOnce(_ request: RPCRequest) -> ByteBuffer? { atOnce(request) }
-    func mayWait(_ request: RPCRequest) -> Bool { patiently(request) }
+    func mayWait(_ request: RPCRequest) -> Bool { isDeferrable(request) }
 }
 
 /// Runs a server for the length of a test.
 func withServer(
     _ cluster: TestCluster,
-    configuration: RPCServerConfiguration = .patient,
+    configuration: RPCServerConfiguration = .deferred,
     handle: @escaping @Sendable (RPCCall) async throws -> Void = { _ in },
     atOnce: @escaping @Sendable (RPCRequest) -> ByteBuffer? = { _ in nil },
-    patiently: @escaping @Sendable (RPCRequest) -> Bool = { _ in false },
+    isDeferrable: @escaping @Sendable (RPCRequest) -> Bool = { _ in false },
     body: (RPCServer, Int) async throws -> Void
 ) async throws {
     let server = RPCServer(
         configuration: configuration,
         tls: try TLSContext(.server, cluster.node),
         group: MultiThreadedEventLoopGroup.singleton,
-        handler: ClosureHandler(body: handle, atOnce: atOnce, patiently: patiently)
+        handler: ClosureHandler(body: handle, atOnce: atOnce, isDeferrable: isDeferrable)
     )
     let address = try await server.start(host: "127.0.0.1", port: 0)
     do {
@@ -127,7 +127,7 @@ func withServer(
 func connect(
     _ bundle: IdentityBundle,
     _ port: Int,
-    configuration: RPCClientConfiguration = .patient
+    configuration: RPCClientConfiguration = .deferred
 ) async throws -> RPCClient {
     try await RPCClient.connect(
         host: "127.0.0.1",

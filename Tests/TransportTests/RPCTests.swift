@@ -60,7 +60,7 @@ struct RPCTests {
             Issue.record("the handler was called")
         } atOnce: { request in
             ByteBuffer(buffer: request.payload)
-        } patiently: { request in
+        } isDeferrable: { request in
             request.method == .nodeShow
         } body: { _, port in
             let client = try await connect(cluster.user(), port)
@@ -253,7 +253,7 @@ struct RPCTests {
 
     @Test func `More calls than a connection may have are refused, and may come later`() async throws {
         let cluster = try TestCluster()
-        var limits = RPCLimits.agent.patient
+        var limits = RPCLimits.agent.deferred
         limits.maximumStreamsPerConnection = 4
         let gate = Signal<Void>()
         let started = AsyncStream.makeStream(of: Void.self)
@@ -312,7 +312,7 @@ struct RPCTests {
     @Test func `A stop waits for no call that would go on for ever`() async throws {
         let cluster = try TestCluster()
         let started = Signal<Void>()
-        var configuration = RPCServerConfiguration.patient
+        var configuration = RPCServerConfiguration.deferred
         configuration.isEndless = { $0.method == .jobWatch }
         try await withServer(cluster, configuration: configuration) { _ in
             started.give(())

@@ -54,7 +54,7 @@ struct RefusalTests {
         let mixed = String(stranger[..<leafEnd.upperBound]) + (try ours.authority.certificate.pem)
         let bundle = try IdentityBundle(pem: Array(mixed.utf8), place: "test")
         let refused = Signal<String>()
-        let configuration = RPCServerConfiguration(software: "x", limits: .agent.patient) { event in
+        let configuration = RPCServerConfiguration(software: "x", limits: .agent.deferred) { event in
             if case .refused(_, let reason) = event { refused.give(reason) }
         }
         try await withServer(ours, configuration: configuration) { _, port in
@@ -97,7 +97,7 @@ struct RefusalTests {
         let newer = ProtocolVersion(rawValue: 7)...ProtocolVersion(rawValue: 9)
         try await withServer(
             cluster,
-            configuration: RPCServerConfiguration(software: "godwitd 9.0.0", limits: .agent.patient, versions: newer)
+            configuration: RPCServerConfiguration(software: "godwitd 9.0.0", limits: .agent.deferred, versions: newer)
         ) { _, port in
             let refusal = await failure { _ = try await connect(cluster.user(), port) }
             #expect(refusal?.code == .unimplemented)
@@ -185,7 +185,7 @@ struct RefusalTests {
 
     @Test func `Those who say nothing are sent away`() async throws {
         let cluster = try TestCluster()
-        var limits = RPCLimits.agent.patient
+        var limits = RPCLimits.agent.deferred
         limits.handshakeTimeout = .milliseconds(500)
         try await withServer(cluster, configuration: RPCServerConfiguration(software: "x", limits: limits)) {
             server,
@@ -215,7 +215,7 @@ struct RefusalTests {
 
     @Test func `One user cannot take all connections`() async throws {
         let cluster = try TestCluster()
-        var limits = RPCLimits.agent.patient
+        var limits = RPCLimits.agent.deferred
         limits.maximumConnections = 4
         try await withServer(cluster, configuration: RPCServerConfiguration(software: "x", limits: limits)) { _, port in
             let user = try cluster.user(.submit)
@@ -228,7 +228,7 @@ struct RefusalTests {
 
     @Test func `A flood of connections is turned away before it costs anything, and passes`() async throws {
         let cluster = try TestCluster()
-        var limits = RPCLimits.agent.patient
+        var limits = RPCLimits.agent.deferred
         limits.maximumHandshakes = 8
         // Within it 8 at a time of the flood are let in, and afterwards one that does say something.
         limits.handshakeTimeout = .seconds(5)
@@ -263,7 +263,7 @@ struct RefusalTests {
 
     @Test func `A reader that takes nothing holds bounded memory and is given up`() async throws {
         let cluster = try TestCluster()
-        var limits = RPCLimits.agent.patient
+        var limits = RPCLimits.agent.deferred
         limits.slowReaderTimeout = .milliseconds(300)
         let answered = Mutex(0)
         let refused = Signal<String>()

@@ -80,7 +80,7 @@ struct StreamTests {
         let (isOutOfCredit, done) = (Signal<Void>(), Signal<Void>())
         // 64 KiB of credit, and one message that makes it negative.
         let ahead = 8
-        var limits = RPCLimits.client.patient
+        var limits = RPCLimits.client.deferred
         limits.receiveWindowBytes = 64 << 10
         try await withServer(cluster) { call in
             for number in 0..<1000 {

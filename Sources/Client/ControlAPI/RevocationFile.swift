@@ -15,7 +15,7 @@ package struct RevocationFile: Sendable {
     /// Several times what one agent can fill.
     private static let limitBytes = 32 << 20
     /// How long a command is held up for the list; the next one asks again.
-    package var patience = Duration.seconds(2)
+    package var fetchTimeout = Duration.seconds(2)
 
     /// Beside the identity file when its folder is the user's own, else in `folder`; nil without either.
     static func of(identity path: String, cluster: ClusterID, else folder: String?) -> RevocationFile? {
@@ -65,7 +65,7 @@ package struct RevocationFile: Sendable {
             let reply: WireRevocationListReply = try? await agent.call(
                 .revocationList,
                 WireRevocationListRequest(),
-                timeout: patience
+                timeout: fetchTimeout
             )
         else { return }
         let now = Double(time(nil) + 1)

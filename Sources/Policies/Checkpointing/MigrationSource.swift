@@ -181,12 +181,12 @@ package struct MigrationSourceOperation: Sendable {
         self.request = request
         self.limits = limits
         phase = .handingOver
-        deadline = now + Self.patience
+        deadline = now + Self.handOverTimeout
         effects = [.settle]
     }
 
     /// After so long without an answer a person is told.
-    private static let patience: Duration = .seconds(15)
+    private static let handOverTimeout: Duration = .seconds(15)
 
     /// Whether nothing more will happen.
     package var isFinished: Bool { phase == .finished }
@@ -223,7 +223,7 @@ package struct MigrationSourceOperation: Sendable {
             effects.append(.mark)
         case (.capturingLayer, .marked):
             let stoodStill = frozenAt?.duration(to: now) ?? .zero
-            enter(.handingOver, until: now + Self.patience, [.serve, .handOver(stoodStill: stoodStill)])
+            enter(.handingOver, until: now + Self.handOverTimeout, [.serve, .handOver(stoodStill: stoodStill)])
         case (.handingOver, .handedOver):
             // Also after a restart, when nothing is served yet; serving twice is serving once.
             enter(.holding, until: nil, request.hasAddress ? [.serve, .offerNetwork] : [.serve])

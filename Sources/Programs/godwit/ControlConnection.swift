@@ -38,7 +38,7 @@ struct ControlConnection: AgentConnection {
         var loaded = try Self.credentials(for: request, early: early)
         let limit = min(request.timeout ?? connectLimit, connectLimit)
         // News of revocations must not use up the time of the command itself.
-        loaded.revocations?.patience = limit / 5
+        loaded.revocations?.fetchTimeout = limit / 5
         let credentials = loaded
         let names = credentials.agents.map(\.description).joined(separator: ", ")
         let noAnswer = RPCFailure(

@@ -80,10 +80,11 @@ extension RaftNode {
     mutating func forgetRemovedMembers() {
         let commit = commitIndex
         let now = now
-        let patience = configuration.electionTimeout * 4
+        let silenceLimit = configuration.electionTimeout * 4
         asLeader.progress.removeAll { progress in
             guard let removal = progress.removedBy, removal <= commit else { return false }
-            return (progress.match >= removal && progress.sentCommit >= removal) || progress.contact + patience <= now
+            return (progress.match >= removal && progress.sentCommit >= removal)
+                || progress.contact + silenceLimit <= now
         }
     }
 

@@ -60,9 +60,9 @@ extension RaftNode {
 
     /// Whether a member was heard from lately, by the pace at which it is spoken to.
     func isAlive(_ progress: Progress) -> Bool {
-        let patience = configuration.electionTimeout + (asLeader.rest.isResting ? configuration.restSlack : .zero)
+        let silenceLimit = configuration.electionTimeout + (asLeader.rest.isResting ? configuration.restSlack : .zero)
         return progress.heardUntil
-            + (progress.isVoter ? patience : max(patience, configuration.learnerHeartbeatInterval * 3))
+            + (progress.isVoter ? silenceLimit : max(silenceLimit, configuration.learnerHeartbeatInterval * 3))
             > now
     }
 

@@ -93,8 +93,8 @@ let creditLimit = 64 << 20
 let lingerTime = TimeAmount.seconds(1)
 /// How long an answer that nobody waits for waits for others to leave with: until the sign of life that an agent with
 /// open calls asks for every two seconds, and a little more.
-let patience = TimeAmount.milliseconds(2250)
+let deferralLimit = TimeAmount.milliseconds(2250)
 /// How many of them leave together: fewer than callers let be unanswered.
-let patientAnswerLimit = 8
+let deferredAnswerLimit = 8
 /// Frames gathered beyond this are handed to TLS without waiting for the end of the burst, in bytes.
 let gatherLimit = 256 << 10

@@ -46,7 +46,7 @@ extension RPCServerConnection {
         }
         let request = RPCRequest(method: method, payload: message, peer: peer, certificate: certificate, address: host)
         if let answer = server.handler.answerAtOnce(request) {
-            if server.handler.mayWait(request) { return writePatiently(answer, stream) }
+            if server.handler.mayWait(request) { return writeDeferred(answer, stream) }
             outbound.writeFrame(.message, flags: FrameHeader.endFlag, stream: stream, answer)
             return
         }

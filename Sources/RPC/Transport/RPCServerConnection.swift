@@ -35,8 +35,8 @@ final class RPCServerConnection: ChannelDuplexHandler {
     var outbound = ByteBuffer()
     private var forOutbound = ReusedBuffer()
     /// Answers that wait for others to leave with.
-    private var patient = (frames: ByteBuffer(), count: 0)
-    private var patienceEnd: Scheduled<Void>?
+    private var deferred = (frames: ByteBuffer(), count: 0)
+    private var deferralTimer: Scheduled<Void>?
     var queue: LoopQueue<ServerEvent>?
     var context: ChannelHandlerContext?
     var initialCredit = 0
@@ -374,33 +374,33 @@ final class RPCServerConnection: ChannelDuplexHandler {
         slowReaderCheck?.cancel()
         idleCheck?.cancel()
         idleCheck = nil
-        patienceEnd?.cancel()
+        deferralTimer?.cancel()
         reader = FrameReader(payloadLimit: 0)
     }
 
-    func writePatiently(_ answer: ByteBuffer, _ stream: UInt32) {
-        patient.frames.writeFrame(.message, flags: FrameHeader.endFlag, stream: stream, answer)
-        patient.count += 1
-        guard patient.count < patientAnswerLimit else { return takePatient() }
-        guard patienceEnd == nil else { return }
-        patienceEnd = context?.eventLoop.assumeIsolated().scheduleTask(in: patience) { [weak self] in
+    func writeDeferred(_ answer: ByteBuffer, _ stream: UInt32) {
+        deferred.frames.writeFrame(.message, flags: FrameHeader.endFlag, stream: stream, answer)
+        deferred.count += 1
+        guard deferred.count < deferredAnswerLimit else { return takeDeferred() }
+        guard deferralTimer == nil else { return }
+        deferralTimer = context?.eventLoop.assumeIsolated().scheduleTask(in: deferralLimit) { [weak self] in
             guard let self else { return }
-            takePatient()
+            takeDeferred()
             flushFrames()
         }
     }
 
-    private func takePatient() {
-        guard patient.count > 0 else { return }
-        outbound.writeBuffer(&patient.frames)
-        patient.frames.clear()
-        patient.count = 0
-        patienceEnd?.cancel()
-        patienceEnd = nil
+    private func takeDeferred() {
+        guard deferred.count > 0 else { return }
+        outbound.writeBuffer(&deferred.frames)
+        deferred.frames.clear()
+        deferred.count = 0
+        deferralTimer?.cancel()
+        deferralTimer = nil
     }
 
     func flushFrames() {
-        if outbound.readableBytes > 0 { takePatient() }
+        if outbound.readableBytes > 0 { takeDeferred() }
         guard outbound.readableBytes > 0, let context else { return }
         let frames = outbound
         outbound = forOutbound.take(capacity: min(frames.readableBytes, 4096))

@@ -52,6 +52,6 @@ struct PathsCommand: ParsableCommand {
                 ]
             )
         }
-        if loops > 0 || times.contains(PathStudy.patience) { throw ExitCode.failure }
+        if loops > 0 || times.contains(PathStudy.timeLimit) { throw ExitCode.failure }
     }
 }

@@ -34,7 +34,7 @@ package final class DepartureService: Service {
     /// through.
     private let looksUntilForgotten = 30
     /// How long an agent that leaves waits until the others go on without it.
-    private let patience: Duration
+    private let timeout: Duration
 
     private struct State {
         var reason: String?
@@ -53,7 +53,7 @@ package final class DepartureService: Service {
         peers: any PeerLink,
         keys: OwnKeys? = nil,
         forget: @escaping @Sendable (NodeID) async -> Void = { _ in },
-        patience: Duration = .seconds(15),
+        timeout: Duration = .seconds(15),
         logger: Logger,
         now: @escaping @Sendable () -> Timestamp
     ) {
@@ -62,7 +62,7 @@ package final class DepartureService: Service {
         self.directory = directory
         self.peers = peers
         self.forget = forget
-        (self.keys, self.patience, self.logger, self.now) = (keys, patience, logger, now)
+        (self.keys, self.timeout, self.logger, self.now) = (keys, timeout, logger, now)
     }
 
     /// Why the agent ends for good; nil when it does not.
@@ -126,7 +126,7 @@ package final class DepartureService: Service {
         logger.notice("node.leaving", metadata: ["by": "\(user)"])
         guard await isOut(of: others) else {
             // Ending now could cost the others their quorum; `look` ends the agent when they need its vote no more.
-            logger.warning("node.leaving.unconfirmed", metadata: ["waited": "\(patience.text)"])
+            logger.warning("node.leaving.unconfirmed", metadata: ["waited": "\(timeout.text)"])
             throw RPCFailure(
                 .unavailable,
                 "node \(node) has left, but the others have not removed its vote yet: its agent runs until they have, and then exits"
@@ -141,7 +141,7 @@ package final class DepartureService: Service {
 
     /// Lets another node lead; with a single voter another one gets a vote first.
     private func handOver(to others: [NodeRecord]) async throws {
-        let deadline = replica.clock() + patience
+        let deadline = replica.clock() + timeout
         while await replica.status.isLeader {
             let membership = await replica.status.membership
             if membership.voters.count < 2, !membership.isJoint {
@@ -172,7 +172,7 @@ package final class DepartureService: Service {
 
     /// Waits until another node says that this member is out of the group: until then its vote is needed.
     private func isOut(of others: [NodeRecord]) async -> Bool {
-        let deadline = replica.clock() + patience
+        let deadline = replica.clock() + timeout
         while replica.clock() < deadline, !Task.isCancelled {
             if await isToldThatItLeft(by: others.map(\.node)) { return true }
             try? await Task.sleep(for: .milliseconds(200))

@@ -41,7 +41,7 @@ private struct PartitionStory {
     let began = ContinuousClock.now
 
     /// The longest that the side with a majority may take to acknowledge something.
-    private let patience = Duration.seconds(10)
+    private let latencyLimit = Duration.seconds(10)
 
     private func chapter(_ text: String) { run.note("[\(began.duration(to: .now).text)] \(text)") }
 
@@ -111,7 +111,7 @@ private struct PartitionStory {
         let cut = try await cutOff([leader])
         let job = try await work.submit("leader-alone", seconds: 0.5, through: others)
         try expectInTime(
-            job.took < patience,
+            job.took < latencyLimit,
             "\(job.agent) took \(job.took.text) to acknowledge a job while \(leader.name) was cut off"
         )
         let next = try await cluster.agreedLeader(of: others)
@@ -137,7 +137,7 @@ private struct PartitionStory {
         try await network.lose(Set(others.map { .init(from: cluster.number($0), to: number) }))
         let job = try await work.submit("leader-deaf", seconds: 0.5, through: others)
         try expectInTime(
-            job.took < patience,
+            job.took < latencyLimit,
             "\(job.agent) took \(job.took.text) to acknowledge a job while \(leader.name) heard nobody"
         )
         let next = try await cluster.agreedLeader(of: others)
@@ -164,7 +164,7 @@ private struct PartitionStory {
             try await Task.sleep(for: .milliseconds(500))
         }
         try expectInTime(
-            slowest < patience,
+            slowest < latencyLimit,
             "a job took \(slowest.text) while \(deaf.name) did not hear \(leader.name)"
         )
         let now = try await cluster.agreedLeader(of: cluster.others(than: deaf))
@@ -195,7 +195,7 @@ private struct PartitionStory {
         let cut = try await self.cutOff(cutOff)
         let job = try await work.submit("minority", seconds: 0.5, through: rest)
         try expectInTime(
-            job.took < patience,
+            job.took < latencyLimit,
             "\(job.agent) took \(job.took.text) to acknowledge a job while two were cut off"
         )
         await work.begin(jobsPerSecond: 2)

@@ -11,7 +11,7 @@ package struct ProbedLink: Sendable {
     }
 
     /// Six probes in a row are not lost by chance, and at 20 ms each TCP's first retransmission finds the new path.
-    private static let patienceInPeriods = 7
+    private static let timeoutInPeriods = 7
     /// The probes over which loss is averaged.
     private static let memory = 512.0
     private static let window = Duration.seconds(5)
@@ -64,7 +64,7 @@ package struct ProbedLink: Sendable {
             if gap < .milliseconds(500), gap > pause.length || now > pause.until { pause = (gap, now + .seconds(60)) }
         }
         last = (probe, now)
-        deadline = now + max(period * Self.patienceInPeriods, min(pause.length + period * 2, .milliseconds(300)))
+        deadline = now + max(period * Self.timeoutInPeriods, min(pause.length + period * 2, .milliseconds(300)))
         enter(probe.echo == 0 ? .oneWay : .up, now: now)
         guard state == .up else { return }
         let time = min(max(.microseconds(1), now - .nanoseconds(probe.echo)), .seconds(5))

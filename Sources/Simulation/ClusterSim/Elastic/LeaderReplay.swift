@@ -81,13 +81,13 @@ package struct LeaderReplay {
         self.tell = tell
         // Only a budget makes a job wait for weeks and yet start.
         let hasBudget = machines.classes.contains { $0.dayBudget != nil || $0.monthBudget != nil }
-        let patience = (hasBudget ? ReplayBooks.stuckAfter : 7 * 86400) + (jobs.map(\.length).max() ?? 0)
+        let stallLimit = (hasBudget ? ReplayBooks.stuckAfter : 7 * 86400) + (jobs.map(\.length).max() ?? 0)
         do throws(Refusal) {
             while true {
                 try act()
                 guard !isDone || hasSurplus else { break }
                 let next = nextMoment()
-                guard next < min(Self.timeLimit, submitted < jobs.count ? .infinity : progress + patience) else {
+                guard next < min(Self.timeLimit, submitted < jobs.count ? .infinity : progress + stallLimit) else {
                     break
                 }
                 try advance(to: next)

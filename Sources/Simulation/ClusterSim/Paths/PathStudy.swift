@@ -6,7 +6,7 @@ package struct PathStudy: Sendable, Encodable {
     package let seed: UInt64
     /// Moments at which a packet could have gone in a circle.
     package private(set) var loopCount = 0
-    /// From each failure until packets arrive again wherever lines lead; ``patience`` if they did not.
+    /// From each failure until packets arrive again wherever lines lead; ``timeLimit`` if they did not.
     package private(set) var healingMilliseconds: [Int] = []
     /// Each path's length over that of the shortest, before each failure.
     ///
@@ -14,7 +14,7 @@ package struct PathStudy: Sendable, Encodable {
     package private(set) var stretches: [Double] = []
 
     /// Milliseconds after which healing has failed.
-    package static let patience = 10_000
+    package static let timeLimit = 10_000
 
     /// Watches `pairs` of a gateway and a site; `pause` is the milliseconds between healing and the next failure.
     package init(gateways count: Int, pairs pairCount: Int, failures: Int, pause: Int, seed: UInt64) {
@@ -54,7 +54,7 @@ package struct PathStudy: Sendable, Encodable {
     private static func heal(_ world: inout SimulatedGateways, _ pairs: [(from: Int, to: Int)]) -> Int {
         let start = world.milliseconds
         let possible = pairs.filter { world.distance($0.from, $0.to) != nil }
-        while world.milliseconds - start < patience,
+        while world.milliseconds - start < timeLimit,
             possible.contains(where: { world.path(from: $0.from, toSiteOf: $0.to) == nil })
         {
             world.run(milliseconds: 5)

@@ -37,7 +37,7 @@ struct CancelHandler: Sendable {
             }
             // The caller does not know the job's own grace or drain time, and would give up before it is over.
             if own ?? .zero > waitLimit || record.role.runsUntilStopped {
-                group.addTask(name: "job.cancel.patience") {
+                group.addTask(name: "job.cancel.timeout") {
                     try await Task.sleep(for: waitLimit)
                     return JobState.stopping.rawValue
                 }

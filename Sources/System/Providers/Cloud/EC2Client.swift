@@ -31,7 +31,7 @@ struct EC2Client: Sendable {
                 if answer.isSuccess, let root, root.name == "\(action)Response" { return root }
                 let code = root?.descendant("Code")?.text ?? ""
                 let isPassing = Self.passing.contains(code) || answer.status == 429
-                guard isPassing, try await configuration.patience.pause(after: attempt) else {
+                guard isPassing, try await configuration.timeouts.pause(after: attempt) else {
                     let message = root?.descendant("Message")?.text ?? ""
                     let words = code.isEmpty ? "status \(answer.status), no answer of EC2" : "\(code): \(message)"
                     let (kind, remedy) = Self.meaning(of: code, status: answer.status)

@@ -17,7 +17,7 @@ extension EC2Provider {
         package var noticeAddress = "http://169.254.169.254"
         /// Instances in one answer, 5 to 1,000; each takes some 10 KB of it.
         package var pageSize = 200
-        package var patience = CloudTimeouts()
+        package var timeouts = CloudTimeouts()
 
         /// Without an endpoint it is AWS's own for the region.
         package init(region: String, endpoint: String? = nil, credentials: CredentialSource) {

@@ -15,7 +15,7 @@ package struct EC2Provider: Provider {
 
     package init(_ configuration: Configuration, http: any HTTPClient = CurlClient.shared) {
         client = EC2Client(configuration: configuration, http: http)
-        recent = RecentStarts(configuration.patience)
+        recent = RecentStarts(configuration.timeouts)
     }
 
     package func start(_ machine: MachineMark, _ launch: Launch) async throws(ProviderError) {

@@ -105,7 +105,7 @@ final class NovaClient: Sendable {
         var attempt = 0
         while true {
             let answer = try await http.call(request)
-            guard answer.status == 429, try await configuration.patience.pause(after: attempt) else { return answer }
+            guard answer.status == 429, try await configuration.timeouts.pause(after: attempt) else { return answer }
             attempt += 1
         }
     }

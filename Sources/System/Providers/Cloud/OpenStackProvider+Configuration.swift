@@ -19,7 +19,7 @@ extension OpenStackProvider {
         package var caFile: String?
         /// Servers or flavors in one answer.
         package var pageSize = 200
-        package var patience = CloudTimeouts()
+        package var timeouts = CloudTimeouts()
 
         package init(credentials: CredentialSource) { self.credentials = credentials }
 

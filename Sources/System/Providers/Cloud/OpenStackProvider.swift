@@ -42,7 +42,7 @@ package struct OpenStackProvider: Provider {
 
     package init(_ configuration: Configuration, http: any HTTPClient = CurlClient.shared) {
         nova = NovaClient(configuration, http: http)
-        recent = RecentStarts(configuration.patience)
+        recent = RecentStarts(configuration.timeouts)
     }
 
     package func start(_ machine: MachineMark, _ launch: Launch) async throws(ProviderError) {
@@ -164,7 +164,7 @@ package struct OpenStackProvider: Provider {
             // Another agent may have been quicker; if not, Nova is still building or waking it.
             if isReached(try await lookBeforeRefusing(machine)) { return }
             attempt += 1
-        } while try await nova.configuration.patience.pause(after: attempt - 1)
+        } while try await nova.configuration.timeouts.pause(after: attempt - 1)
         throw ProviderError(
             .uncertain,
             "machine \(machine.name) is busy or locked in Nova; \(action) is asked again later"
@@ -209,7 +209,7 @@ package struct OpenStackProvider: Provider {
         repeat {
             if let items = try await pagesOnce(path, id: id) { return items }
             attempt += 1
-        } while try await nova.configuration.patience.pause(after: attempt - 1)
+        } while try await nova.configuration.timeouts.pause(after: attempt - 1)
         throw ProviderError(.uncertain, "Nova: a list keeps changing while its pages are read")
     }
 

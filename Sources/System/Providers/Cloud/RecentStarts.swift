@@ -14,7 +14,7 @@ final class RecentStarts: Sendable {
     private let settlingTime: Duration
     private let entries = Mutex<[MachineMark: Entry]>([:])
 
-    init(_ patience: CloudTimeouts) { settlingTime = patience.settlingTime }
+    init(_ timeouts: CloudTimeouts) { settlingTime = timeouts.settlingTime }
 
     subscript(machine: MachineMark) -> Entry? {
         entries.withLock { $0[machine] }.flatMap { $0.end > .now ? $0 : nil }
