@@ -10,6 +10,9 @@ extension Replica {
         return membership.isVoter(RaftMemberID(rawValue: record.member))
     }
 
+    /// Asks the state in place, because a caller's copy of the state would make the next change copy its tables.
+    package func mayUse(_ feature: StateFeature) -> Bool { state.mayUse(feature) }
+
     /// Refuses an act whose signature has had its effect; here for the same reason.
     package func requireUnspent(_ act: Act) throws(Refusal) { try state.requireUnspent(act) }
 
