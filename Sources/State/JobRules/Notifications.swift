@@ -23,8 +23,7 @@ extension JobRecord {
     /// An array is told of as a whole, a schedule by its turns, and a function by its calls.
     package var pendingNotifications: [JobNotification] {
         if ended == nil, let owedWarning { return [owedWarning] }
-        guard let notify = specification.notify, let ended, !isTask, !isTemplate, flow?.schedule == nil,
-            function == nil,
+        guard let notify = specification.notify, let ended, role.notifiesOfEnd,
             notify.on.holds(for: state, isSkipped: isSkipped)
         else { return [] }
         return notify.channels.map { JobNotification(job: id, channel: $0, end: ended) }.filter {

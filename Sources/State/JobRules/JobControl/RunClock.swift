@@ -64,8 +64,8 @@ extension JobChange {
             record.hold = nil
             record.pause = nil
         }
-        // Its members hold the resources, and give it their run time.
-        guard !record.isGang else { return }
+        // The members of a gang hold its resources, and give it their run time.
+        guard record.role.runsOnNode else { return }
         setClock()
         // What a user's own nodes run takes nothing from the others.
         let isCharged = record.state.mayHaveContainer && record.node.flatMap { nodes[$0]?.owner } == nil

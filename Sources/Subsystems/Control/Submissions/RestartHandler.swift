@@ -44,9 +44,9 @@ struct RestartHandler: Sendable {
         if record.role == .workflow {
             result = try await submitter.submit(again(workflow: record, restart))
         } else if record.state.isFinal {
-            guard !request.onlyFailed || record.state != .completed && record.flow?.schedule == nil else {
+            guard !request.onlyFailed || record.state != .completed && record.role != .schedule else {
                 let what =
-                    record.flow?.schedule == nil ? "has not failed" : "is a schedule: name a run such as '\(name)[1]'"
+                    record.role != .schedule ? "has not failed" : "is a schedule: name a run such as '\(name)[1]'"
                 throw RPCFailure(.conflict, "'\(name)' \(what); without --failed it runs again as a whole")
             }
             if record.flow?.templates != nil {
@@ -239,7 +239,7 @@ struct RestartHandler: Sendable {
         }
         result.flow?.variables = record.flow?.variables
         // A job stays in its workflow; a run that is repeated no longer counts for its schedule.
-        if let parent = record.parent, try await replica.job(parent)?.flow?.schedule == nil {
+        if let parent = record.parent, try await replica.job(parent)?.role != .schedule {
             result.flow?.parent = parent
         }
         if var tasks = record.tasks {
