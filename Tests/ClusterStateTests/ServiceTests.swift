@@ -103,7 +103,7 @@ struct ServiceTests {
     @Test func `An instance restarts at once in place, then backs off, and is forgiven after ten minutes`() {
         var shop = Shop()
         shop.serve()
-        #expect(shop[1].specification.name == "shop[1]" && shop[1].isServing && !shop[1].isTask)
+        #expect(shop[1].specification.name == "shop[1]" && shop[1].isServing && !shop[1].role.isTask)
         shop.exit(1, .exited(code: 0))
         #expect(shop[1].state == .starting && shop[1].incarnation.rawValue == 2 && !shop[1].isServing)
         var pauses: [Duration] = []

@@ -60,7 +60,7 @@ extension Replica {
                     .notFound,
                     "Function '\(name)' has no call \(index). `godwit function show \(name)` lists the newest."
                 )
-            } else if parent.isGang {
+            } else if parent.role.isGang {
                 reference = try parent.id(ofMember: index).rawValue
             } else if let turn = try parent.name(ofRun: index) {
                 reference = "\(parent.submitter)/\(turn)"

@@ -39,7 +39,7 @@ extension ClusterState {
         }
         let ids = Set(moved.map(\.id))
         // It would go on writing the old folder.
-        for job in jobs(mounting: ids) where !job.isParent && job.state.mayHaveContainer || job.lease != nil {
+        for job in jobs(mounting: ids) where job.role.isRunnable && job.state.mayHaveContainer || job.lease != nil {
             throw Refusal(
                 .conflict,
                 "'\(job.specification.name)' of \(job.submitter) is using storage '\(storage.name)'. Stop it first, "

@@ -147,7 +147,7 @@ extension JobChange {
 
     mutating func resize(_ resize: Resize) throws(Refusal) {
         try requireUnended(else: "nothing is left to resize.")
-        if record.isParent { try record.requireNoService("resized") }
+        if !record.role.isRunnable { try record.requireNoService("resized") }
         try record.requireUnmirrored("resized")
         try record.requireResizable()
         var parts: [String] = []
@@ -200,7 +200,7 @@ extension JobChange {
         let grace = max(.zero, grace ?? record.specification.stopGrace)
         try requireUnended(else: "nothing is left to cancel.")
         try record.requireNoMember("cancelled")
-        if record.isTemplate {
+        if record.role.isTemplate {
             try record.requireNoService("cancelled")
             throw record.templateRefusal
         }
@@ -211,7 +211,7 @@ extension JobChange {
         }
         switch record.state {
         case .completed, .failed, .cancelled: break
-        case .queued where record.isParent: cancelParent(grace: grace, by: user)
+        case .queued where !record.role.isRunnable: cancelParent(grace: grace, by: user)
         case .queued, .suspended:
             finish(.cancelled(by: user))
         case .starting, .restoring, .running, .checkpointing, .migrating, .stopping:

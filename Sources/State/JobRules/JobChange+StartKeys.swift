@@ -6,7 +6,7 @@ extension JobRecord {
     /// When a waiting job must start to have its time limit before `notAfter`; nil for all others.
     package var latestStart: Timestamp? {
         guard state == .queued, assignment == nil, role.hasOwnLifecycle, let end = specification.notAfter,
-            !isParent || tasks?.implicitCount ?? 0 > 0
+            role.isRunnable || tasks?.implicitCount ?? 0 > 0
         else { return nil }
         // A job that has run keeps its work, and gets the time that is left.
         return resumption == nil ? end - (specification.scheduling.timeLimit ?? .zero) : end
@@ -16,7 +16,7 @@ extension JobRecord {
 extension JobChange {
     mutating func applyStartKeys() throws(Refusal) {
         let job = record.specification
-        guard !record.isTemplate || !job.startsHeld && job.notBefore ?? job.notAfter == nil else {
+        guard !record.role.isTemplate || !job.startsHeld && job.notBefore ?? job.notAfter == nil else {
             throw Refusal(.invalid, "'\(job.name)' runs on a schedule. Remove `hold`, `notBefore` and `notAfter`.")
         }
         if let start = job.notBefore, start > time {

@@ -150,7 +150,7 @@ extension JobChange {
             throw refuse("its next try is due in \((notBefore - time).text)", "Begin it then.")
         }
         try requireUngated()
-        guard !record.isGang else { throw refuse("only its members begin", "There is nothing to do.") }
+        guard !record.role.isGang else { throw refuse("only its members begin", "There is nothing to do.") }
         try requireAssigned(to: node)
         try requireReleased()
         record.node = node
@@ -234,7 +234,7 @@ extension JobChange {
     /// Decides what follows now that the container is gone; `cause` is told instead of what the exit says.
     mutating func ended(_ exit: ContainerExit, vcpus: VCPUCount? = nil, cause: String? = nil) {
         if let failure = takeGPUFailure(exit) { return ended(.lost, cause: failure) }
-        guard !record.isMember else { return memberEnded(exit, cause: cause) }
+        guard record.role != .member else { return memberEnded(exit, cause: cause) }
         let ran = record.incarnationStarted.map { time - $0 }
         let base = record.iterationBase
         record.ledger.settle()

@@ -94,7 +94,7 @@ extension JobTable {
         into acceptance: inout Acceptance
     ) {
         var change = JobChange(job, at: time, in: cluster)
-        if job.isTemplate {
+        if job.role.isTemplate {
             change.record.datasets = nil
         } else if job.awaitsDatasets {
             let event = JobEvent(.queued, reason: refusal.reason, "Waits for its data. \(refusal.message)")

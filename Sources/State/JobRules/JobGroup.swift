@@ -90,7 +90,7 @@ extension JobRecord {
         state == .queued && assignment == nil && node == nil && catalog.isEmpty && !hasBeenPlaced
     }
 
-    private var hasBeenPlaced: Bool { specification.gang != nil && (isMember || incarnation.rawValue > 0) }
+    private var hasBeenPlaced: Bool { specification.gang != nil && (role == .member || incarnation.rawValue > 0) }
 
     /// Whether it has ended and nothing needs its record.
     ///
@@ -129,8 +129,8 @@ extension JobRecord {
         if needsFiles { groups.append(.needingFiles) }
         if specification.usesDatasets { groups.append(.usingDatasets) }
         if !awaitsFirstPlacement, state == .queued, assignment == nil, role.hasOwnLifecycle { groups.append(.interrupted) }
-        if isGang, state.mayHaveContainer { groups.append(.placedGangs) }
-        if isGang, state == .starting || state == .restoring { groups.append(.startingGangs) }
+        if role.isGang, state.mayHaveContainer { groups.append(.placedGangs) }
+        if role.isGang, state == .starting || state == .restoring { groups.append(.startingGangs) }
         if address != nil || specification.network?.address != nil { groups.append(.addressed) }
         for case let node? in [node, assignedNode, migration?.source, migration?.destination]
         where !groups.contains(.on(node)) {

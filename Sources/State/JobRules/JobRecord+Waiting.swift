@@ -15,7 +15,7 @@ extension JobRecord {
         if let notBefore, notBefore == specification.notBefore, firstStarted == nil, reportedWait == nil {
             return Reason(.notBefore, numbers: ["startUnixSeconds": notBefore.seconds])
         }
-        if isParent { return nil }
+        if !role.isRunnable { return nil }
         if let reportedWait { return reportedWait }
         if LegacyMessages.awaitsCompatibleNode(message) { return Reason(.noCompatibleNode) }
         if let notBefore {

@@ -5,7 +5,7 @@ package import StateCore
 extension JobTable {
     /// Numbers a new job, and one from before version 10 at its next change.
     mutating func giveNumber(to record: inout JobRecord, after old: JobRecord?) {
-        guard record.number == nil, !record.isTask else { return }
+        guard record.number == nil, !record.role.isTask else { return }
         if let known = old?.number { return record.number = known }
         if let gang = record.gangID { return record.number = records[gang]?.number }
         record.number = lastNumber + 1

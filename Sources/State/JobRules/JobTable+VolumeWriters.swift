@@ -70,7 +70,7 @@ extension JobRecord {
 
     fileprivate var volumeUses: [VolumeUse] {
         specification.volumes.compactMap { mount in
-            guard !mount.isReadOnly, !isParent else { return nil }
+            guard !mount.isReadOnly, role.isRunnable else { return nil }
             var key = "\(submitter)/\(mount.name)"
             // All of a user's work writes the home, so there only the instances of one service exclude each other.
             if mount.name == VolumeMount.home {

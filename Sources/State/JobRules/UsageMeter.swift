@@ -62,7 +62,7 @@ extension JobChange {
     /// A record ends with its container. From version 10 it is also cut by a resize, and by the first change of each
     /// day, so that consumed CPU time is counted on the right day.
     mutating func takeUsage(after old: JobRecord?) -> UsageRecord? {
-        guard time != .epoch, !record.isParent else { return nil }
+        guard time != .epoch, record.role.isRunnable else { return nil }
         let now = UsageMeter(since: time, cpuTime: record.consumedCPUTime)
         let goesOn = record.openMeter != nil && record.incarnationStarted == old?.incarnationStarted
         var usage: UsageRecord?
@@ -88,7 +88,7 @@ extension JobTable {
     /// What running jobs have used since their last usage records.
     package func openUsage(at time: Timestamp, in cluster: JobContext) -> [UsageRecord] {
         jobs(in: .active).compactMap { job in
-            guard !job.isParent, let meter = job.openMeter else { return nil }
+            guard job.role.isRunnable, let meter = job.openMeter else { return nil }
             let now = UsageMeter(since: time, cpuTime: job.consumedCPUTime)
             return job.usage(from: meter, to: now, nodes: cluster.nodes, machines: cluster.machines)
         }

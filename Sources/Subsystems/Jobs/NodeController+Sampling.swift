@@ -98,7 +98,7 @@ extension NodeController {
         var view = JobView(id: record.id, specification: record.specification, submitted: record.submitted)
         view.cpuLimit = record.cpuLimit
         view.pinnedAllocation = record.heldAllocation
-        let isFixed = record.isMember || record.specification.resources.gpuOptions.runTime != nil
+        let isFixed = record.role == .member || record.specification.resources.gpuOptions.runTime != nil
         // CPU time does not show the progress of these jobs.
         if isFixed {
             view.isMember = record.pinnedAllocation == nil
@@ -158,7 +158,7 @@ extension NodeController {
     private func jobsHere(among records: [JobRecord]) -> [JobRecord] {
         records.filter { record in
             // The objective of a schedule or an array is that of its children.
-            guard !record.isGang, record.state != .suspended, record.state != .queued || !record.isGated else {
+            guard !record.role.isGang, record.state != .suspended, record.state != .queued || !record.isGated else {
                 return false
             }
             return record.state.mayHaveContainer ? record.node == node : isHere(record)

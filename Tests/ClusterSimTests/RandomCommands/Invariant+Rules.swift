@@ -118,7 +118,7 @@ extension Invariant {
     private static let ofCheckpoints: [Self] = [
         .job("a checkpoint is open exactly while it is taken") { job, _ in
             // A gang closes it when all members have stopped.
-            (job.state == .checkpointing) == (job.openCheckpoint != nil) || job.isGang && job.state == .stopping
+            (job.state == .checkpointing) == (job.openCheckpoint != nil) || job.role.isGang && job.state == .stopping
         },
         .job("a restore has a checkpoint") { job, _ in job.state != .restoring || job.resumption != nil },
         .job("old generations are retired") { job, _ in
@@ -150,7 +150,7 @@ extension Invariant {
 
     private static let ofParents: [Self] = [
         .job("a parent has no container") { job, _ in
-            !job.isParent || !job.state.mayHaveContainer && job.assignment == nil
+            job.role.isRunnable || !job.state.mayHaveContainer && job.assignment == nil
         },
         .job("a live job's parent is live") { job, state in
             job.state.isFinal || job.parent.map { state.job($0)?.state.isFinal == false } ?? true
@@ -181,7 +181,7 @@ extension Invariant {
                 || (job.datasets?.inputs ?? []).allSatisfy { state.datasets[$0]?.isUsable == true }
         },
         .job("the volumes of a running job exist") { job, state in
-            job.state != .running || job.isGang
+            job.state != .running || job.role.isGang
                 || job.specification.volumes.allSatisfy { mount in
                     state.volumes[VolumeID(mount.name, of: job.submitter)].map { $0.state != .removing } ?? false
                 }

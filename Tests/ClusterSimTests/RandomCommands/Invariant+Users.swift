@@ -29,7 +29,7 @@ extension Invariant {
             step.jobs.allSatisfy { job in
                 let starts = job.old?.state.mayHaveContainer != true && job.new.state.mayHaveContainer
                 // The members of a gang start because the gang did.
-                return !starts || job.new.isMember || !step.before.has(.accessLocks) || step.state.entitlesOwner(of: job.new)
+                return !starts || job.new.role == .member || !step.before.has(.accessLocks) || step.state.entitlesOwner(of: job.new)
             }
         },
         .cluster("who is taken off an account's list is excluded from it") { step in
@@ -45,7 +45,7 @@ extension Invariant {
             guard step.before.has(.accessLocks), step.state.users != step.before.users else { return true }
             return step.before.liveJobs.allSatisfy { old in
                 guard step.state.users[old.submitter]?.isDisabled == true,
-                    step.before.users[old.submitter]?.isDisabled != true, !old.isMember
+                    step.before.users[old.submitter]?.isDisabled != true, old.role != .member
                 else { return true }
                 // A grant may expire at the same moment.
                 if step.state.datasets.nextExpiry != nil { return true }

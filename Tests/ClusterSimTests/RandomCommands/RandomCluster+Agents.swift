@@ -104,8 +104,8 @@ extension RandomCluster {
             return [begin, .flow(.leaseTasks(after: job.id, count: dice.value(2, or: 128), node: node, time: now))]
         case .starting where job.member?.isReleased == false:
             return [.gang(.memberReady(job: job.id, incarnation: job.incarnation, listener: nil, time: now))]
-        case .restoring where job.isMember && job.barrier != .open,
-            .checkpointing where job.isMember && job.barrier != .open:
+        case .restoring where job.role == .member && job.barrier != .open,
+            .checkpointing where job.role == .member && job.barrier != .open:
             let generation = job.resumption?.generation ?? job.lastGeneration
             return [
                 .checkpoint(

@@ -232,7 +232,7 @@ extension RandomCluster {
     }
 
     func gangCommand() -> GangCommand? {
-        guard let job = anyJob(preferring: \.isGang) else { return nil }
+        guard let job = anyJob(preferring: \.role.isGang) else { return nil }
         guard job.state == .queued else { return .expireStart(job: job.id, attempt: job.incarnation, time: now) }
         let nodes = (0..<min(3, job.specification.memberCount)).map { _ in anyNode }
         return .assignGang(job: job.id, nodes: nodes, reason: "It fits.", time: now)

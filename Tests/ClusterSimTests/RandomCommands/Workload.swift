@@ -9,8 +9,8 @@ enum Workload: CaseIterable {
     init(of job: JobRecord) {
         self =
             switch job {
-            case _ where job.isMember: .gang
-            case _ where job.isTask: .array
+            case _ where job.role == .member: .gang
+            case _ where job.role.isTask: .array
             case _ where job.instance != nil: job.specification.isWorkspace ? .workspace : .service
             case _ where job.call != nil: .function
             case _ where job.parent != nil: job.index == nil ? .workflow : .schedule

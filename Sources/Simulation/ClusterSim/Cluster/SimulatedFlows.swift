@@ -58,7 +58,7 @@ extension SimulatedAgent {
                 )
                 commands.append(("\(job.id) anew", .flow(again)))
             }
-            if bugs.contains(.takesBegunTasksForDone), job.isTask, job.state.mayHaveContainer {
+            if bugs.contains(.takesBegunTasksForDone), job.role.isTask, job.state.mayHaveContainer {
                 let done = JobCommand.exited(
                     job: job.id,
                     incarnation: job.incarnation,
@@ -95,7 +95,7 @@ struct FlowChecker {
             return "started twice: \(work), now as \(job.id)"
         }
         if job.state.isFinal { ended.insert(work) }
-        if job.state == .completed, !job.isParent, exits[job.id]?.contains(where: \.isSuccess) != true {
+        if job.state == .completed, job.role.isRunnable, exits[job.id]?.contains(where: \.isSuccess) != true {
             return "lost: \(work) counts as done, and no container did it"
         }
         guard job.state.mayHaveContainer, let parent = job.parent.flatMap(state.job) else { return nil }

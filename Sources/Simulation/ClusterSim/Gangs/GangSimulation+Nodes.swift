@@ -77,7 +77,7 @@ extension GangSimulation {
         if let gang = state.gang(of: job) { checkStart(of: gang) }
         apply(.job(.started(job: job.id, incarnation: job.incarnation, time: now)))
         nodes[name]?.containers[job.id] = .some(job.member?.attempt)
-        guard job.isMember || job.deadline != nil, let view = state.job(job.id)?.view else { return }
+        guard job.role == .member || job.deadline != nil, let view = state.job(job.id)?.view else { return }
         let work = SimulatedJob.Segment.compute(cpuSeconds: lengths[job.id] ?? 1e9, width: job.demand.vcpus)
         nodes[name]?.cpus.add(SimulatedJob(declared: view, segments: [work]))
     }

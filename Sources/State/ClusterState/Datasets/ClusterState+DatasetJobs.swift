@@ -75,7 +75,7 @@ extension ClusterState {
         if let source = jobTable.pinSource(of: job) {
             review(source.id, at: time, into: &acceptance)
             // The first review may have unpinned a service version.
-            if source.isTemplate { review(source.id, at: time, into: &acceptance) }
+            if source.role.isTemplate { review(source.id, at: time, into: &acceptance) }
         }
         let chosen: (inputs: [DatasetVersionID], sites: [SiteID]?)
         if let source = jobTable.pinSource(of: job), let pinned = source.datasets, pinned.denial == nil {

@@ -24,7 +24,7 @@ package struct CheckpointAdoption: Sendable, Codable, Equatable {
 extension JobRecord {
     /// The files of a checkpoint tell neither its iteration nor the state of a gang or a service.
     fileprivate var canAdoptCheckpoints: Bool {
-        !isParent && specification.type.hasSelfContainedCheckpoints && totalIterations == 1
+        role.isRunnable && specification.type.hasSelfContainedCheckpoints && totalIterations == 1
     }
 }
 

@@ -138,7 +138,7 @@ extension JobChange {
             record.catalog[index].state = .damaged
             record.catalog[index].damage = failure.reason
         }
-        if record.isMember { return memberRestoreFailed(failure) }
+        if record.role == .member { return memberRestoreFailed(failure) }
         // What is wrong with it is told already.
         let isKnown = record.checkpoint(failure.generation)?.damage != nil && !failure.isDamaged
         let event = JobEvent.restoreFailed(failure.generation, isKnown ? nil : failure.reason)

@@ -44,7 +44,7 @@ package struct Flow: Sendable, Codable, Equatable {
 
     // A field that is missing here is not stored.
     private enum CodingKeys: String, CodingKey {
-        case parent, index, isThrottled, variables, awaited, tasks, block, steps, templates, isTemplate, isSkipped
+        case parent, index, isThrottled, variables, awaited, tasks, block, steps, templates, role.isTemplate, isSkipped
         case service, instance, function, call, member, memberNodes
         case schedule = "turns"
     }
@@ -162,15 +162,7 @@ extension JobRecord {
     package var index: Int? { flow?.index }
     /// The tasks of an array.
     package var tasks: TaskTable? { flow?.tasks }
-    /// Whether it has no container of its own: an array, a schedule, a workflow, a service, a function or a template.
-    package var isParent: Bool {
-        isTemplate || tasks != nil || flow?.schedule != nil || flow?.steps != nil || service != nil || function != nil
-    }
-    /// See ``Flow/isTemplate``.
-    package var isTemplate: Bool { flow?.isTemplate == true }
     var isSkipped: Bool { flow?.isSkipped == true }
-    /// Whether it is a task of an array.
-    package var isTask: Bool { flow?.variables?.contains { $0.name == Self.indexVariable } == true && !isMember }
     /// Whether no node may begin it whatever the room.
     package var isGated: Bool {
         if awaitedWriter != nil { return true }
@@ -195,7 +187,7 @@ extension JobRecord {
 
     /// Refuses what needs a container.
     package func requireNoParent() throws(Refusal) {
-        guard isParent else { return }
+        guard !role.isRunnable else { return }
         if role == .stepTemplate { throw templateRefusal }
         let name = specification.name
         let first = specification.array?.indices[0] ?? max(1, service?.lastInstance ?? function?.lastCall ?? 1)
@@ -211,7 +203,7 @@ extension JobRecord {
         let role = role
         if role == .service { groups.append(.services) }
         if role == .function { groups.append(.functions) }
-        if isParent, firstStarted != nil { groups.append(.startedParents) }
+        if !role.isRunnable, firstStarted != nil { groups.append(.startedParents) }
         if let parent, role.isTemplate {
             groups.append(.templates(of: parent))
         } else if let parent {

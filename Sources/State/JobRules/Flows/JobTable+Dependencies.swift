@@ -23,7 +23,7 @@ extension JobTable {
             guard let other = records[awaited.job] else {
                 throw Refusal(.conflict, "'\(awaited.name)' has ended just now. Submit '\(specification.name)' again.")
             }
-            if other.isTemplate, flow.isTemplate == true, awaited.on != .ready {
+            if other.role.isTemplate, flow.isTemplate == true, awaited.on != .ready {
                 if let index = awaited.index, other.specification.array?.indices.position(of: index) == nil {
                     throw Refusal(.notFound, "'\(awaited.name)' has no task \(index).")
                 }
@@ -34,7 +34,7 @@ extension JobTable {
         }
         change.record.flow = flow
         try requireNoCycle(through: change.record)
-        if !change.record.isTemplate { change.judgeDependencies() }
+        if !change.record.role.isTemplate { change.judgeDependencies() }
     }
 
     /// A job can name only older ones, so a cycle needs one that takes the place of another which is waited for.

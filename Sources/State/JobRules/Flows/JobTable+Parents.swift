@@ -38,7 +38,7 @@ extension JobTable {
             if job.firstStarted == time, cluster.has(.extendedDependencies) {
                 tellDependents(of: job, at: time, in: cluster, into: &acceptance)
             }
-            if job.isParent { tend(job.id, at: time, in: cluster, into: &acceptance) }
+            if !job.role.isRunnable { tend(job.id, at: time, in: cluster, into: &acceptance) }
             endTokenIfExposed(of: job, into: &acceptance)
         }
         if cluster.has(.exclusiveVolumes) { gateVolumeWriters(at: time, in: cluster, into: &acceptance) }
@@ -66,7 +66,7 @@ extension JobTable {
             change.record.hold = parent.hold
             take(change, into: &acceptance)
         }
-        if child.isTask, child.isOnHold, child.awaitsFirstPlacement, !child.isThrottled {
+        if child.role.isTask, child.isOnHold, child.awaitsFirstPlacement, !child.isThrottled {
             // It would keep the place of one that can run.
             var change = JobChange(child, at: time, in: cluster)
             change.record.throttle()
@@ -75,7 +75,7 @@ extension JobTable {
         var change = JobChange(parent, at: time, in: cluster)
         change.record.follow(child)
         take(change, into: &acceptance)
-        if child.isTask, child.state.isFinal {
+        if child.role.isTask, child.state.isFinal {
             let task = child.specification.name
             noteEnd(of: change.record, task: task, for: &pending, at: time, in: cluster, into: &acceptance)
         }

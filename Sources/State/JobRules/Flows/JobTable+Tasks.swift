@@ -78,7 +78,7 @@ extension JobTable {
     /// The task that `NAME[17]` means; nil when the state has no such array.
     func task(named reference: String, for viewer: Visibility) throws(Refusal) -> JobRecord? {
         guard let (name, index) = splitIndex(reference), let array = try? resolve(name, for: viewer) else { return nil }
-        if array.isGang { return records[try array.id(ofMember: index)] }
+        if array.role.isGang { return records[try array.id(ofMember: index)] }
         if let turn = try array.name(ofRun: index) { return try job(named: "\(array.submitter)/\(turn)", for: viewer) }
         return try array.task(at: array.position(ofTask: index)).map { records[$0.id] ?? implicitTask($0.id) ?? $0 }
     }
@@ -131,7 +131,7 @@ extension JobTable {
 extension JobRecord {
     mutating func throttle() {
         flow?.isThrottled = true
-        message = isTask ? "Waits until its array lets it start." : "Waits for the end of the run before it."
+        message = role.isTask ? "Waits until its array lets it start." : "Waits for the end of the run before it."
         if call != nil { message = "Waits for other calls of its function to end (`atOnce`)." }
     }
 }

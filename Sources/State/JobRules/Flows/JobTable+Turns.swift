@@ -222,7 +222,7 @@ extension JobRecord {
 
     /// Nil unless it is a schedule or a template; refuses a run that a schedule has not had.
     package func name(ofRun number: Int) throws(Refusal) -> String? {
-        guard isTemplate || flow?.schedule != nil else { return nil }
+        guard role.isTemplate || flow?.schedule != nil else { return nil }
         if let last = flow?.schedule?.last, number < 1 || number > last {
             let newest = last == 0 ? "it has had none so far" : "its newest is \(last)"
             throw Refusal(.notFound, "'\(specification.name)' has no run \(number); \(newest).")

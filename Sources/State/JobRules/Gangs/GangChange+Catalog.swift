@@ -87,7 +87,7 @@ extension JobTable {
     /// The checkpoints of a job as users see them; the holders of a gang's are all nodes that have a part.
     package func listedCheckpoints(of job: JobRecord) -> [CatalogEntry] {
         let entries = job.catalog.filter { $0.state == .complete || $0.state == .damaged }
-        guard job.isGang else { return entries }
+        guard job.role.isGang else { return entries }
         let members = members(of: job.id)
         return entries.map { entry in
             let holders = Set(members.flatMap { $0.checkpoint(entry.generation)?.holders ?? [] })

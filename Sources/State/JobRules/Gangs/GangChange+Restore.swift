@@ -49,7 +49,7 @@ extension JobChange {
     /// A killed rank looks like a failure of the program, so a retry keeps the work. A checkpoint may already contain
     /// the fault, so each further retry drops one that the failed attempt was restored from.
     mutating func retryFromCheckpoint(after diagnosis: String, ran: Duration?, in delay: Duration) -> Bool {
-        guard record.isGang, record.specification.checkpoint.recovery == .restore else { return false }
+        guard record.role.isGang, record.specification.checkpoint.recovery == .restore else { return false }
         if record.retriesUsed > 1, let used = restorable(before: nil), used.incarnation < record.incarnation,
             let index = record.catalog.firstIndex(of: used)
         {

@@ -49,7 +49,7 @@ extension JobTable {
 
     /// The start of a transition of a gang with all its members.
     func gangChange(_ id: JobID, at time: Timestamp, in cluster: JobContext) throws(Refusal) -> GangChange {
-        guard let gang = records[id] ?? implicitTask(id), gang.isGang else {
+        guard let gang = records[id] ?? implicitTask(id), gang.role.isGang else {
             throw Refusal(.notFound, "There is no job \(id) with `nodes`.")
         }
         return GangChange(

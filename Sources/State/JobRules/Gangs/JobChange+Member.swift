@@ -5,7 +5,7 @@ import StateCore
 extension JobChange {
     mutating func memberReady(_ incarnation: Incarnation, listener: MemberListener?) throws(Refusal) {
         try require(incarnation)
-        guard record.isMember, record.state.mayHaveContainer else {
+        guard record.role == .member, record.state.mayHaveContainer else {
             throw Refusal(.stale, "Job \(record.id) is not a member that is starting.")
         }
         record.flow?.member?.isReady = true

@@ -47,17 +47,10 @@ package struct MemberEnd: Sendable, Codable, Equatable {
 extension JobRecord {
     /// Set for a member of a gang.
     package var member: MemberStatus? { flow?.member }
-    /// Whether it is one container of a gang.
-    package var isMember: Bool { member != nil }
-
-    /// Whether it is a job with members.
-    ///
-    /// A gang has the states of any job, but no node and no container. Its incarnation counts its attempts.
-    package var isGang: Bool { specification.gang != nil && !isMember && !isParent }
 
     /// The IDs of a gang's members by number; empty before its first placement, and for other jobs.
     package var memberIDs: [JobID] {
-        isGang && incarnation.rawValue > 0 ? (0..<specification.memberCount).map { id.child($0) } : []
+        role.isGang && incarnation.rawValue > 0 ? (0..<specification.memberCount).map { id.child($0) } : []
     }
 
     /// Refuses a number that the gang does not have, or not yet.
@@ -78,7 +71,7 @@ extension JobRecord {
 
     /// The CPU time that counts towards its objective; with a declared run time, what its vCPUs give while it runs.
     package func progress(at time: Timestamp) -> Duration {
-        isGang || specification.declaredRunTime != nil
+        role.isGang || specification.declaredRunTime != nil
             ? runTime(at: time) * (heldAllocation?.rawValue ?? 0) : ledger.total
     }
 
@@ -87,7 +80,7 @@ extension JobRecord {
 
     /// Refuses for a member what can only be done to its gang.
     package func requireNoMember(_ action: String) throws(Refusal) {
-        guard isMember, let gang = splitIndex(specification.name)?.parent else { return }
+        guard role == .member, let gang = splitIndex(specification.name)?.parent else { return }
         throw Refusal(
             .conflict,
             "'\(specification.name)' is a member, and cannot be \(action) alone. Name the whole job, '\(gang)'."

@@ -21,7 +21,7 @@ extension JobChange {
         case .pause:
             try record.requireUnmirrored("paused")
             // An array stands still as a whole, with the tasks that wait.
-            guard record.state.mayHaveContainer || record.isPaused || record.isParent || record.parent != nil else {
+            guard record.state.mayHaveContainer || record.isPaused || !record.role.isRunnable || record.parent != nil else {
                 throw refuse("only a job that runs is paused", "Keep it from starting with `godwit job hold \(name)`.")
             }
             halt(\.pause, steering)

@@ -28,7 +28,7 @@ extension JobRecord {
     package var hasAdmittedDeadline: Bool { admission?.verdict.isAdmitted == true }
 
     /// Whether it is an array whose deadline was admitted, or a task of one.
-    package var sharesAdmittedArrayDeadline: Bool { hasAdmittedDeadline && (isTask || tasks != nil) }
+    package var sharesAdmittedArrayDeadline: Bool { hasAdmittedDeadline && (role.isTask || tasks != nil) }
 
     /// vCPUs that go before all deadlines of its node: those held by hand, or all that a task with a promise can use.
     ///

@@ -78,7 +78,7 @@ struct JobDetailHandler: Sendable {
         if let migration = record.migration { reply.migration = migration.wire }
         reply.memoryLimitBytes = UInt64(max(0, record.memoryLimit?.rawValue ?? 0))
         reply.memoryPeakBytes = UInt64(max(0, status?.memoryPeak.rawValue ?? 0))
-        if record.isGang { try await addMembers(of: record, to: &reply, call) }
+        if record.role.isGang { try await addMembers(of: record, to: &reply, call) }
         return reply
     }
 
@@ -110,7 +110,7 @@ struct JobDetailHandler: Sendable {
         reply.decisions = decisions.sorted { $0.sequence < $1.sequence }.suffix(limit).map {
             $0.wire(jobName: record.specification.name)
         }
-        if record.isGang, record.state.mayHaveContainer {
+        if record.role.isGang, record.state.mayHaveContainer {
             reply.job = await summaries.summaries([record], summaries.statuses(of: [record], for: call))[0]
         }
         reply.checkpointRule = await checkpointRule(record)
@@ -125,7 +125,7 @@ struct JobDetailHandler: Sendable {
 
     /// Which interval between checkpoints holds, and why.
     private func checkpointRule(_ record: JobRecord) async -> String {
-        guard !record.state.isFinal, !record.isParent else { return "" }
+        guard !record.state.isFinal, record.role.isRunnable else { return "" }
         if let interval = record.specification.checkpoint.interval {
             return "Checkpoints are taken every \(interval.text), as the job says."
         }

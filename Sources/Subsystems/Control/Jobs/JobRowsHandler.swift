@@ -157,7 +157,7 @@ extension JobRecord {
     fileprivate func wireRow(summary: WireJobSummary) -> WireJobRow {
         var row = WireJobRow()
         row.job = summary
-        if isTask, let index {
+        if role.isTask, let index {
             row.arrayNumber = UInt64(arrayNumber ?? 0)
             row.indices = "\(index)"
         }

@@ -59,7 +59,7 @@ struct OutputHandler: Sendable {
             )
         }
         try await replica.requireResidency(of: record, on: node.node, for: call)
-        if record.isGang { return try await sendOutput(ofGang: record, request, call) }
+        if record.role.isGang { return try await sendOutput(ofGang: record, request, call) }
         let places = try await replica.places(of: record, forOutput: true)
         if !request.noStderr, others?.asked(by: call) != nil { try await warn(ofUnfetched: places, call) }
         guard let others = others?.asked(by: call), let last = places.stays.last, places.nodes != [node.node] else {

@@ -12,7 +12,7 @@ extension JobRecord {
         if state == .suspended, let end = member?.end, !end.wasStopped {
             summary.state = (end.isSuccess ? JobState.completed : .failed).rawValue
         }
-        guard isGang else { return }
+        guard role.isGang else { return }
         summary.memberCount = UInt32(specification.memberCount)
         summary.memberNodes = flow?.memberNodes?.map(\.rawValue) ?? []
     }

@@ -43,7 +43,7 @@ package struct JobSummaries: Sendable {
         let status = await status(of: record)
         var summary = await summaries([record], status.map { [record.id: $0] } ?? [:])[0]
         // Only the first of a long line have it in their records.
-        if summary.hasEstimate, record.awaitsFirstPlacement, !record.isParent,
+        if summary.hasEstimate, record.awaitsFirstPlacement, record.role.isRunnable,
             await replica.state.waitingJobCount > 1 || record.role.isSummarizedByParent,
             let wait = await controller.estimator.reasons(for: [record.id])[0]
         {
@@ -55,7 +55,7 @@ package struct JobSummaries: Sendable {
 
     /// What this node knows of a job beyond its record, or what an owned node tells that runs it.
     func status(of record: JobRecord) async -> JobRuntimeStatus? {
-        if !record.isGang, let own = await controller.standing(of: record.id) { return own }
+        if !record.role.isGang, let own = await controller.standing(of: record.id) { return own }
         guard node.owner == nil, record.state.mayHaveContainer, let holder = record.node,
             await replica.state.node(holder)?.owner != nil
         else { return nil }
@@ -103,7 +103,7 @@ package struct JobSummaries: Sendable {
     /// What is known of jobs beyond their records, here and on the nodes that have them.
     func statuses(of records: [JobRecord], for call: RPCCall) async -> [JobID: JobRuntimeStatus] {
         let state = await replica.state
-        let gangs = records.thoseWithContainers.filter(\.isGang).map { (id: $0.id, members: state.members(of: $0.id)) }
+        let gangs = records.thoseWithContainers.filter(\.role.isGang).map { (id: $0.id, members: state.members(of: $0.id)) }
         var found = await containerStatuses(of: records + gangs.flatMap(\.members), for: call)
         for (id, members) in gangs { found[id] = JobRuntimeStatus(of: members, found) }
         return found

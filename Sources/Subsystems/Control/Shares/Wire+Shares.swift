@@ -99,7 +99,7 @@ extension WireSharesReply {
         var waiting: [AccountID: UInt32] = [:]
         var counts: [QueueID?: (running: UInt32, waiting: UInt32)] = [:]
         func count(_ job: JobRecord) {
-            let waits = UInt32(job.tasks?.implicitCount ?? (job.state == .queued && !job.isParent ? 1 : 0))
+            let waits = UInt32(job.tasks?.implicitCount ?? (job.state == .queued && job.role.isRunnable ? 1 : 0))
             waiting[job.shareAccount, default: 0] &+= waits
             counts[job.specification.scheduling.queue, default: (0, 0)].waiting &+= waits
             if job.state.mayHaveContainer { counts[job.specification.scheduling.queue]?.running += 1 }

@@ -33,7 +33,7 @@ struct RestartHandler: Sendable {
             let remedy = record.call == nil ? "apply its file again" : "use `godwit function retry` or `call`"
             throw RPCFailure(.conflict, "'\(record.specification.name)' is a function or a call of one; \(remedy)")
         }
-        if record.isTemplate { throw record.templateRefusal }
+        if record.role.isTemplate { throw record.templateRefusal }
         if let range { _ = try record.positions(ofTasks: range.indices) }
         let name = record.specification.name
         let given = request.hasDocument ? try DocumentShell().work(request.document).jobs : []

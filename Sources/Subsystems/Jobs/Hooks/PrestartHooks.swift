@@ -39,7 +39,7 @@ struct ImageHook: JobHook {
 
     func prestart(_ plan: inout ContainerPlan, of record: JobRecord, in context: HookContext) async throws {
         guard record.specification.hasContainer else { return }
-        plan.array = record.isTask ? record.parent : nil
+        plan.array = record.role.isTask ? record.parent : nil
         plan.image = try await host.image(for: plan)
     }
 }

@@ -50,12 +50,12 @@ extension ClusterState {
 
     /// The record that counts a job's retries: for a member, that of its gang.
     func attemptOwner(of record: JobRecord) -> JobRecord {
-        record.isMember ? record.parent.flatMap { job($0) } ?? record : record
+        record.role == .member ? record.parent.flatMap { job($0) } ?? record : record
     }
 
     /// The IDs of the other members of a job's gang; none if they are too many to read their journals.
     func otherMembers(of record: JobRecord) -> [String] {
-        guard record.isMember, record.specification.memberCount <= Self.neighbourLimit else { return [] }
+        guard record.role == .member, record.specification.memberCount <= Self.neighbourLimit else { return [] }
         return attemptOwner(of: record).memberIDs.filter { $0 != record.id }.map(\.rawValue)
     }
 

@@ -28,7 +28,7 @@ package final class MountMonitor: Sendable {
     /// Throws a ``MountFault`` if the node cannot run the job through its own fault.
     func check(_ job: JobRecord, on node: NodeID, _ state: ClusterState) async throws {
         for need in state.mountNeeds(of: job, on: node) {
-            let owner = job.isTask ? job.parent ?? job.id : job.id
+            let owner = job.role.isTask ? job.parent ?? job.id : job.id
             let fault = MountFault(need: need, state: try await look(need.path), job: owner)
             guard state.blames(node, for: fault) else { continue }
             remember(fault)

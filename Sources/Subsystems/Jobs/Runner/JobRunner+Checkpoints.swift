@@ -23,7 +23,7 @@ extension JobRunner {
                 .checkpoint(.beginCheckpoint(job: key.job, incarnation: key.incarnation, time: now()))
             ])
             // The state has begun it for the whole gang, and `checkpointMember` follows.
-            if record.isMember { return }
+            if record.role == .member { return }
             // The record decides: a write that is repeated after an unknown outcome is refused although it counted.
             guard let begun = await newestState.job(key.job), begun.state == .checkpointing,
                 begun.incarnation == key.incarnation, let open = begun.openCheckpoint
@@ -79,7 +79,7 @@ extension JobRunner {
             beginResumingGPUs()
             return await checkpointFailed(open.generation, failure, isInterrupted: controller.isStopping)
         }
-        let isLast = controller.isShuttingDown && !open.stops && !record.isMember
+        let isLast = controller.isShuttingDown && !open.stops && record.role != .member
         container?.isStoppedForShutdown = isLast
         let request = CheckpointRequest(
             job: key.job,
@@ -112,7 +112,7 @@ extension JobRunner {
             }
         )
         operation?.containerEnded = { shell.containerEnded() }
-        if record.isMember {
+        if record.role == .member {
             operation?.recordChanged = {
                 if $0?.openCheckpoint?.generation != open.generation { shell.giveUp("another member has failed") }
             }

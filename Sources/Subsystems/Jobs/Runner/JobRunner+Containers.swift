@@ -42,7 +42,7 @@ extension JobRunner {
         {
             plan.trackedAttempt = await newestState.attemptOwner(of: record).attemptName
         }
-        if record.isMember { plan.member = await newestState.containerMember(record) }
+        if record.role == .member { plan.member = await newestState.containerMember(record) }
         // A user's services call each other `db`, as they do under Compose and Kubernetes.
         if record.specification.service != nil || plan.isolation != nil { plan.nameOwner = record.submitter }
         return plan
@@ -59,7 +59,7 @@ extension JobRunner {
 
     /// Starts timing an array task; the times of an array's tasks decide the size of its blocks.
     func beginTimingTask(_ record: JobRecord) {
-        taskStart = record.isTask ? record.parent.map { ($0, now()) } : nil
+        taskStart = record.role.isTask ? record.parent.map { ($0, now()) } : nil
     }
 
     /// Runs the cleanup hooks.

@@ -180,14 +180,14 @@ import Waiting
             }
         case .receive: break
         case .run(let incarnation):
-            if record.state == .checkpointing, !record.isMember, let open = record.openCheckpoint {
+            if record.state == .checkpointing, record.role != .member, let open = record.openCheckpoint {
                 return closeOrphanedCheckpoint(open)
             }
             guard let status, status.key.incarnation == incarnation else {
                 return reportLost(ContainerKey(job: record.id, incarnation: incarnation))
             }
             applyLimits(record)
-            if record.isMember { checkpointMember(record, status.key) }
+            if record.role == .member { checkpointMember(record, status.key) }
         case .checkpoint(let incarnation, _):
             guard let status, status.key.incarnation == incarnation else {
                 return reportLost(ContainerKey(job: record.id, incarnation: incarnation))

@@ -143,7 +143,7 @@ extension SystemContainerHost {
         under securityContext: SecurityContext?
     ) async -> [String] {
         // The other members of a gang store below the first one's folder.
-        guard job.retriesUsed > 0, !job.isMember, !job.specification.files.outputPaths.isEmpty,
+        guard job.retriesUsed > 0, job.role != .member, !job.specification.files.outputPaths.isEmpty,
             let since = job.firstStarted,
             let found = try? await runtime.userFiles.leftovers(
                 beside: folder,
